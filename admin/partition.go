@@ -4,17 +4,21 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"millrace/resp"
 )
 
-// Partitioning is XPART INFO. If the user may not run that, only Count is set.
+// Partitioning is XPART INFO. If the user may not run that, only Count and Cut are set.
 type Partitioning struct {
 	Count      int         `json:"count"`
 	Field      Text        `json:"field,omitempty"`
 	Version    int64       `json:"version,omitempty"`
 	State      string      `json:"state,omitempty"` // ready or changing
 	Partitions []Partition `json:"partitions,omitempty"`
+	// Origin has the entries from before a CONVERT, whose IDs are those up to Cut. It is nil once they are gone.
+	Origin *Partition `json:"origin,omitempty"`
+	Cut    string     `json:"cut,omitempty"`
 }
 
 // Partition is one partition of a stream.
@@ -33,20 +37,41 @@ func (c *Conn) partitioning(key string, policy resp.Value) (*Partitioning, error
 	if count == 0 {
 		return nil, nil
 	}
+	cut := string(Field(policy, "origin-cut").Str)
 	v, err := c.Do("XPART", "INFO", key)
 	if Refused(err, "NOPERM") {
-		return &Partitioning{Count: count}, nil
+		return &Partitioning{Count: count, Cut: cut}, nil
 	}
-	rows := each(Field(v, "partitions"), func(p resp.Value) Partition {
-		return Partition{Field(p, "number").Int, Text(Field(p, "name").Str), uint32(Field(p, "shard").Int), Field(p, "length").Int, Field(p, "waiting-groups").Int}
-	})
-	return &Partitioning{max(count, len(rows)), Text(Field(v, "field").Str), Field(v, "version").Int, Plain(Field(v, "state")), rows}, err
+	rows := each(Field(v, "partitions"), partitionOf)
+	p := &Partitioning{max(count, len(rows)), Text(Field(v, "field").Str), Field(v, "version").Int, Plain(Field(v, "state")), rows, nil, cut}
+	if origin := Field(v, "origin"); len(origin.Elems) > 0 {
+		p.Origin = new(partitionOf(origin))
+	}
+	return p, err
+}
+
+func partitionOf(p resp.Value) Partition {
+	return Partition{Field(p, "number").Int, Text(Field(p, "name").Str), uint32(Field(p, "shard").Int), Field(p, "length").Int, Field(p, "waiting-groups").Int}
+}
+
+// WithOrigin returns the partitions, and then the origin if there is one.
+func (p *Partitioning) WithOrigin() []Partition {
+	if p.Origin == nil {
+		return p.Partitions
+	}
+	return append(slices.Clip(p.Partitions), *p.Origin)
 }
 
 // Partitioned reports whether key is a partitioned stream. It is false if the node does not tell, as for a user without XINFO.
 func (c *Conn) Partitioned(key string) bool {
+	_, partitioned := c.Cut(key)
+	return partitioned
+}
+
+// Cut is Partitioned, and also returns Partitioning.Cut.
+func (c *Conn) Cut(key string) (cut string, partitioned bool) {
 	policy, _ := c.Do("XINFO", "STREAM", key, "POLICY")
-	return Field(policy, "partitions").Int > 0
+	return string(Field(policy, "origin-cut").Str), Field(policy, "partitions").Int > 0
 }
 
 // Facts describes the partitioning line by line. There is no line if p is nil.
@@ -55,6 +80,7 @@ func (p *Partitioning) Facts() []Fact {
 	if p != nil {
 		f.add(true, "partitions", strconv.Itoa(p.Count)+textIf(p.State == "changing", " (a change is under way)"))
 		f.add(p.Field != "", "partitioned by", p.Field.String())
+		f.add(p.Cut != "", "origin", "partition 256 has the entries from before the conversion, up to "+p.Cut)
 	}
 	return f
 }
@@ -65,10 +91,12 @@ func (s *StreamInfo) beyond(keep int64) (least, most int64) {
 	switch {
 	case p == nil || most == 0:
 		return most, most
+	case len(p.Partitions) == 0 && p.Cut != "":
+		return max(s.Entries-keep*int64(p.Count+1), 0), most
 	case len(p.Partitions) == 0:
 		return max(s.Entries-keep*int64(p.Count), 0), most
 	}
-	for _, part := range p.Partitions {
+	for _, part := range p.WithOrigin() {
 		least += max(part.Entries-keep, 0)
 	}
 	return least, least
@@ -98,6 +126,69 @@ func PlanPartitioned(key string, n int, field string) Plan {
 	return Plan{[]string{"XPART", "CREATE", key, strconv.Itoa(n), "BY", field}, effect}
 }
 
+// lostByConvert names the commands that work on an ordinary stream only.
+const lostByConvert = "From then on it refuses XADD with an ID, IFLAST or FENCE; XSETID, XFENCE, XACKADD, XIDMPRECORD and XSCHED SET; " +
+	"ENTRIESREAD and LASTID; RENAME, COPY, DUMP, WATCH and EXPIRE; stream commands in scripts; and reads, XGROUP and DEL in a transaction."
+
+// PlanConvert plans to give an ordinary stream n partitions, among which the value of a field chooses. It finds the usual
+// refusals, but not those for the stream's dead letters.
+func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
+	s, err := c.Stream(key)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan := Plan{Words: []string{"XPART", "CONVERT", key, strconv.Itoa(n), "BY", field}}
+	if p := s.Partitioning; p != nil {
+		plan.Effect = "Changes nothing: the stream has " + Counted(int64(p.Count), "partition") + " already."
+		return plan, nil
+	}
+	groups, err := c.Do("XINFO", "GROUPS", key, "POLICY")
+	if err == nil {
+		err = c.checkConvertible(key, field, &s, groups)
+	}
+	if err != nil {
+		return Plan{}, err
+	}
+	plan.Effect = fmt.Sprintf("Gives the stream %s by %v, for good. It keeps %s and %s. Entries stay in order only for each %[2]v.",
+		Counted(int64(n), "partition"), Text(field), Counted(s.Entries, "entry"), Counted(s.Groups, "group"))
+	var letters []string
+	for _, g := range groups.Elems {
+		if name := Text(Field(g, "dead-letter").Str); name != "" && !slices.Contains(letters, name.String()) {
+			letters = append(letters, name.String())
+		}
+	}
+	plan.Effect += textIf(letters != nil, " Its dead letters in "+strings.Join(letters, ", ")+" are converted too.")
+	plan.Effect += fmt.Sprintf(" MAXLEN and the limits of entries and bytes will count for each partition and for the present entries, so up to %d times as many may stay. ", n+1)
+	plan.Effect += lostByConvert
+	return plan, nil
+}
+
+// checkConvertible returns an error if the stream s, with this reply to XINFO GROUPS POLICY, has state that partitions cannot have.
+func (c *Conn) checkConvertible(key, field string, s *StreamInfo, groups resp.Value) error {
+	ttl, err := c.Do("PTTL", key)
+	if err != nil && !Refused(err, "NOPERM") {
+		return err
+	}
+	cause := ""
+	other := slices.IndexFunc(groups.Elems, func(g resp.Value) bool {
+		by := string(Field(g, "ordered").Str)
+		return by != "" && by != field
+	})
+	switch {
+	case s.Retention.Fence != 0:
+		cause = "a fence"
+	case s.Retention.Compact != "":
+		cause = "COMPACT"
+	case ttl.Int > 0:
+		cause = "a time to live"
+	case other >= 0:
+		cause = fmt.Sprintf("the group %v, which is ordered by another field", Text(Field(groups.Elems[other], "name").Str))
+	default:
+		return nil
+	}
+	return fmt.Errorf("the stream %v cannot be converted, because it has %s", Text(key), cause)
+}
+
 // PlanScale plans to give a partitioned stream n partitions.
 func (c *Conn) PlanScale(key string, n int) (Plan, error) {
 	s, err := c.Stream(key)
@@ -105,7 +196,7 @@ func (c *Conn) PlanScale(key string, n int) (Plan, error) {
 		return Plan{}, err
 	}
 	if s.Partitioning == nil {
-		return Plan{}, fmt.Errorf("the stream %v has no partitions, and cannot get any: millrace stream create makes a new one", Text(key))
+		return Plan{}, fmt.Errorf("the stream %v has no partitions: millrace stream convert gives it some", Text(key))
 	}
 	plan, now := Plan{Words: []string{"XPART", "SCALE", key, strconv.Itoa(n)}}, s.Partitioning.Count
 	switch {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,14 +19,14 @@ func (v *view) partitions(p *admin.Partitioning, group *admin.Text) {
 		s.Head[3].Text = "Lag"
 	}
 	var failure error // each further partition would fail alike, or wait as long
-	for _, part := range pageOf(v, s, p.Partitions) {
+	for _, part := range pageOf(v, s, p.WithOrigin()) {
 		lag, pending := int64(admin.Unknown), int64(admin.Unknown)
 		if failure == nil {
 			lag, pending, failure = v.partitionLag(string(part.Name), group)
 		}
 		s.row(text(part.Number), number(int64(part.Shard)), number(part.Entries), figure(countText(lag)), figure(countText(pending)), number(part.WaitingGroups))
 	}
-	if len(p.Partitions) <= pageRows {
+	if len(p.WithOrigin()) <= pageRows {
 		s.Links = nil
 	}
 	if admin.Refused(failure, "NOPERM") {
@@ -61,11 +62,22 @@ func (v *view) partitionLag(name string, group *admin.Text) (lag, pending int64,
 	return lag, pending, nil
 }
 
-// partitionColumn says whether the entries of a stream are shown with their partitions.
-type partitionColumn bool
+// partitionColumn says whether the entries of a stream are shown with their partitions. It is empty if not, and the cut if the
+// stream has an origin. It is also the parameter that passes this on to the events of a tail.
+type partitionColumn string
+
+// withoutOrigin is the partitionColumn of any other partitioned stream.
+const withoutOrigin = "true"
+
+func newPartitionColumn(cut string, partitioned bool) partitionColumn {
+	if !partitioned {
+		return ""
+	}
+	return partitionColumn(cmp.Or(cut, withoutOrigin))
+}
 
 func (shown partitionColumn) head() []heading {
-	if !shown {
+	if shown == "" {
 		return entryHead()
 	}
 	columns := entryHead("Partition")
@@ -73,20 +85,16 @@ func (shown partitionColumn) head() []heading {
 	return columns
 }
 
-// param passes the choice on to the events of a tail.
-func (shown partitionColumn) param() string {
-	if !shown {
-		return ""
-	}
-	return "true"
-}
-
 // cells returns the cell for the partition of an entry, which its ID tells.
 func (shown partitionColumn) cells(e *admin.Entry) []cell {
-	if !shown {
+	if shown == "" {
 		return nil
 	}
 	_, after, _ := strings.Cut(e.ID, "-")
 	seq, _ := strconv.ParseUint(after, 10, 64) // the node has made the ID
-	return []cell{{Text: fmt.Sprint(partition.OfSeq(seq)), Label: "Partition", Class: "partition"}}
+	number := partition.OfSeq(seq)
+	if shown != withoutOrigin && admin.CompareIDs(e.ID, string(shown)) <= 0 {
+		number = partition.OriginNumber
+	}
+	return []cell{{Text: fmt.Sprint(number), Label: "Partition", Class: "partition"}}
 }

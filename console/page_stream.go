@@ -46,7 +46,10 @@ func streamPage(v *view) error {
 	v.streamTabs(key)
 	v.Actions = append([]link{{Text: "Export", Href: href("export", "key", key)}}, v.offer(args{"key": key}, "produce", "trim", "delete-stream")...)
 	var entries *section
-	column := partitionColumn(info.Partitioning != nil)
+	var column partitionColumn
+	if p := info.Partitioning; p != nil {
+		column = newPartitionColumn(p.Cut, true)
+	}
 	if !v.poll {
 		entries = v.add(&section{ID: "entries", Head: column.head(), Empty: "No entries were found."})
 	}

@@ -40,8 +40,8 @@ func tailPage(v *view) error {
 	case len(newest) > 0:
 		after = newest[0].ID
 	}
-	column := partitionColumn(v.conn.Partitioned(key))
-	s := v.add(&section{ID: "tail", Head: column.head(), Tail: href("tail/events", "key", key, "after", after, "partitions", column.param())})
+	column := newPartitionColumn(v.conn.Cut(key))
+	s := v.add(&section{ID: "tail", Head: column.head(), Tail: href("tail/events", "key", key, "after", after, "partitions", string(column))})
 	if unread != nil {
 		s.warn("Only new entries are shown. " + sentence(unread))
 	}
@@ -66,7 +66,7 @@ func (s *server) serveTail(v *view) {
 	}
 	defer v.conn.Close()
 	v.w.Header().Set("Content-Type", "text/event-stream")
-	key, after, column := v.param("key"), v.param("after"), partitionColumn(v.param("partitions") != "")
+	key, after, column := v.param("key"), v.param("after"), partitionColumn(v.param("partitions"))
 	browser := http.NewResponseController(v.w)
 	_ = browser.SetReadDeadline(time.Time{}) // otherwise the limit for reading the request would end it
 	for browser.Flush() == nil {

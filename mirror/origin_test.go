@@ -19,7 +19,7 @@ func TestMirrorFollowsConvert(t *testing.T) {
 		a.ok(a.Run("XGROUP CREATE s g 0 MKSTREAM"))
 		a.ok(a.Run("XADD s 1-1 k 0"))
 		if early {
-			f.rounds(3)
+			f.catchUp()
 		}
 		copied, _ := Feed(b.feed).head(t.Context(), []byte("s"))
 		a.ok(a.Run("XADD s 1-2 k 1"))

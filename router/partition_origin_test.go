@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -59,11 +60,9 @@ func TestBlockedReadersAcrossConvert(t *testing.T) {
 		c.send(line)
 		readers = append(readers, c)
 	}
-	eventually(t, "all readers wait", func() bool {
-		g.r.mu.Lock()
-		defer g.r.mu.Unlock()
-		return g.r.blocked == len(readers)
-	})
+	for c := g.dial(); !strings.Contains(c.do("INFO clients"), "blocked_clients:4"); {
+		runtime.Gosched()
+	}
 	g.admin.want("XPART CONVERT orders 4 BY k", "+OK")
 	id := g.admin.ids(adds(0, 1, false))[0]
 	for i, c := range readers {

@@ -22,7 +22,7 @@ import (
 func streamCommand() *cobra.Command {
 	var o operator
 	var q admin.Query
-	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
+	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamConvertCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
 		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
 			return printListing(&o, in, q, in.Streams, columns.StreamsFor)
 		}), &q, "entries, bytes, rate, groups, lag, pending or age"),

@@ -23,8 +23,29 @@ func streamCreateCommand() *cobra.Command {
 		return admin.PlanPartitioned(in.args[0], partitions, admin.ParseText(field)), nil
 	})
 	cmd.Example = "  millrace stream create orders --partitions 12 --by customer"
-	cmd.Flags().IntVar(&partitions, "partitions", 0, "`number` of partitions, 1 to 256 (required); four for each node are a good start")
-	cmd.Flags().StringVar(&field, "by", "", "`field` whose value chooses the partition of an entry (required)")
+	addPartitionFlags(cmd, &partitions, &field)
+	return cmd
+}
+
+func addPartitionFlags(cmd *cobra.Command, partitions *int, field *string) {
+	cmd.Flags().IntVar(partitions, "partitions", 0, "`number` of partitions, 1 to 256 (required); four for each node are a good start")
+	cmd.Flags().StringVar(field, "by", "", "`field` whose value chooses the partition of an entry (required)")
+}
+
+func streamConvertCommand() *cobra.Command {
+	var o operator
+	partitions, field := 0, ""
+	cmd := o.change("convert STREAM", "Give an ordinary stream partitions while it is in use; this cannot be undone", true, func(in *invocation) (admin.Plan, error) {
+		if field == "" || !in.cmd.Flags().Changed("partitions") {
+			return admin.Plan{}, usageError("--partitions and --by are required")
+		}
+		if err := admin.CheckPartitions(partitions); err != nil {
+			return admin.Plan{}, usageError("--partitions: %v", err)
+		}
+		return in.PlanConvert(in.args[0], partitions, admin.ParseText(field))
+	})
+	cmd.Example = "  millrace stream convert orders --partitions 12 --by customer --dry-run"
+	addPartitionFlags(cmd, &partitions, &field)
 	return cmd
 }
 
@@ -47,7 +68,7 @@ func (o *operator) printPartitions(in *invocation, p *admin.Partitioning) error 
 		return nil
 	}
 	fmt.Fprintln(in.out)
-	return printRows(o, in.out, p.Partitions, columns.Of[admin.Partition]{Head: "#PARTITION,NAME,#SHARD,#ENTRIES,#WAITING GROUPS", Row: func(p admin.Partition) []any {
+	return printRows(o, in.out, p.WithOrigin(), columns.Of[admin.Partition]{Head: "#PARTITION,NAME,#SHARD,#ENTRIES,#WAITING GROUPS", Row: func(p admin.Partition) []any {
 		return []any{p.Number, p.Name, p.Shard, p.Entries, p.WaitingGroups}
 	}})
 }

@@ -90,6 +90,7 @@ var (
 		"idmp":              {migrationPage, notExported, "idempotent IDs"},
 		"ordered":           {exportPage, "An RDB file has no place for ORDERED", "order of groups"},
 		"partitions":        {exportPage, becomesOrdinary, "become ordinary ones"},
+		"converted":         {exportPage, becomesOrdinary, "become ordinary ones"},
 		"partitioned-queue": {migrationPage, notExported, "retry policies"},
 		"local-limit":       {migrationPage, notLocal, notLocal},
 		"cold-partitions":   {exportPage, becomesOrdinary, "become ordinary ones"},
@@ -103,6 +104,7 @@ var (
 		"script":            lostScripts,
 		"pattern":           {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
 		"partitions":        {exportPage, notScanned, "left out: partitioned streams"},
+		"converted":         {exportPage, notScanned, "left out: partitioned streams"},
 		"partitioned-queue": {exportPage, notScanned, "left out: partitioned streams"},
 		"local-limit":       {migrationPage, notLocal, notLocal},
 		"cold-partitions":   {exportPage, notScanned, "left out: partitioned streams"},
@@ -130,7 +132,7 @@ var moves = []move{
 	{name: "lines", move: byLines, loses: lostByLines},
 	{
 		name: "scan", move: byScan, loses: lostByScan, losesIfCold: lostByColdScan,
-		leavesOut: []string{"partitions", "partitioned-queue", "cold-partitions", "ordered"},
+		leavesOut: []string{"partitions", "converted", "partitioned-queue", "cold-partitions", "ordered"},
 	},
 }
 

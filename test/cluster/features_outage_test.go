@@ -117,6 +117,14 @@ var outages = map[string]outage{
 			until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,[-\d]+,k,a,n,4
 			XRANGE KEY - + => [-\d]+,k,a,n,4`,
 	},
+	"converted": {
+		during: `XRANGE KEY - + => COLD
+			XREADGROUP GROUP workers ann STREAMS KEY > => COLD
+			XLEN KEY => 3`,
+		dropped: `XADD KEY * k a n 4
+			until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,[-\d]+,k,a,n,4
+			XRANGE KEY - + => [-\d]+,k,a,n,4`,
+	},
 	"partitioned-queue": {
 		during: `XREADGROUP GROUP workers ann STREAMS KEY > => COLD
 			XRANGE DEAD - + => COLD

@@ -307,6 +307,23 @@ var features = []feature{
 			XLEN DEAD => 1`,
 	},
 	{
+		// The origin has two entries that the group has yet to read, so the group waits in partition 1.
+		name: "converted", partitioned: true,
+		before: `XADD KEY 1-1 k a n 1
+			XADD KEY 1-2 k d n 2
+			XGROUP CREATE KEY workers 0 ORDERED k
+			XPART CONVERT KEY 2 BY k
+			XADD KEY * k a n 3 => \d+-1`,
+		shows: `XPART INFO KEY => field,k,version,1,state,ready,.*,origin,number,256,.*,length,2,.*,cut,1-2
+			XLEN KEY => 3`,
+		works: `until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-1,k,a,n,1,1-2,k,d,n,2
+			XREADGROUP GROUP workers ann STREAMS KEY > => ()
+			XACK KEY workers 1-1 1-2 => 2
+			until XREADGROUP GROUP workers ann STREAMS KEY > => KEY,\d+-1,k,a,n,3`,
+		remains: `XRANGE KEY - + => 1-1,k,a,n,1,1-2,k,d,n,2,\d+-1,k,a,n,3
+			XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => KEY,1-1,k,a,n,1`,
+	},
+	{
 		name: "local-limit", cold: true,
 		before: `XCFGSET KEY LOCAL-MAXBYTES 1mb
 			XADD KEY 4-0 v BIG

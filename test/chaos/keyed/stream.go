@@ -20,6 +20,7 @@ type Stream struct {
 	m    *Model
 
 	// sizes are the numbers of partitions that were asked for, the oldest first; nil for an ordinary stream.
+	// They begin with 0 if it is converted.
 	// The stream is known to have reached sizes[reached].
 	sizes   []int
 	reached int
@@ -71,14 +72,17 @@ func (s *Stream) violated(invariant, format string, args ...any) {
 	s.m.problems.Add(invariant, "%s: "+format, append([]any{s.Name}, args...)...)
 }
 
-// Scaling records that a SCALE is about to be sent.
+// Scaling records that a SCALE, or the CONVERT of an ordinary stream, is about to be sent.
 func (s *Stream) Scaling(partitions int) {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
+	if s.sizes == nil {
+		s.sizes = []int{0}
+	}
 	s.sizes = append(s.sizes, partitions)
 }
 
-// Scaled records that the last SCALE has answered OK.
+// Scaled records that the last SCALE or CONVERT has answered OK.
 func (s *Stream) Scaled() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
@@ -149,7 +153,7 @@ func (w *Write) found(id check.ID) {
 	} else if !w.horizon.Less(id) {
 		s.violated("K3", "a write got %v, though a read had returned %v before it began", id, w.horizon)
 	}
-	if s.sizes == nil {
+	if s.sizes == nil || s.sizes[w.firstSize] == 0 { // an ordinary stream may give any ID
 		return
 	}
 	possible := s.sizes[w.firstSize:]

@@ -15,8 +15,6 @@ import (
 const (
 	// keyField is the field of an entry's key.
 	keyField = "k"
-	// firstPartitions is the number of partitions at the start of an era.
-	firstPartitions = 2
 	// ledgerCount is the number of ordinary streams that only transactions add to.
 	ledgerCount = 3
 	// keyedIdmpSeconds outlasts a clock that jumps by an hour.
@@ -25,15 +23,15 @@ const (
 	lagTime = 700 * time.Millisecond
 )
 
-// laterPartitions are the numbers of partitions that an era scales to.
-var laterPartitions = []int{4, 12}
+// laterPartitions are the numbers of partitions that an era converts to, and then scales to.
+var laterPartitions = []int{2, 4, 12}
 
 // keyedLoad is the part of an era that package keyed checks.
 type keyedLoad struct {
 	*Era
 	model *keyed.Model
 
-	orders  *keyed.Stream   // partitioned
+	orders  *keyed.Stream   // ordinary at first, and then partitioned
 	jobs    *keyed.Stream   // ordinary
 	ledgers []*keyed.Stream // in different shards
 
@@ -60,13 +58,13 @@ func (k *keyedLoad) streams() []*keyed.Stream {
 // newKeyedLoad creates the streams and groups of an era. The two ordered groups take turns in having a retry policy.
 func (e *Era) newKeyedLoad(ctx context.Context) (*keyedLoad, error) {
 	k := &keyedLoad{Era: e, model: keyed.New(e.env.Book.Problems, &e.verdicts.Keyed)}
-	named := func(kind string, i, partitions int) *keyed.Stream {
+	named := func(kind string, i int) *keyed.Stream {
 		shard := e.env.Slots[(e.number+i)%len(e.env.Slots)]
-		return k.model.NewStream(e.env.name(fmt.Sprintf("%s-%d-%d", kind, e.number, i), shard), partitions)
+		return k.model.NewStream(e.env.name(fmt.Sprintf("%s-%d-%d", kind, e.number, i), shard), 0)
 	}
-	k.orders, k.jobs = named("orders", 0, firstPartitions), named("jobs", 0, 0)
+	k.orders, k.jobs = named("orders", 0), named("jobs", 0)
 	for i := range ledgerCount {
-		k.ledgers = append(k.ledgers, named("ledger", i+1, 0))
+		k.ledgers = append(k.ledgers, named("ledger", i+1))
 	}
 	k.billing = &team{Group: k.orders.NewGroup("billing", true), size: 3, retries: e.number%2 == 1}
 	k.audit = &team{Group: k.orders.NewGroup("audit", false), size: 1}
@@ -85,7 +83,7 @@ func (e *Era) newKeyedLoad(ctx context.Context) (*keyedLoad, error) {
 
 // setup returns the commands that create the streams and groups.
 func (k *keyedLoad) setup() [][]string {
-	commands := [][]string{{"XPART", "CREATE", k.orders.Name, strconv.Itoa(firstPartitions), "BY", keyField}}
+	var commands [][]string
 	for _, t := range k.teams() {
 		create := []string{"XGROUP", "CREATE", t.Stream.Name, t.Name, "0", "MKSTREAM"}
 		if t.Ordered {
@@ -121,7 +119,7 @@ func (k *keyedLoad) run(writer, reader func(func(context.Context, uint64))) {
 	}
 }
 
-// scale scales the partitioned stream at even intervals of the era. The plain group lags at each SCALE and the ordered one
+// scale converts and then scales the stream at even intervals of the era. The plain group lags at each change and the ordered one
 // at the last, so that a new partition which does not wait for its parent delivers a key out of order.
 func (k *keyedLoad) scale(ctx context.Context, id uint64) {
 	s := k.env.session(id, int(id))
@@ -133,7 +131,11 @@ func (k *keyedLoad) scale(ctx context.Context, id uint64) {
 		k.billing.resting.Store(i == len(laterPartitions)-1)
 		sleep(ctx, lagTime)
 		k.orders.Scaling(n)
-		r, err := k.ask(ctx, s, "XPART", "SCALE", k.orders.Name, strconv.Itoa(n))
+		change := []string{"XPART", "SCALE", k.orders.Name, strconv.Itoa(n)}
+		if i == 0 {
+			change = []string{"XPART", "CONVERT", k.orders.Name, strconv.Itoa(n), "BY", keyField}
+		}
+		r, err := k.ask(ctx, s, change...)
 		if r.isError() {
 			k.env.Book.Add("reply", "%v", err)
 		}

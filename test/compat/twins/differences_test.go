@@ -23,10 +23,12 @@ var differences = []struct{ function, page, words string }{
 	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
 	{"nextOrAwait", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
-	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT or delayed entries"},
+	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT"},
+	{"convertLetters", "reference/partitions.md", "A stream of letters that no group names stays ordinary"},
+	{"keepConsumers", "reference/partitions.md", "Consumers that have read nothing since the CONVERT go with it"},
 	{"scaleLetters", "reference/partitions.md", "If `orders` has scaled while no group named the stream, scale that one too"},
 	{"teachLayout", "reference/partitions.md", "Until a node has learnt of the SCALE, such an XADD gets `TRYAGAIN`"},
-	{"tryCompact", "reference/partitions.md", "COMPACT in turn is refused while the stream has entries from before its last SCALE"},
+	{"tryCompact", "reference/partitions.md", "COMPACT in turn is refused while the stream has entries from before its CONVERT or its last SCALE"},
 	{"countLag", "reference/partitions.md", "Its `lag` is counted where Redis has none"},
 	{"lag", "how-to/retention.md", "If the position is inside a cold block, all entries of that block count"},
 	{"lag", "reference/queues.md", "Parked entries count in `lag`, deleted ones until their turn comes"},
@@ -95,12 +97,37 @@ func (p *program) deletable(names, refs []string) []string {
 	return names
 }
 
-// mayScale reports whether SCALE is allowed, and checks the refusal if it is not.
+// mayScale reports whether SCALE or CONVERT is allowed, and checks the refusal if it is not.
 func (p *program) mayScale() bool {
-	if w := p.twins[1]; p.compacted && !strings.Contains(string(w.do("XPART", "SCALE", w.stream, "216").Str), "COMPACT") {
-		w.fatalf("SCALE is not refused for COMPACT")
+	w := p.twins[1]
+	words := []string{"XPART", "SCALE", w.stream, "216"}
+	if !w.partitioned {
+		words = []string{"XPART", "CONVERT", w.stream, "2", "BY", "k"}
+	}
+	if p.compacted && !strings.Contains(string(w.do(words...).Str), "COMPACT") {
+		w.fatalf("%s is not refused for COMPACT", words[1])
 	}
 	return !p.compacted
+}
+
+// convertLetters converts a stream of dead letters that no group names, or deletes it if it is empty.
+func (p *program) convertLetters(w *twin) {
+	switch {
+	case p.groups["retries"] != nil:
+	case w.must("XLEN", w.letters()).Int == 0:
+		w.must("DEL", w.letters())
+	default:
+		w.must("XPART", "CONVERT", w.letters(), strconv.Itoa(p.partitions), "BY", "k")
+	}
+}
+
+// keepConsumers makes the consumers of a converted twin known to all its partitions.
+func (p *program) keepConsumers(w *twin) {
+	for group := range p.groups {
+		for _, c := range w.must("XINFO", "CONSUMERS", w.stream, group).Elems {
+			w.must("XGROUP", "CREATECONSUMER", w.stream, group, string(admin.Field(c, "name").Str))
+		}
+	}
 }
 
 // scaleLetters gives a stream of dead letters that no group names the partitions of its source.

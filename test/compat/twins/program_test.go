@@ -20,6 +20,7 @@ type program struct {
 	twins []*twin // the first is ordinary and local, the second partitioned and local
 
 	partitions int
+	converts   bool // each stream begins as an ordinary one, and its first scale is a CONVERT
 	scaled     bool // since the stream was created
 	strays     bool // XREPLAY may have added an entry to a partition that no longer has its key
 	compacted  bool
@@ -56,14 +57,14 @@ var steps = []step{
 }
 
 func newProgram(t *testing.T, s *site, rng *rand.Rand, number uint64) *program {
-	p := &program{t: t, site: s, rng: rng, partitions: 1 + rng.IntN(3)}
+	p := &program{t: t, site: s, rng: rng, partitions: 1 + rng.IntN(3), converts: number%2 == 1}
 	kinds := []string{"ordinary", "partitioned", "ordinary-cold", "partitioned-cold"}
 	if number%3 == 2 { // this program may use what tiering excludes
 		kinds = kinds[:2]
 	}
 	conns := s.connect(t)
 	for i, kind := range kinds {
-		p.twins = append(p.twins, &twin{t: t, site: s, conns: conns, stream: fmt.Sprint(kind, ":", number), partitioned: i%2 == 1, cold: i >= 2})
+		p.twins = append(p.twins, &twin{t: t, site: s, conns: conns, stream: fmt.Sprint(kind, ":", number), grows: i%2 == 1, cold: i >= 2})
 	}
 	return p
 }
@@ -77,6 +78,9 @@ func (p *program) run(n int) {
 		urn = append(urn, slices.Repeat([]step{s}, s.weight)...)
 	}
 	plan := slices.Repeat([]func(*program){(*program).cool, (*program).scale, (*program).split}, 2)
+	if p.converts {
+		plan = append(plan, (*program).scale)
+	}
 	for range n {
 		plan = append(plan, oneOf(p, urn...).run)
 	}
@@ -150,7 +154,7 @@ func (p *program) create() {
 	p.groups, p.idempotent, p.scaled, p.strays, p.compacted = map[string]*group{}, nil, false, false, false
 	for _, w := range p.twins {
 		w.forget()
-		if w.partitioned {
+		if w.partitioned = w.grows && !p.converts; w.partitioned {
 			w.must("XPART", "CREATE", w.stream, strconv.Itoa(p.partitions), "BY", "k")
 		} else {
 			w.must("XGROUP", "CREATE", w.stream, "maker", "0", "MKSTREAM")
@@ -166,7 +170,7 @@ func (p *program) create() {
 
 // recreate deletes the stream, and sometimes leaves its dead letters to the next one.
 func (p *program) recreate() {
-	keepsLetters := p.rng.IntN(2) == 0
+	keepsLetters := p.rng.IntN(2) == 0 && !p.converts // an ordinary stream cannot send letters to a partitioned one
 	if p.rng.IntN(3) > 0 {
 		return
 	}
@@ -193,10 +197,14 @@ func (p *program) scale() {
 	if !p.mayScale() {
 		return
 	}
-	p.partitions *= oneOf(p, 2, 2, 3)
+	if p.twins[1].partitioned {
+		p.partitions *= oneOf(p, 2, 2, 3)
+	}
 	for _, w := range p.twins {
 		if w.partitioned {
 			w.must("XPART", "SCALE", w.stream, strconv.Itoa(p.partitions))
+		} else if w.grows {
+			p.convert(w)
 		}
 	}
 	p.scaled = true
@@ -206,12 +214,23 @@ func (p *program) scale() {
 	p.site.total.scales.Add(1)
 }
 
+// convert gives a twin its first partitions.
+func (p *program) convert(w *twin) {
+	w.must("XPART", "CONVERT", w.stream, strconv.Itoa(p.partitions), "BY", "k")
+	w.partitioned = true
+	p.convertLetters(w)
+	p.keepConsumers(w)
+}
+
 func (p *program) split() {
 	w := p.twins[len(p.twins)-1]
 	p.site.split(w, oneOf(p, append(w.partitionNames(), w.stream)...))
 }
 
 func (w *twin) partitionNames() (names []string) {
+	if !w.partitioned {
+		return nil
+	}
 	for _, part := range admin.Field(w.must("XPART", "INFO", w.stream), "partitions").Elems {
 		names = append(names, string(admin.Field(part, "name").Str))
 	}

@@ -23,6 +23,7 @@ type twin struct {
 	conns       []*admin.Conn // used in turn
 	stream      string
 	partitioned bool
+	grows       bool // it is partitioned, or is to be converted
 	cold        bool
 	history     []string // all commands, with their replies
 
