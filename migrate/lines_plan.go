@@ -160,12 +160,15 @@ func (l *linesLoader) checkLink(key, to string, replacedSource bool) error {
 	if planned != nil && (!bytes.Equal(planned.layout.Field, want.Field) || !slices.Equal(planned.layout.Salts, want.Salts)) {
 		return errUnfitLetters
 	}
+	if planned != nil && source.layout.HasOrigin() && !planned.layout.HasOrigin() {
+		return errUnfitLetters
+	}
 	exists, err := l.target.do("EXISTS", to)
 	if err == nil && exists.Int == 0 { // DEAD-LETTER creates it, if the names of its partitions are free
 		return l.probeRestore(to, emptyDefinition(want))
 	}
 	if err == nil && planned == nil {
-		err = l.checkPartitionsOf(&want)
+		err = l.checkPartitionsOf(&want, source.layout.HasOrigin())
 	}
 	if err != nil || replacedSource {
 		return err
@@ -185,9 +188,13 @@ func emptyDefinition(l partition.Layout) []byte {
 	return p.Definition(empty.Stream, "", make([]uint64, l.Len()))
 }
 
-// checkPartitionsOf returns an error unless the target has a stream of letters with the name, the field and the salts of want.
-func (im *Import) checkPartitionsOf(want *partition.Layout) error {
+// checkPartitionsOf returns an error unless the target has a stream of letters with the name, the field and the salts of want,
+// and with an origin if it needs one.
+func (im *Import) checkPartitionsOf(want *partition.Layout, needsOrigin bool) error {
 	about, err := im.target.do("XPART", "INFO", string(want.Name))
+	if err == nil && needsOrigin && admin.Field(about, "origin").IsNull() {
+		return errUnfitLetters
+	}
 	if err != nil && !admin.Refused(err, "ERR not a partitioned stream") {
 		return err
 	}

@@ -27,8 +27,18 @@ func TestMirrorFollowsConvert(t *testing.T) {
 		a.add("s", 5)
 		a.grow("s", 4)
 		a.add("s", 5)
+		l := a.layout("s")
+		name := l.OriginName()
+		f.onWrite = func() {
+			for p := range l.Len() {
+				newer, _ := Feed(b.feed).head(t.Context(), l.NameOf(p))
+				if older, _ := Feed(b.feed).head(t.Context(), name); newer.Length > 0 && older.Length < 2 {
+					t.Errorf("partition %d has entries before the origin is whole", p)
+				}
+			}
+		}
 		f.catchUp("s")
-		name := a.layout("s").OriginName()
+		f.onWrite = nil
 		origin, _ := Feed(b.feed).head(t.Context(), name)
 		if origin.Length != 2 || early && (copied.Number == 0 || origin.Number != copied.Number) || f.verify() != "map[s:equal]" {
 			t.Fatalf("the copy %+v has become %+v, and verify says %s", copied, origin, f.verify())

@@ -20,10 +20,39 @@ func TestNames(t *testing.T) {
 	if root, p, ok := ParseName([]byte("{p255.41}{orders}:dead")); string(root) != "{orders}:dead" || p != 255 || !ok {
 		t.Errorf("got %q, %d, %v", root, p, ok)
 	}
-	for _, name := range []string{"orders", "{p7}orders", "{p07.1}orders", "{p256.1}orders", "{p7.41", "{p+7.41}orders"} {
+	for _, name := range []string{"orders", "{p7}orders", "{p07.1}orders", "{p257.1}orders", "{p7.41", "{p+7.41}orders"} {
 		if _, _, ok := ParseName([]byte(name)); ok {
 			t.Errorf("%q counts as a partition", name)
 		}
+	}
+}
+
+// OriginSalt ends only if some salt leads to the slot.
+func TestEachSlotHasAnOriginSalt(t *testing.T) {
+	slots := make(map[uint16]bool)
+	for salt := uint32(0); len(slots) < kv.Slots; salt++ {
+		if salt == 2_000_000 {
+			t.Fatalf("only %d slots have a salt", len(slots))
+		}
+		slots[kv.Slot(Name(nil, OriginNumber, salt))] = true
+	}
+}
+
+func TestOrigin(t *testing.T) {
+	l := *orders
+	l.Origin = &Origin{Salt: OriginSalt(l.Name), CutMS: 5, CutSeq: 2, Tickets: 30}
+	if got, err := DecodeLayout(l.Append(nil)); err != nil || !reflect.DeepEqual(got, &l) || kv.Slot(l.NameOf(12)) != kv.Slot(l.Name) {
+		t.Errorf("the layout comes back as %+v, %v, with the origin %s", got, err, l.NameOf(12))
+	}
+	holders := func() []int {
+		return []int{l.OfID(4, 9), l.OfID(5, 2), l.OfID(5, 3), l.OfID(6, 1256), l.OfTicket(30), l.OfTicket(1007), l.Holders()}
+	}
+	if got := holders(); !slices.Equal(got, []int{12, 12, 3, 12, 12, 7, 13}) {
+		t.Errorf("with the origin: %v", got)
+	}
+	l.Origin.Gone = true
+	if got := holders(); !slices.Equal(got, []int{9, 2, 3, 4, 6, 7, 12}) {
+		t.Errorf("after it: %v", got)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
 )
@@ -35,6 +36,7 @@ func TestPartitionIDs(t *testing.T) {
 
 func TestPartitionDelays(t *testing.T) {
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.Three)
 	l := partitioned(r, "s", 2)
 	expectLines(r, `
 		@1.1 XADD {p1.0}s IDMP p 1 DELAY 10 * k b => "@1000010-1"
@@ -53,6 +55,8 @@ func TestPartitionDelays(t *testing.T) {
 	expectLines(r, `
 		XRANGE {p1.0}s (1000020-1 + => [["1000020-1001", ["k", "b"]], ["1000020-2001", ["k", "b"]]]
 		XRANGE {p0.0}s - + => [["1000010-0", ["k", "d"]]]`)
+	r.State.SetLevel(level.Four)
+	expectLines(r, `@1.1 XADD {p1.0}s DELAY 10 * k b => "@1000020-2001"`)
 }
 
 func TestKnownAfterScale(t *testing.T) {

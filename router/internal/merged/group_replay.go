@@ -41,6 +41,9 @@ func xreplay(r *Request) ([]byte, error) {
 		return nil, fanout.Refusal(refusal.Str)
 	}
 	dead, err := r.layoutOfLetters()
+	if err == nil && dead != nil && dead.HasOrigin() && !r.Layout.HasOrigin() {
+		_, err = r.emptyPages() // no partition is asked about some IDs, and the layout may be out of date
+	}
 	if err != nil {
 		return nil, err
 	}
