@@ -12,6 +12,7 @@ import (
 )
 
 // Only RESTORE can give an ordered group its pending and parked entries. Anywhere else, the group goes back before the oldest of them.
+// A fair group counts as ordered here.
 
 // rewound is the kind of the Count of streams with a group that has gone back.
 const rewound = "streams whose groups get all entries from their oldest unacknowledged one on"
@@ -25,11 +26,23 @@ const (
 
 func isOrdered(g rdb.Group) bool { return g.Order != nil }
 
-// isOrderedRow is isOrdered for a row of XINFO GROUPS key POLICY.
-func isOrderedRow(row resp.Value) bool { return field(row, "ordered") != "" }
+// orderOption returns the option of XGROUP CREATE that has given g its order, as XINFO names it. Only a fair group has KEY-PENDING.
+func orderOption(g *rdb.Group) string {
+	if streams.RetryOf(g).Options["key-pending"] != "" {
+		return "fair"
+	}
+	return "ordered"
+}
 
-// sameOrder reports whether two such rows have the same ORDERED, or none.
-func sameOrder(a, b resp.Value) bool { return field(a, "ordered") == field(b, "ordered") }
+// isOrderedRow is isOrdered for a row of XINFO GROUPS key POLICY.
+func isOrderedRow(row resp.Value) bool {
+	return field(row, "ordered") != "" || field(row, "fair") != ""
+}
+
+// sameOrder reports whether two such rows have the same ORDERED or FAIR, or none.
+func sameOrder(a, b resp.Value) bool {
+	return field(a, "ordered") == field(b, "ordered") && field(a, "fair") == field(b, "fair")
+}
 
 // orders reports whether the stream has an ordered group with a name.
 func (s settings) orders(group string) bool {

@@ -15,7 +15,7 @@ import (
 var limitOptions = []string{"trim-maxlen", "trim-maxbytes", "trim-maxage", "full-bytes"}
 
 // groupOptions are the options of XGROUP CFGSET, as XINFO names them.
-var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-letter", "dead-pause", "filter", "paused"}
+var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-letter", "dead-pause", "filter", "paused", "max-pending", "rate", "key-pending"}
 
 // withoutLocal is the kind of the Count of streams that have a local limit at the source. A copy without one needs more disk.
 const withoutLocal = "streams whose local limits are not copied"

@@ -217,7 +217,7 @@ func (streamType) build(b *builder, k *fileKey) {
 	for _, g := range s.Groups {
 		create := []string{"XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM"}
 		if g.Order != nil { // rewindOrdered has taken its pending entries
-			create = append(create, "ORDERED", string(g.Order.Field))
+			create = append(create, orderOption(&g), string(g.Order.Field))
 		}
 		b.add(create...)
 		for _, c := range g.Consumers {

@@ -236,7 +236,7 @@ func (im *Import) compareOptions(k *fileKey) error {
 		here.number("scheduled") == int64(len(s.Scheduled)) && len(here.groups) == len(s.Groups)
 	for i := 0; same && i < len(s.Groups); i++ {
 		g := &s.Groups[i]
-		same = has(here.groups[i], streams.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], "ordered") == string(g.Order.Field))
+		same = has(here.groups[i], streams.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], orderOption(g)) == string(g.Order.Field))
 	}
 	if !same {
 		return mismatch("its retention, fence, retry policies, ordered groups or scheduled entries are")

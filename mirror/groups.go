@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -21,6 +22,9 @@ const (
 
 // errOrdered says that all but the ordered groups of a stream is copied.
 var errOrdered = errors.New("its ordered groups are not copied, because they need feature level 3 in this cluster")
+
+// errFair is errOrdered for fair groups.
+var errFair = errors.New("its fair groups are not copied, because they need feature level 4 in this cluster")
 
 // position is the place of a group, as XINFO GROUPS shows it.
 type position struct {
@@ -53,6 +57,9 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 		switch {
 		case !keeps && c.here.IsPartition():
 			lacking = errWaits
+			continue
+		case g.Fair != nil && c.Level() < level.Four:
+			lacking = errFair
 			continue
 		case g.Ordered != nil && c.Level() < level.Three:
 			lacking = errOrdered
@@ -94,7 +101,11 @@ func (c *copier) groupCommands(ctx context.Context, g, have streams.FeedGroup, k
 		return [][]string{words}, nil
 	}
 	commands := [][]string{append(words, orderedWords(g)...)}
-	if options := optionChanges(nil, have.Options, ""); options != nil {
+	kept := maps.Clone(have.Options)
+	if g.Fair == nil {
+		delete(kept, "key-pending")
+	}
+	if options := optionChanges(nil, kept, ""); options != nil {
 		commands = append(commands, append([]string{"XGROUP", "CFGSET", c.name, name}, options...))
 	}
 	return commands, nil
@@ -102,12 +113,15 @@ func (c *copier) groupCommands(ctx context.Context, g, have streams.FeedGroup, k
 
 // sameGroup reports whether two groups agree in all that only XGROUP CREATE sets.
 func sameGroup(a, b streams.FeedGroup) bool {
-	return bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Ordered, b.Ordered) && (a.Ordered == nil) == (b.Ordered == nil)
+	return bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Ordered, b.Ordered) && (a.Ordered == nil) == (b.Ordered == nil) && bytes.Equal(a.Fair, b.Fair)
 }
 
-// orderedWords returns the option of XGROUP CREATE that orders a group like g.
+// orderedWords returns the option of XGROUP CREATE that makes a group ordered or fair like g.
 func orderedWords(g streams.FeedGroup) []string {
-	if g.Ordered == nil {
+	switch {
+	case g.Fair != nil:
+		return []string{"FAIR", string(g.Fair)}
+	case g.Ordered == nil:
 		return nil
 	}
 	return []string{"ORDERED", string(g.Ordered)}

@@ -282,7 +282,7 @@ func (r *round) failed(name string, slot uint16, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case errors.Is(err, errGroups), errors.Is(err, errOrdered):
+	case errors.Is(err, errGroups), errors.Is(err, errOrdered), errors.Is(err, errFair):
 		r.groupsErr = err
 		return
 	case errors.Is(err, errWaits):

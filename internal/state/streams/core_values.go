@@ -32,7 +32,7 @@ var plainForms = map[string]func(value string) (string, error){
 	"FULL-BYTES": PlainSize, "TRIM-MAXBYTES": PlainSize,
 	"LOCAL-MAXBYTES": PlainSize, "LOCAL-MAXAGE": plainDuration,
 	"AT": plainTime, "UNTIL": plainTime,
-	"PAUSED": plainSwitch,
+	"PAUSED": plainSwitch, "RATE": plainRate,
 }
 
 // plainUnit is a unit of a plain value, with its worth in milliseconds or bytes.

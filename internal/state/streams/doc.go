@@ -23,11 +23,11 @@
 //	start with    the family has
 //	core.go       Tx, State and Head; IDs, the keys of records, the list of commands, the due queue
 //	entries.go    adding, reading and deleting entries; blocks, chunks, idempotent IDs, fences
-//	group.go      consumer groups, their commands, blocked reads, filters, lag
+//	group.go      consumer groups, their commands, blocked reads, filters, limits, lag
 //	pending.go    the storage and the indexes of a group's pending entries
 //	retention.go  trims, and the policies by which a stream deletes entries itself
 //	queue.go      retry policies, dead letters, scheduled entries
-//	ordered.go    groups with at most one pending entry for each key
+//	ordered.go    ordered and fair groups, which bound the pending entries of each key
 //	cold.go       entries in a bucket: the manifest, uploads, loaded blocks, garbage
 //	partition.go  roots and partitions: IDs, redirects, changes, and the pieces of merged reads
 //	mirror.go     the two ends of a copy between clusters

@@ -131,6 +131,7 @@ func (p *retryPolicy) options() Options {
 	if p.paused {
 		o["paused"] = "YES"
 	}
+	p.limits.addTo(o)
 	return o
 }
 

@@ -100,7 +100,7 @@ func restorableQueue(s *rdb.Stream) bool {
 		if p.filter != "" {
 			units -= filter.CompileCost(p.filter)
 		}
-		if !ok || units < 0 || p.filterRefusal() != nil || !restorableOrder(&s.Groups[i]) {
+		if !ok || units < 0 || p.filterRefusal() != nil || !restorableOrder(&s.Groups[i], p.limits.keyPending != 0) {
 			return false
 		}
 	}
@@ -168,11 +168,22 @@ func hasOrdered(s *rdb.Stream) bool {
 	return s != nil && slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Order != nil })
 }
 
+// limitsOf returns the limits of a group in a payload. Its KEY-PENDING says that a group with an order is fair.
+func limitsOf(g *rdb.Group) groupLimits {
+	p, _, _ := restoredPolicy(g)
+	return p.limits
+}
+
+// hasLimits reports whether s, which may be nil, has a group with limits.
+func hasLimits(s *rdb.Stream) bool {
+	return s != nil && slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return !limitsOf(&g).none() })
+}
+
 // restorableOrder reports whether commands could have led to the order of g.
-func restorableOrder(g *rdb.Group) bool {
+func restorableOrder(g *rdb.Group, fair bool) bool {
 	o := g.Order
 	if o == nil {
-		return true
+		return !fair
 	}
 	if len(o.Field) == 0 || len(o.Field) > maxOrderedField || len(o.Keys) != idBytes*len(g.Pending) {
 		return false
@@ -188,7 +199,7 @@ func restorableOrder(g *rdb.Group) bool {
 		}
 		last = ID(id)
 	}
-	return len(busy) == len(g.Pending) && !ID(g.Delivered).Less(last)
+	return (fair || len(busy) == len(g.Pending)) && !ID(g.Delivered).Less(last)
 }
 
 // restoreOrder makes g ordered if from is. The entries of h are there already. Parked IDs without an entry are left out.
@@ -222,13 +233,5 @@ func (b busyKeys) restoreParked(entries *entryCursor, id ID) error {
 	if err != nil || !ok {
 		return err
 	}
-	hash := b.hashOf(raw)
-	k, err := b.find(hash)
-	switch {
-	case err != nil:
-		return err
-	case k != nil:
-		return b.park(k, id)
-	}
-	return keyspace.FirstError(b.occupy(hash, id, b.drawRank()), b.list(hash, id))
+	return b.lineUp(b.hashOf(raw), id)
 }

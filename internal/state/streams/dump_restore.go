@@ -96,6 +96,9 @@ func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (re
 		if tx.Level < level.Three && hasOrdered(s) {
 			return &errOrderedLevel, nil
 		}
+		if tx.Level < level.Four && hasLimits(s) {
+			return &errLimitLevel, nil
+		}
 		own, _ := parseRules(s.Policy) // restorable has checked it
 		refusal, err = tx.refuseCompacted(name, string(s.Compact), &policy{own: own})
 	}

@@ -136,6 +136,7 @@ type readLimit struct {
 	memory   int   // bytes of memory that the reply may still take; only XREADGROUP counts them
 	skips    int   // units for entries that the call may still pass over, and for filters
 	examined int   // entries of ordered groups so far; see maxExamined
+	probed   int   // units of their probes so far; see probeUnits
 
 	passed  *cold.Miss // of the first cold entry that an XREADGROUP has passed over; see cold_pass.go
 	dropped bool       // whether it has dropped maxGoneRetries pending entries

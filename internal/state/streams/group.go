@@ -30,6 +30,8 @@ import (
 //  2. In an ordered group, parked entries whose keys have become free (ordered.go).
 //  3. New entries. The position moves over each one, also if the group's filter rejects it (group_filter.go).
 //
+// The limits of a group may end the reply early (group_limits.go), and the last two sources take turns (ordered_turns.go).
+//
 // No command waits. A blocked XREADGROUP is kept by the shard, which asks Blocked.Ready when a command has touched the
 // stream (group_blocked.go). So a change that may give a blocked consumer an entry calls Tx.TouchKey.
 //
@@ -56,7 +58,8 @@ import (
 //	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
 //
-// 32 is added to the version if a groupWait (partition_wait.go) follows, and 64 if localBounds (cold_pass.go) follow at the end.
+// 32 is added to the version if a groupWait (partition_wait.go) follows, 64 if localBounds (cold_pass.go) follow that, and 128 if
+// keyTurns (ordered_turns.go) follow at the end.
 type group struct {
 	name        []byte
 	gid         uint64
@@ -179,6 +182,10 @@ func (g *group) encode() []byte {
 		b[0] |= groupLocal
 		b = g.local.append(b)
 	}
+	if g.ordered() && g.order.turns != (keyTurns{}) {
+		b[0] |= groupTurns
+		b = g.order.turns.append(b)
+	}
 	return b
 }
 
@@ -188,7 +195,8 @@ func decodeGroup(name, b []byte) (*group, error) {
 	v, ordered := v&^groupOrdered, v&groupOrdered != 0
 	v, waits := v&^groupWaits, v&groupWaits != 0
 	v, local := v&^groupLocal, v&groupLocal != 0
-	if v != groupVersion && v != groupVersionMore {
+	v, turns := v&^groupTurns, v&groupTurns != 0
+	if v != groupVersion && v != groupVersionMore || turns && !ordered {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
 	g := &group{name: append([]byte(nil), name...), gid: r.Uvarint(), delivered: readID(&r), entriesRead: r.Varint()}
@@ -212,6 +220,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	}
 	if local {
 		g.local = readLocalBounds(&r)
+	}
+	if turns {
+		g.order.turns = readKeyTurns(&r)
 	}
 	return g, keyspace.FirstError(err, r.Err("group", name))
 }

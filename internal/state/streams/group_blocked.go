@@ -150,7 +150,7 @@ const (
 	stockStamp = "@"
 )
 
-// Stock returns how many entries of the stream at key wait for a group. If the number is not known, it
+// Stock returns how many entries of the stream at key wait for a group, as far as its limits allow. If the number is not known, it
 // returns the length of the stream. Without the stream or the group, or with a stale stamp, each waiting call is to be
 // answered with an error, so Stock returns the greatest number.
 func (tx *Tx) Stock(key []byte, group string) (int, error) {
@@ -168,21 +168,21 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 	case g.withholds():
 		return 0, nil
 	}
-	ready := 0
+	retries := 0
 	if group[:1] == stockAll {
-		if ready, err = tx.countReady(h, g); err != nil {
+		if retries, err = tx.countReady(h, g); err != nil {
 			return 0, err
 		}
 	}
-	ready += g.readyParked(h)
-	if !(&groupRead{h: h, g: g}).hasNew() {
-		return ready, nil
+	fresh := g.readyParked(h)
+	if (&groupRead{h: h, g: g}).hasNew() {
+		n, ok := g.unread(h)
+		if !ok {
+			n = int64(h.Length)
+		}
+		fresh += int(max(n, 1))
 	}
-	n, ok := g.unread(h)
-	if !ok {
-		n = int64(h.Length)
-	}
-	return int(max(n, 1)) + ready, nil
+	return g.allowed(h, tx.NowMS, retries, fresh), nil
 }
 
 // checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.

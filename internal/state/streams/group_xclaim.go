@@ -124,7 +124,7 @@ func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	if a.force && g.ordered() {
-		return errOrderedForce, nil
+		return g.refuseForce(), nil
 	}
 	if g.delivered.Less(a.lastID) {
 		g.delivered = a.lastID
@@ -196,7 +196,7 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 		}
 		return v, outcome == claimTaken, err
 	}
-	if !a.force || !e.exists {
+	if !a.force || !e.exists || tx.rateBars(h, g, a) {
 		return v, false, nil
 	}
 	if ok, err := tx.mayForce(h, g, e, a); err != nil || !ok {
@@ -205,7 +205,7 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 	// As in Redis, an entry that FORCE makes pending starts with one delivery.
 	e.pending, e.isPending = a.apply(pendingEntry{deliveries: 1}), true
 	e.pending.cid = c.cid
-	if err := tx.addPending(h, g, e.id, c, e.pending); err != nil {
+	if err := keyspace.FirstError(tx.addPending(h, g, e.id, c, e.pending), tx.spendClaim(h, g, a)); err != nil {
 		return v, false, err
 	}
 	c.activeMS = tx.NowMS
@@ -243,10 +243,10 @@ func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claim
 	}
 	if r := tx.claimRuling(g, c, e.pending, a); r == rulingUsedUp {
 		return resp.Value{}, claimGivenUp, tx.giveUp(h, g, e.id, a.counted(e.pending))
-	} else if r != rulingDeliver {
+	} else if r != rulingDeliver || tx.rateBars(h, g, a) {
 		return resp.Value{}, claimYoung, nil
 	}
-	if err := tx.movePending(h, g, e.id, c, a.apply(e.pending)); err != nil {
+	if err := keyspace.FirstError(tx.movePending(h, g, e.id, c, a.apply(e.pending)), tx.spendClaim(h, g, a)); err != nil {
 		return resp.Value{}, claimYoung, err
 	}
 	c.activeMS = tx.NowMS

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 
 	"millrace/command"
@@ -49,6 +51,12 @@ var xgroupHelp = keyspace.Command{
 			"      Which new entries the group delivers.",
 			"    * PAUSED <YES|NO>",
 			"      Whether consumers get nothing for now.",
+			"    * MAX-PENDING <n|OFF>",
+			"      How many entries may be with consumers.",
+			"    * RATE <n/duration|OFF>",
+			"      How many deliveries the group makes in that time.",
+			"    * KEY-PENDING <n|OFF>",
+			"      How many entries of one key may be pending in a fair group.",
 			"CREATE <key> <groupname> <id|$> [option]",
 			"    Add a group that reads the entries after this ID. Options:",
 			"    * MKSTREAM",
@@ -57,6 +65,10 @@ var xgroupHelp = keyspace.Command{
 			"      Say how many entries the group has read, for its lag.",
 			"    * ORDERED field",
 			"      Keep at most one entry pending for each value of this field.",
+			"    * FAIR field",
+			"      Serve the values of this field in turn.",
+			"    * MAX-PENDING, RATE, KEY-PENDING",
+			"      As in CFGSET.",
 			"CREATECONSUMER <key> <groupname> <consumer>",
 			"    Add a consumer before its first read.",
 			"DELCONSUMER <key> <groupname> <consumer>",
@@ -89,7 +101,39 @@ func badSubcommand(argv [][]byte) *resp.Value {
 type xgroupOptions struct {
 	mkStream    bool
 	entriesRead int64
-	ordered     []byte // the field; nil: the group is not ordered
+	ordered     []byte   // the field of ORDERED; nil: none
+	fair        []byte   // the field of FAIR; nil: none
+	limits      [][]byte // options of XGROUP CFGSET with their values
+}
+
+// ownWords returns the number of words of the options that Redis does not know.
+func (o *xgroupOptions) ownWords() int {
+	if o.ordered == nil && o.fair == nil {
+		return len(o.limits)
+	}
+	return len(o.limits) + 2
+}
+
+// rules returns the options of XGROUP CFGSET that the new group gets. KEY-PENDING makes it fair.
+func (o *xgroupOptions) rules() [][]byte {
+	named := slices.ContainsFunc(o.limits, func(word []byte) bool { return command.IsWord(word, "KEY-PENDING") })
+	if o.fair == nil || named {
+		return o.limits
+	}
+	return append(o.limits, []byte("KEY-PENDING"), strconv.AppendInt(nil, firstKeyPending, 10))
+}
+
+// resolveGroupCreate makes the value of RATE plain.
+func resolveGroupCreate(argv [][]byte) ([][]byte, *resp.Value) {
+	for i := 5; i+1 < len(argv); i++ {
+		if command.IsWord(argv[i], "RATE") {
+			return plainOptions(argv, i, i+2)
+		}
+		if !command.IsWord(argv[i], "MKSTREAM") {
+			i++
+		}
+	}
+	return argv, nil
 }
 
 // parseXGroupOptions reads the options of XGROUP CREATE, or of SETID when create is false.
@@ -104,6 +148,15 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 			if o.ordered = argv[i]; len(o.ordered) == 0 || len(o.ordered) > maxOrderedField {
 				return o, &errOrderedField
 			}
+		case create && command.IsWord(argv[i], "FAIR") && i+1 < len(argv) && o.fair == nil:
+			i++
+			o.fair = argv[i]
+			if len(o.fair) == 0 || len(o.fair) > maxOrderedField {
+				return o, &errFairField
+			}
+		case create && isLimitOption(argv[i]) && i+1 < len(argv):
+			o.limits = append(o.limits, argv[i], argv[i+1])
+			i++
 		case command.IsWord(argv[i], "ENTRIESREAD") && i+1 < len(argv):
 			i++
 			n, ok := command.ParseInt(argv[i])
@@ -117,6 +170,12 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 		default:
 			return o, badSubcommand(argv)
 		}
+	}
+	switch {
+	case o.ordered != nil && o.fair != nil:
+		return o, &errFairOrder
+	case o.limits != nil:
+		return o, setGroupOptions(o.limits, &groupRules{})
 	}
 	return o, nil
 }
@@ -136,19 +195,25 @@ func (tx *Tx) xgroupTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
 	return h, g, nil, nil
 }
 
-// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field]: creates a group that reads the
-// entries after id. "$" is the greatest ID of the stream. For ORDERED, see ordered.go.
+// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field | FAIR field] [MAX-PENDING n] [RATE n/duration]
+// [KEY-PENDING n]: creates a group that reads the entries after id. "$" is the greatest ID of the stream. For the options that Redis
+// lacks, see ordered.go, ordered_fair.go and group_limits.go.
 var xgroupCreate = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
-		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field]",
+		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field] [FAIR fair-field] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
 		History: []string{
 			"7.0.0 `ENTRIESREAD` is new.",
 		},
 		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Adds a group, which reads the entries after an ID.",
 		Complexity: "O(1)",
+		Resolve:    resolver(resolveGroupCreate).resolve,
 		Check: func(argv [][]byte) *resp.Value {
+			argv, refusal := resolveGroupCreate(argv)
+			if refusal != nil {
+				return refusal
+			}
 			if _, refusal := parseXGroupOptions(argv, true); refusal != nil {
 				return refusal
 			}
@@ -159,7 +224,7 @@ var xgroupCreate = keyspace.Command{
 	Run:  withTx(runXGroupCreate),
 }
 
-// xgroupCreateMax is the greatest number of words of XGROUP CREATE without ORDERED. Redis counts them after it
+// xgroupCreateMax is the greatest number of words of XGROUP CREATE in Redis. Redis counts them after it
 // has looked at the stream, so Check does not.
 const xgroupCreateMax = 8
 
@@ -168,12 +233,8 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	most := xgroupCreateMax
-	if o.ordered != nil {
-		if tx.Level < level.Three {
-			return errOrderedLevel, nil
-		}
-		most += 2
+	if o.ordered != nil && tx.Level < level.Three {
+		return errOrderedLevel, nil
 	}
 	h, g, refusal, err := tx.streamGroup(argv[2], argv[3])
 	switch {
@@ -181,8 +242,13 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	case h == nil && !o.mkStream:
 		return errXGroupNoKey, nil
-	case len(argv) > most:
+	case len(argv) > xgroupCreateMax+o.ownWords():
 		return *badSubcommand(argv), nil
+	}
+	rules := o.rules()
+	refusal = tx.refuseLimits(h, o.fair != nil, rules)
+	if refusal != nil && !h.isPartition() { // its root has accepted them, and may have reached level 4 a moment earlier
+		return *refusal, nil
 	}
 	var delivered ID
 	if isLast := string(argv[4]) == "$"; isLast && h != nil {
@@ -206,10 +272,16 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return errManyGroups, nil
 	}
 	g = tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
-	if o.ordered != nil {
+	switch {
+	case o.ordered != nil:
 		g.order = newOrdering(o.ordered)
+	case o.fair != nil:
+		g.order = newOrdering(o.fair)
 	}
-	return resp.OK, nil
+	if rules == nil {
+		return resp.OK, nil
+	}
+	return resp.OK, tx.configureGroup(h, g, rules)
 }
 
 // XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in

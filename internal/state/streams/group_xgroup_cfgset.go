@@ -14,7 +14,8 @@ import (
 )
 
 // XGROUP CFGSET key group [ACK-TIMEOUT duration] [BACKOFF duration[,duration…]] [MAX-DELIVERIES n] [DEAD-LETTER key]
-// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression]: sets when XREADGROUP delivers the pending entries of a group again (queue.go), and when
+// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression] [MAX-PENDING n] [RATE n/duration] [KEY-PENDING n]: sets the limits of a group (group_limits.go),
+// when XREADGROUP delivers the pending entries of a group again (queue.go), and when
 // it gives them up (queue_deadletter.go), and which entries it passes over (group_filter.go). OFF takes an option back.
 var xgroupCfgSet = keyspace.Command{
 	Command: command.Command{
@@ -22,9 +23,9 @@ var xgroupCfgSet = keyspace.Command{
 		Keys: command.Keys{ // dead letters are copies, so the user must have the right to read the stream
 			First: 2, Last: 2, Step: 1, Find: cfgSetKeys, Keyword: "DEAD-LETTER", KeywordFrom: 4, Access: "RW access update; RW insert incomplete",
 		},
-		Usage:      "key groupname [ACK-TIMEOUT timeout] [BACKOFF pauses] [MAX-DELIVERIES deliveries] [DEAD-LETTER dead:key] [DEAD-PAUSE letters] [PAUSED paused:(YES|NO)] [FILTER expression]",
+		Usage:      "key groupname [ACK-TIMEOUT timeout] [BACKOFF pauses] [MAX-DELIVERIES deliveries] [DEAD-LETTER dead:key] [DEAD-PAUSE letters] [PAUSED paused:(YES|NO)] [FILTER expression] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
 		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Sets when a group delivers entries again that were not acknowledged, and when it gives them up.",
+		Summary:    "Sets the limits of a group, when it delivers entries again that were not acknowledged, and when it gives them up.",
 		Complexity: "O(1); pending entries get their new times later.",
 		Resolve:    resolver(resolveGroupCfgSet).resolve,
 		Check: func(argv [][]byte) *resp.Value {
@@ -35,7 +36,7 @@ var xgroupCfgSet = keyspace.Command{
 			return parseGroupOptions(argv, &groupRules{})
 		},
 	},
-	Work: keyspace.Work{Fixed: 50},
+	Work: keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*tablePages*pageSlots},
 	Run:  withTx(runXGroupCfgSet),
 }
 
@@ -67,7 +68,7 @@ type groupOption struct {
 	rule string // of its values, for the refusal
 }
 
-var groupOptions = []groupOption{
+var groupOptions = append([]groupOption{
 	{"ACK-TIMEOUT", (*groupRules).setAckTimeout, "OFF or between 100 milliseconds and 7 days"},
 	{"BACKOFF", (*groupRules).setBackoff, "OFF or 1 to 32 durations of at most 7 days"},
 	{"MAX-DELIVERIES", func(p *groupRules, v []byte) bool { return setCount(&p.maxDeliveries, v, mostDeliveries) }, "OFF or between 1 and 10000"},
@@ -75,7 +76,7 @@ var groupOptions = []groupOption{
 	{"DEAD-PAUSE", func(p *groupRules, v []byte) bool { return setCount(&p.deadPause, v, maxDeadPause) }, "OFF or between 1 and 1000000"},
 	{"PAUSED", (*groupRules).setPaused, "YES or NO"},
 	{"FILTER", (*groupRules).setFilter, "OFF or an expression"},
-}
+}, groupLimitOptions...)
 
 func (p *groupRules) setAckTimeout(value []byte) bool {
 	if p.ackTimeoutMS = 0; command.IsWord(value, "OFF") {
@@ -136,7 +137,7 @@ func (p *groupRules) filterRefusal() (refusal *resp.Value) {
 func (p *groupRules) valid() bool {
 	return (p.ackTimeoutMS == 0 || p.ackTimeoutMS >= minAckTimeoutMS) && p.ackTimeoutMS <= maxAckTimeoutMS &&
 		!slices.ContainsFunc(p.backoffMS, func(ms uint64) bool { return ms > maxBackoffMS }) &&
-		p.maxDeliveries <= mostDeliveries && p.deadPause <= maxDeadPause && len(p.deadLetter) <= maxDeadName
+		p.maxDeliveries <= mostDeliveries && p.deadPause <= maxDeadPause && len(p.deadLetter) <= maxDeadName && p.limits.valid()
 }
 
 var errDeadItself = resp.Err("ERR DEAD-LETTER must be OFF or the name of another stream")
@@ -201,11 +202,20 @@ func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err := tx.Step(filter.CompileCost(given.filter)); err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	h, g, refusal, err := tx.xgroupTarget(argv)
+	h, g, refusal, err := tx.cfgSetTarget(argv)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	return resp.OK, tx.configureGroup(h, g, argv[4:])
+}
+
+// cfgSetTarget is xgroupTarget for an XGROUP CFGSET with valid options. It also refuses limits that the group cannot have.
+func (tx *Tx) cfgSetTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
+	h, g, refusal, err := tx.xgroupTarget(argv)
+	if g != nil {
+		refusal = tx.refuseLimits(h, g.fair(), argv[4:])
+	}
+	return h, g, refusal, err
 }
 
 // configureGroup sets options of g that parseGroupOptions has accepted.
@@ -219,7 +229,17 @@ func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
 	if tx.Level >= level.Three && g.paused() && !p.paused && p.deadPause > 0 {
 		p.resumedMS, p.deadRun = uint64(tx.NowMS), 0
 	}
-	return tx.changeRetry(h, g, p)
+	usage, err := tx.usageUnder(h, g, p.limits)
+	if err != nil {
+		return err
+	}
+	raised := p.limits.keyPending > g.limits().keyPending
+	p.usage = usage
+	err = tx.changeRetry(h, g, p)
+	if err != nil || !raised {
+		return err
+	}
+	return tx.rejoinAll(h, g)
 }
 
 // changeRetry gives g the policy p, and has _DUE bring the pending entries in line with it.

@@ -52,7 +52,10 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if rows[i], err = tx.groupPolicy(h, g); err != nil {
 				return tx.sized(resp.Value{}, err)
 			}
-			rows[i] = g.withOrder(rows[i])
+			rows[i], err = tx.withLimits(h, g, g.withOrder(rows[i]))
+			if err != nil {
+				return tx.sized(resp.Value{}, err)
+			}
 			continue
 		}
 		read, lag, err := lags.progress(g)

@@ -129,7 +129,7 @@ func runXNack(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	if a.force && g.ordered() {
-		return errOrderedForce, nil
+		return g.refuseForce(), nil
 	}
 	if a.delayMS >= 0 && !g.retry.on() {
 		return errNackPolicy, nil

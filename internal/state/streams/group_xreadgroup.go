@@ -103,7 +103,7 @@ func (tx *Tx) groupReads(a *command.Read) ([]groupRead, *resp.Value, error) {
 			return nil, noGroupToRead(key, a.Group), nil
 		}
 		if a.NoAck && g.ordered() {
-			return nil, &errOrderedNoAck, nil
+			return nil, g.refuseNoAck(), nil
 		}
 		reads[i] = groupRead{h: h, g: g}
 		if refusal := ReadIDRefusal(a.IDs[i], true); refusal != nil {
@@ -131,6 +131,11 @@ func ReadsNew(word []byte) bool {
 // hasNew reports whether the stream has entries after the position of the group, and the position may move.
 func (r *groupRead) hasNew() bool {
 	return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) && !r.g.order.stopped()
+}
+
+// hasFresh reports whether the group has new or ready entries, and MAX-PENDING allows one.
+func (r *groupRead) hasFresh() bool {
+	return (r.hasNew() || r.g.readyParked(r.h) > 0) && r.g.pendingLeft(r.h) > 0
 }
 
 func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
@@ -267,37 +272,46 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
 	c, err := tx.attend(r.h, r.g, a.Consumer)
-	if err != nil || r.g.withholds() {
+	tokens := r.g.rateLeft(r.h, tx.NowMS)
+	if err != nil || r.g.withholds() || tokens <= 0 {
 		return nil, err
 	}
 	take := newReadTake(r.h.Name, a, limit)
-	extra := 0
+	take.left = min(take.left, tokens)
+	err = tx.fill(r, c, a, &take)
+	return take.entries, keyspace.FirstError(tx.spendRate(r.h, r.g, len(take.entries)), err)
+}
+
+// fill is deliver for the consumer c, once RATE has bounded take.
+func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (err error) {
+	extra, limit := 0, take.limit
 	if a.Claims {
 		extra = 2
 	}
 	switch {
 	case r.g.retry.on() && !a.NoAck:
-		err = tx.deliverRetries(r, c, extra, &take)
+		err = tx.deliverRetries(r, c, extra, take)
 	case a.Claims && !r.g.retry.on():
-		err = tx.deliverClaimed(r, c, a.MinIdleMS, &take)
+		err = tx.deliverClaimed(r, c, a.MinIdleMS, take)
 	}
-	if err != nil || r.cut {
-		return take.entries, err
+	room := r.g.pendingLeft(r.h)
+	if err != nil || r.cut || room <= 0 {
+		return err
 	}
+	take.left = min(take.left, room)
 	if r.g.ordered() {
-		err = tx.deliverOrdered(r, c, extra, &take)
-		return take.entries, err
+		return tx.deliverOrdered(r, c, extra, take)
 	}
 	if !r.hasNew() || take.full() || r.g.filters() && limit.skips <= 0 {
-		return take.entries, nil
+		return nil
 	}
 	from, err := r.g.delivered.Succ()
 	if err != nil {
-		return take.entries, nil
+		return nil
 	}
 	only, err := tx.groupFilter(r.g, limit)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	err = tx.eachNew(r.h, from, func(id ID, raw []byte) (bool, error) {
 		ok, err := tx.matches(only, id, raw, limit)
@@ -323,7 +337,7 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 		}
 		return !take.full() && (only == nil || limit.skips > 0), nil
 	})
-	return take.entries, tx.cutAt(r, limit, err)
+	return tx.cutAt(r, limit, err)
 }
 
 // deliverNew makes id pending for c, delivered once. The entry may be pending already, if
@@ -387,9 +401,9 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		switch {
 		case !r.fresh:
 			return true, nil
-		case r.g.withholds():
+		case r.g.withholds(), r.g.rateLeft(r.h, tx.NowMS) <= 0:
 			continue
-		case r.hasNew(), r.g.readyParked(r.h) > 0:
+		case r.hasFresh():
 			return true, nil
 		case r.g.retry.on():
 			if a.NoAck {

@@ -377,6 +377,7 @@ func (g *groupCheck) finish() error {
 	}
 	g.checkRuns(&err)
 	g.checkOrder(&err)
+	g.checkLimits(&err)
 	for cid := range g.owns {
 		_, left := gr.findLeftover(cid)
 		err.That(left || cid == 0 || g.members[cid] != nil, "consumer %d owns entries and does not exist", cid)

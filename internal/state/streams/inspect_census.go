@@ -18,8 +18,10 @@ import (
 //	stream: name, entries, bytes, added, time of the last ID, number of groups, [group …], scheduled entries,
 //	        and of a root its layout, or with cold entries null, their bytes, their number and their segments
 //	group:  name, last delivered ID, consumers, lag or -1, pending, idle ms of the first pending entry, dead letters ever made,
-//	        the name of their stream or "", entries in that stream, and if the group is ordered or in a partition:
-//	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers
+//	        the name of their stream or "", entries in that stream, and if the group is ordered, has limits or is in a partition:
+//	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers,
+//	        and with limits or a stopped position: its FAIR field or "", MAX-PENDING, the number and the ms of RATE, KEY-PENDING,
+//	        the limit that holds it back or ""
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -197,7 +199,8 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	depth, err := c.depth(h, dead)
 	row := resp.Array(resp.Bulk(g.name), idValue(g.delivered), countValue(g.consumers), resp.Int(lag), countValue(g.pending), resp.Int(idleMS),
 		countValue(letters), resp.BulkString(dead), countValue(depth))
-	if err != nil || !g.ordered() && !h.isPartition() {
+	l := g.limits()
+	if err != nil || !g.ordered() && !h.isPartition() && l.none() {
 		return row, err
 	}
 	waits := int64(0)
@@ -205,7 +208,17 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 		waits = 1
 	}
 	hashes, err := c.consumerHashes(h, g)
-	row.Elems = append(row.Elems, resp.BulkString(string(g.orderedBy())), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
+	ordered, fair := string(g.orderedBy()), ""
+	if g.fair() {
+		ordered, fair = "", ordered
+	}
+	row.Elems = append(row.Elems, resp.BulkString(ordered), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
+	if err != nil || l.none() && !g.order.stopped() {
+		return row, err
+	}
+	held, err := c.tx.heldBy(h, g)
+	row.Elems = append(row.Elems, resp.BulkString(fair), countValue(l.maxPending), countValue(l.rate), countValue(l.periodMS),
+		countValue(l.shownKeyPending()), resp.BulkString(held))
 	return row, err
 }
 

@@ -63,7 +63,10 @@ type FeedGroup struct {
 	Read       *int64 `json:",omitempty"` // entries-read; nil: not known; needs FeedVersion
 	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters; needs FeedVersion
 
-	Ordered []byte      `json:",omitzero"`  // the field of an ordered group
+	// Ordered is the field of an ordered group. For a fair one it is empty and not nil, which makes an earlier mirror report a
+	// problem. Otherwise that would create an ordered or an ordinary group.
+	Ordered []byte      `json:",omitzero"`
+	Fair    []byte      `json:",omitempty"` // the field of a fair group
 	Options FeedOptions `json:",omitempty"` // of XGROUP CFGSET; only for the group of a root, and for an ordered group
 }
 
@@ -162,6 +165,9 @@ func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
 	most := c.work + feedGroups
 	err = c.eachGroup(h, nil, func(g *group) (bool, error) {
 		row := FeedGroup{Name: g.name, Delivered: g.delivered, Done: g.delivered, Ordered: g.orderedBy()}
+		if g.fair() {
+			row.Ordered, row.Fair = []byte{}, row.Ordered
+		}
 		if g.entriesRead != unknownRead {
 			row.Read = new(g.entriesRead)
 		}

@@ -15,7 +15,7 @@ import (
 //
 // The group must not stop at an entry whose key is busy, because then one slow key would hold up all others. Instead it
 // parks the ID in the queue of that key, and its position moves on. When the pending entry of a key leaves the group, the
-// first ID in the queue becomes ready. ">" serves ready IDs before new ones, in the order in which they became ready.
+// first ID in the queue becomes ready. ">" serves ready IDs in the order in which they became ready, and in turn with new ones.
 // For example, the entries 1-0 to 4-0 have the keys a, a, b and a:
 //
 //	command          reply      pending    ready   queue of a   busy keys
@@ -38,7 +38,8 @@ import (
 //   - The position stops at maxParked entries, so that a stuck key cannot grow the queues for ever.
 //
 // This file has the places where other commands meet an ordered group. ordered_read.go delivers, ordered_queue.go keeps
-// the queues, ordered_table.go keeps the busy keys, and ordered_format.go draws the records.
+// the queues, ordered_table.go keeps the busy keys, and ordered_format.go draws the records. ordered_turns.go gets the position past
+// a flood. ordered_fair.go lets a key have several pending entries; in the rest of the package, a fair group counts as ordered.
 
 const (
 	// maxParked is the number of parked entries at which the position of a group stops.
@@ -55,6 +56,21 @@ var (
 )
 
 func (g *group) ordered() bool { return g.order != nil }
+
+// refuseNoAck and refuseForce return the refusals of these options by the ordered or fair group g.
+func (g *group) refuseNoAck() *resp.Value {
+	if g.fair() {
+		return &errFairNoAck
+	}
+	return &errOrderedNoAck
+}
+
+func (g *group) refuseForce() resp.Value {
+	if g.fair() {
+		return errFairForce
+	}
+	return errOrderedForce
+}
 
 // orderedBy returns the field by which g is ordered, or nil.
 func (g *group) orderedBy() []byte {
@@ -151,6 +167,9 @@ func (f *finder) unpark(g *group, id ID) error {
 
 // dropParked makes g forget all its parked entries. The keys of its pending entries stay busy.
 func (tx *Tx) dropParked(h *Head, g *group) error {
+	if g.ordered() {
+		g.order.turns = keyTurns{}
+	}
 	if g.parked() == 0 {
 		return nil
 	}
@@ -187,6 +206,10 @@ func (b busyKeys) admit(hash keyHash, id ID) (bool, error) {
 		return false, err
 	case k != nil:
 		return false, b.park(k, id)
+	}
+	full, err := b.isFull(hash)
+	if err != nil || full {
+		return false, keyspace.FirstError(err, b.lineUp(hash, id))
 	}
 	return true, b.occupy(hash, id, 0)
 }
@@ -237,8 +260,12 @@ func (g *group) orderBytes() uint64 {
 
 // withOrder adds the field and the number of parked entries to the policy of g in a reply, if g is ordered.
 func (g *group) withOrder(policy resp.Value) resp.Value {
+	kind := "ordered"
+	if g.fair() {
+		kind = "fair"
+	}
 	if g.ordered() {
-		policy.Elems = append(policy.Elems, resp.BulkString("ordered"), resp.Bulk(g.orderedBy()), resp.BulkString("parked"), resp.Int(int64(g.parked())))
+		policy.Elems = append(policy.Elems, resp.BulkString(kind), resp.Bulk(g.orderedBy()), resp.BulkString("parked"), resp.Int(int64(g.parked())))
 	}
 	return policy
 }

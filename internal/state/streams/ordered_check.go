@@ -3,6 +3,7 @@ package streams
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 
 	"millrace/internal/state/keyspace"
 )
@@ -36,14 +37,25 @@ type orderFound struct {
 	ranks                    map[uint64]keyHash
 	pages                    uint64
 	spiltPending, spiltReady uint64
+
+	// Of a fair group:
+	counted map[ID]keyHash     // the pending entries in the table
+	counts  map[keyHash]uint64 // of those outside
 }
 
 // decode reads the records, whose form addOrder has verified.
-func (c *orderCheck) decode(err *keyspace.Findings, o *ordering) orderFound {
+func (c *orderCheck) decode(err *keyspace.Findings, o *ordering, fair bool) orderFound {
 	f := orderFound{
 		busy: map[keyHash]busyKey{}, pending: map[ID]keyHash{}, parked: map[ID]keyHash{}, queues: map[keyHash][]ID{}, ranks: map[uint64]keyHash{},
+		counted: map[ID]keyHash{}, counts: map[keyHash]uint64{},
 	}
 	addBusy := func(k busyKey) {
+		if fair && !k.isParked() {
+			_, twice := f.counted[k.id]
+			err.That(!twice && k.slot != noSlot && k.queued == 0, "the pending entry %v has two slots, none, or a queue", k.id)
+			f.counted[k.id] = k.hash
+			return
+		}
 		_, twice := f.busy[k.hash]
 		err.That(!twice, "the key %x is busy twice", k.hash)
 		f.busy[k.hash] = k
@@ -61,13 +73,17 @@ func (c *orderCheck) decode(err *keyspace.Findings, o *ordering) orderFound {
 			k, _ := decodeSpilt(r.value, o.epoch)
 			addBusy(k)
 			err.That(k.hash == keyHash(r.rest), "the key %x is stored under %x", k.hash, r.rest)
-			if k.isReady() {
+			if k.isParked() {
 				f.spiltReady++
 			} else {
 				epoch, f.spiltPending = 0, f.spiltPending+1
 			}
 		case orderPending:
 			epoch, f.pending[idOfKey(r.rest)] = 0, keyHash(r.value)
+		case orderCount:
+			n, _ := storedCount(r.value)
+			err.That(fair, "the key %x has a count, and the group is not fair", r.rest)
+			epoch, f.counts[keyHash(r.rest)], f.spiltPending = 0, n, f.spiltPending+n
 		case orderParked:
 			f.parked[idOfKey(r.rest)] = keyHash(r.value)
 		case orderQueue:
@@ -87,17 +103,29 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 		err.Count("records about an order", 0, uint64(len(g.order.records)))
 		return
 	}
-	f := g.order.decode(err, o)
+	f := g.order.decode(err, o, g.group.fair())
 	owners, ranks := map[ID]bool{}, map[uint64]bool{}
-	var ready, queued uint64
+	var counts map[keyHash]uint64
+	if g.group.fair() {
+		counts = g.checkCounts(err, &f, owners)
+	}
+	var ready, full, spiltFull, queued uint64
 	for hash, k := range f.busy {
-		if k.isReady() {
+		switch {
+		case k.rank == rankFull:
+			full++
+			if k.slot == noSlot {
+				spiltFull++
+			}
+			err.That(counts[hash] > 0, "the key %x is out of the line, and has no pending entry", hash)
+			err.That(f.parked[k.id] == hash, "%v waits and is not parked", k.id)
+		case k.isParked():
 			ready++
 			ranks[k.rank] = true
 			err.That(o.firstRank <= k.rank && k.rank < o.nextRank, "the rank %d is beyond a bound", k.rank)
 			err.That(k.slot != noSlot || f.ranks[k.rank] == hash, "the rank %d does not lead to its key %x", k.rank, hash)
 			err.That(f.parked[k.id] == hash, "%v is ready and not parked", k.id)
-		} else {
+		default:
 			_, ok := g.pending[k.id]
 			owners[k.id] = true
 			err.That(ok, "the key %x is busy with %v, which is not pending", hash, k.id)
@@ -123,14 +151,33 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 	err.That(first == o.first, "the first parked entry is %v, not %v", first, o.first)
 	err.That(f.pages == o.pages, "the table has the pages %#x, not %#x", f.pages, o.pages)
 	err.Count("queues of free keys", 0, uint64(len(f.queues)))
-	err.Count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
+	if !g.group.fair() {
+		err.Count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
+	}
 	err.Count("pending entries with a key", uint64(len(g.pending)), uint64(len(owners)))
 	err.Count("ready entries", o.ready, ready)
 	err.Count("ranks", o.ready, uint64(len(ranks)))
-	err.Count("ranks of spilt keys", o.spiltReady, uint64(len(f.ranks)))
+	err.Count("ranks of spilt keys", o.spiltReady-spiltFull, uint64(len(f.ranks)))
 	err.Count("parked entries", o.parked, uint64(len(f.parked)))
-	err.Count("ready and queued entries", o.parked, ready+queued)
+	err.Count("ready and queued entries", o.parked, ready+full+queued)
 	err.Count("spilt keys with a ready entry", o.spiltReady, f.spiltReady)
 	err.Count("spilt keys with a pending entry", o.spiltPending, f.spiltPending)
 	err.Count("pending entries of spilt keys", o.spiltPending, uint64(len(f.pending)))
+}
+
+// checkCounts verifies the pending entries of a fair group, adds them to owners, and returns their number for each key.
+func (g *groupCheck) checkCounts(err *keyspace.Findings, f *orderFound, owners map[ID]bool) map[keyHash]uint64 {
+	counts := map[keyHash]uint64{}
+	count := func(entries map[ID]keyHash) {
+		for id, hash := range entries {
+			_, pending := g.pending[id]
+			err.That(pending && !owners[id], "%v counts for the key %x, and is not pending or counts twice", id, hash)
+			owners[id] = true
+			counts[hash]++
+		}
+	}
+	count(f.pending)
+	err.That(maps.Equal(counts, f.counts), "the counts of the pending entries outside the table are wrong")
+	count(f.counted)
+	return counts
 }

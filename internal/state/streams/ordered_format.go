@@ -17,6 +17,7 @@ import (
 //	            0           't'    page u8              page of the table of busy keys (ordered_table.go)
 //	            0           'k'    hash 16              busy key outside the table, with a pending entry
 //	            0           'i'    ID 16                the hash of that key, by the pending entry
+//	            0           'c'    hash 16              in a fair group, in place of 'k': how many 'i' name the key, uvarint
 //	            from 1      'k'    hash 16              busy key outside the table, with a ready entry
 //	            from 1      'p'    ID 16                the hash of a parked or ready entry's key
 //	            from 1      'q'    hash 16, ID 16       nothing: an entry in the queue of its key, behind the first
@@ -28,6 +29,7 @@ const (
 	orderPage    = 't'
 	orderBusy    = 'k'
 	orderPending = 'i'
+	orderCount   = 'c'
 	orderParked  = 'p'
 	orderQueue   = 'q'
 	orderReady   = 'r'
@@ -37,7 +39,7 @@ const (
 
 // orderRestBytes is the length of the rest in the keys of each part.
 var orderRestBytes = map[byte]int{
-	orderPage: 1, orderBusy: idBytes, orderPending: idBytes, orderParked: idBytes, orderQueue: 2 * idBytes, orderReady: 8,
+	orderPage: 1, orderBusy: idBytes, orderPending: idBytes, orderCount: idBytes, orderParked: idBytes, orderQueue: 2 * idBytes, orderReady: 8,
 }
 
 // appendEpochKey appends the common prefix of the keys of one epoch of a group.
@@ -102,6 +104,8 @@ type ordering struct {
 	pages                    uint64 // a bit for each page of the table that has a key
 	spiltPending, spiltReady uint64 // busy keys outside the table
 
+	turns keyTurns // stored at the end of the group's record
+
 	table *busyTable // nil until a command needs it
 }
 
@@ -127,20 +131,23 @@ func (o *ordering) print() string {
 	if o == nil {
 		return ""
 	}
-	return fmt.Sprintf(" ordered=[%q epoch=%d parked=%d,%v,%v ready=%d ranks=%d,%d pages=%#x spilt=%d,%d]",
-		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstRank, o.nextRank, o.pages, o.spiltPending, o.spiltReady)
+	return fmt.Sprintf(" ordered=[%q epoch=%d parked=%d,%v,%v ready=%d ranks=%d,%d pages=%#x spilt=%d,%d%s]",
+		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstRank, o.nextRank, o.pages, o.spiltPending, o.spiltReady, o.turns.print())
 }
 
-// hashOf returns the hash of the key of the entry with the record raw. Without the field, the key is the empty string.
-func (o *ordering) hashOf(raw []byte) keyHash {
-	var key []byte
+// keyOf returns the key of the entry with the record raw. Without the field, the key is the empty string.
+func (o *ordering) keyOf(raw []byte) []byte {
 	for field, value := range entryFields(raw) {
 		if string(field) == o.field {
-			key = value
-			break
+			return value
 		}
 	}
-	sum := sha256.Sum256(key)
+	return nil
+}
+
+// hashOf returns the hash of that key.
+func (o *ordering) hashOf(raw []byte) keyHash {
+	sum := sha256.Sum256(o.keyOf(raw))
 	return keyHash(sum[:])
 }
 
@@ -154,7 +161,7 @@ func (o *ordering) hashOf(raw []byte) keyHash {
 type busyKey struct {
 	hash   keyHash
 	id     ID     // the pending or ready entry
-	rank   uint64 // zero: id is pending
+	rank   uint64 // zero: id is pending; see also rankFull
 	queued uint64 // entries that are parked behind id
 	next   ID     // the least of them
 
@@ -164,7 +171,9 @@ type busyKey struct {
 // noSlot is the slot of a key outside the table.
 const noSlot = -1
 
-func (k *busyKey) isReady() bool { return k.rank != 0 }
+// isParked reports whether k.id is still to be delivered, and inLine whether it is ready for that. Only in a fair group do they differ.
+func (k *busyKey) isParked() bool { return k.rank != 0 }
+func (k *busyKey) inLine() bool   { return k.rank != 0 && k.rank != rankFull }
 
 func (k *busyKey) append(b []byte) []byte {
 	b = k.id.appendShort(append(b, k.hash[:]...))
@@ -207,6 +216,8 @@ func (k orderKey) print() string {
 		return fmt.Sprintf("%s busy %x", at, k.rest)
 	case orderPending:
 		return fmt.Sprintf("%s pending %v", at, idOfKey(k.rest))
+	case orderCount:
+		return fmt.Sprintf("%s count %x", at, k.rest)
 	case orderParked:
 		return fmt.Sprintf("%s parked %v", at, idOfKey(k.rest))
 	case orderQueue:
@@ -223,6 +234,9 @@ func printOrderValue(rest, value []byte) (string, error) {
 		return "", fmt.Errorf("stream: record of an ordered group with the key %x and %d bytes in the value", rest, len(value))
 	case key.part == orderQueue:
 		return "-", nil
+	case key.part == orderCount:
+		n, err := storedCount(value)
+		return fmt.Sprint(n), err
 	case key.part == orderBusy:
 		k, err := decodeSpilt(value, 0)
 		return k.print(), err

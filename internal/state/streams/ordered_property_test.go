@@ -16,7 +16,7 @@ import (
 	"millrace/resp"
 )
 
-// orderedModel is an ordered group without queues: it only knows what is still to be delivered, and what is pending. An entry n has
+// orderedModel is an ordered or fair group without queues: it only knows what is still to be delivered, and what is pending. An entry n has
 // the ID n-0.
 type orderedModel struct {
 	t    *testing.T
@@ -24,6 +24,8 @@ type orderedModel struct {
 	rig  *statetest.Rig
 	cold *statetest.Rig // gets the same commands, and restarts before each
 
+	most        int // pending entries of a key
+	fair        bool
 	first, last int            // of the entries that the test works on
 	keys        map[int]string // of all entries ever
 	live, todo  map[int]bool
@@ -58,12 +60,17 @@ func (m *orderedModel) deliverable(n int) bool {
 	if !m.todo[n] || m.owners[n] != "" {
 		return m.todo[n]
 	}
+	pending := 0
 	for other, key := range m.keys {
-		if key == m.keys[n] && (m.owners[other] != "" || other < n && m.todo[other]) {
+		switch {
+		case key != m.keys[n]:
+		case m.owners[other] != "":
+			pending++
+		case other < n && m.todo[other]:
 			return false
 		}
 	}
-	return true
+	return pending < m.most
 }
 
 func (m *orderedModel) read() int {
@@ -150,6 +157,9 @@ func (m *orderedModel) step() {
 	case p == 95 && m.first == 1:
 		m.do("COPY s {s}2")
 		m.do("RENAME {s}2 s")
+	case p == 96 && m.fair && m.first == 1: // keys outside the table would follow only later
+		m.most = 1 + m.rnd.IntN(4)
+		m.do("XGROUP CFGSET s g KEY-PENDING %d", m.most)
 	}
 }
 
@@ -174,15 +184,20 @@ func (m *orderedModel) verify() {
 }
 
 func TestOrderedGroupAgainstModel(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := &orderedModel{
 				t: t, rnd: rand.New(rand.NewPCG(seed, 36)), rig: statetest.NewRig(t), cold: statetest.NewRig(t), first: 1,
 				keys: map[int]string{}, live: map[int]bool{}, todo: map[int]bool{}, owners: map[int]string{},
 			}
-			m.do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+			option := "ORDERED k"
+			m.most, m.fair = 1, seed%2 == 1
+			if m.fair {
+				option, m.most = "FAIR k KEY-PENDING 2", 2
+			}
+			m.do("XGROUP CREATE s g 0 MKSTREAM %s", option)
 			verifyEach := 10
-			if seed == 0 { // other keys leave two slots in the table, so that most keys are spilt
+			if seed < 2 { // other keys leave two slots in the table, so that most keys are spilt
 				m.last, m.first, verifyEach = 4094, 4095, 50
 				fillOrdered(m.rig, 1, m.last, func(n int) string { return fmt.Sprint("other", n) })
 				fillOrdered(m.cold, 1, m.last, func(n int) string { return fmt.Sprint("other", n) })

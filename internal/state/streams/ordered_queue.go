@@ -52,6 +52,19 @@ func (b busyKeys) park(k *busyKey, id ID) (err error) {
 	return keyspace.FirstError(err, b.save(k), b.list(k.hash, id))
 }
 
+// lineUp parks id, which is neither pending nor parked. If its key is not busy, the entry is ready at once.
+func (b busyKeys) lineUp(hash keyHash, id ID) error {
+	k, err := b.find(hash)
+	switch {
+	case err != nil:
+		return err
+	case k != nil:
+		return b.park(k, id)
+	}
+	rank, err := b.rankFor(hash)
+	return keyspace.FirstError(err, b.occupy(hash, id, rank), b.list(hash, id))
+}
+
 // list adds id to the parked entries of the group.
 func (b busyKeys) list(hash keyHash, id ID) error {
 	if b.parked++; b.parked == 1 || id.Less(b.first) {
@@ -101,6 +114,15 @@ func (b busyKeys) drawRank() uint64 {
 	return b.nextRank - 1
 }
 
+// rankFor is drawRank, unless the key with this hash is full.
+func (b busyKeys) rankFor(hash keyHash) (uint64, error) {
+	full, err := b.isFull(hash)
+	if err != nil || full {
+		return rankFull, err
+	}
+	return b.drawRank(), nil
+}
+
 // returnRank counts one key less in that line. The caller changes or frees the key.
 func (b busyKeys) returnRank() {
 	if b.ready--; b.ready == 0 {
@@ -114,6 +136,8 @@ func (b busyKeys) finish(id ID) error {
 	switch {
 	case err != nil:
 		return err
+	case b.table.fair():
+		return b.finishFair(k)
 	case k.queued == 0:
 		return b.free(k)
 	}
@@ -122,6 +146,9 @@ func (b busyKeys) finish(id ID) error {
 
 // begin notes that the ready entry of k becomes pending.
 func (b busyKeys) begin(k *busyKey) error {
+	if b.table.fair() {
+		return b.beginFair(k)
+	}
 	b.returnRank()
 	return keyspace.FirstError(b.change(k, k.id, 0), b.unlist(k.id))
 }
@@ -138,8 +165,10 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	case k.queued > 0:
 		b.g.local.rank = min(b.g.local.rank, k.rank)
 		err = b.promote(k, k.rank)
-	default:
+	case k.inLine():
 		b.returnRank()
+		err = b.free(k)
+	default:
 		err = b.free(k)
 	}
 	return keyspace.FirstError(err, b.unlist(id))
@@ -149,7 +178,7 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 func (b busyKeys) dropAll() (err error) {
 	for _, p := range b.table.pages {
 		for k := range p.all {
-			if k.isReady() {
+			if k.isParked() {
 				err = keyspace.FirstError(err, b.free(k))
 			} else if k.queued > 0 {
 				k.queued, k.next = 0, ID{}

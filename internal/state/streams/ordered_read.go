@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"millrace/internal/lang/filter"
 	"millrace/internal/state/keyspace"
 )
 
@@ -41,7 +40,7 @@ type orderedRead struct {
 	passed uint64 // ready entries that it has passed over because they are cold
 }
 
-// deliverOrdered gives c the ready entries of an ordered group, and then new entries whose keys are free.
+// deliverOrdered gives c the ready entries of an ordered group, and new entries whose keys are free.
 func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTake) error {
 	if !r.hasNew() && r.g.parked() == 0 {
 		return nil
@@ -54,8 +53,10 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 	if err := o.dropTrimmed(); err != nil {
 		return err
 	}
-	if err = o.takeReady(); err == nil {
-		err = o.takeNew()
+	if o.takesTurns() {
+		err = o.takeInTurn()
+	} else {
+		err = o.takeReadyFirst()
 	}
 	if err = tx.cutAt(r, take.limit, err); err != nil {
 		return err
@@ -64,6 +65,15 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 		tx.TouchKey(&r.h.Key) // so that a blocked call goes on where this one had to end
 	}
 	return nil
+}
+
+// takeReadyFirst delivers new entries only when no ready one is left.
+func (o *orderedRead) takeReadyFirst() error {
+	err := o.takeReady()
+	if err != nil || o.hasReady() {
+		return err
+	}
+	return o.takeNew(o.goesOn)
 }
 
 // goesOn reports whether the call may examine one more entry. In an EXEC, it leaves half of the budget to the other commands, because
@@ -127,6 +137,12 @@ func (o *orderedRead) takeReady() (err error) {
 // If the entry is cold, k must have the first rank. If its block is absent, k goes to the end of the line.
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
+	full, err := o.isFull(k.hash)
+	if err != nil || full { // KEY-PENDING was lowered
+		o.examine(nil)
+		o.returnRank()
+		return keyspace.FirstError(err, o.change(k, id, rankFull))
+	}
 	raw, exists, passed, err := o.tx.getOrPass(o.r, o.take.limit, entries, id)
 	if err != nil {
 		return err
@@ -149,11 +165,22 @@ func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	return o.tx.deliverNew(o.r, o.c, id)
 }
 
-// takeNew moves the position of the group on. It delivers the entries whose keys are free, and parks the others.
-func (o *orderedRead) takeNew() error {
+// takeNew moves the position on while it may. It delivers the entries whose keys are free, and parks the others.
+func (o *orderedRead) takeNew(may func() bool) error {
+	return o.moveOn(may, func(id ID, raw []byte) error {
+		ok, err := o.admits(id, raw)
+		if !ok || err != nil {
+			return err
+		}
+		return keyspace.FirstError(o.take.addNew(id, raw, o.extra), o.tx.deliverNew(o.r, o.c, id))
+	})
+}
+
+// moveOn moves the position on while it may, and calls f on the entries that the group does not pass over.
+func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) error {
 	limit := o.take.limit
-	goesOn := func() bool { return o.goesOn() && !o.stopped() && (limit.skips > 0 || !o.g.filters()) }
-	if !o.r.hasNew() || o.hasReady() || !goesOn() {
+	goesOn := func() bool { return may() && !o.stopped() && (limit.skips > 0 || !o.g.filters()) }
+	if !o.r.hasNew() || !goesOn() {
 		return nil
 	}
 	only, err := o.tx.groupFilter(o.g, limit)
@@ -164,19 +191,16 @@ func (o *orderedRead) takeNew() error {
 	return o.tx.eachNew(o.h, from, func(id ID, raw []byte) (bool, error) {
 		o.examine(raw)
 		o.g.advance(o.h, id)
-		ok, err := o.admits(only, id, raw)
-		if ok && err == nil {
-			err = keyspace.FirstError(o.take.addNew(id, raw, o.extra), o.tx.deliverNew(o.r, o.c, id))
+		ok, err := o.tx.matches(only, id, raw, limit)
+		if ok && err == nil && !o.tx.ended(o.h, raw) {
+			err = f(id, raw)
 		}
 		return goesOn(), err
 	})
 }
 
 // admits reports whether the entry at the position is to be delivered now. If not, it is parked or passed over.
-func (o *orderedRead) admits(only *filter.Filter, id ID, raw []byte) (bool, error) {
-	if ok, err := o.tx.matches(only, id, raw, o.take.limit); err != nil || !ok || o.tx.ended(o.h, raw) {
-		return false, err
-	}
+func (o *orderedRead) admits(id ID, raw []byte) (bool, error) {
 	hash := o.hashOf(raw)
 	if !o.g.mayHold(id) {
 		return o.admit(hash, id)

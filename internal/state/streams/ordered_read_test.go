@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -76,7 +77,7 @@ func TestOrderedStuckKey(t *testing.T) {
 	fillOrdered(r, 1, n, oneKey)
 	fillOrdered(r, n+1, n+2, strconv.Itoa)
 	wantOrdered(r, 1)
-	for left := n - 10_000; left > 0; left -= 10_000 {
+	for left := n - 9999; left > 1; left -= 10_000 { // the first read has examined 1-0 twice: to park it, and to deliver it
 		wantAvailable(r, left+2)
 		wantOrdered(r)
 	}
@@ -221,8 +222,8 @@ func TestOrderedReadsInOneExec(t *testing.T) {
 // workers, the others' entries are pending meanwhile, so that more are parked.
 func BenchmarkOrdered(b *testing.B) {
 	for _, workers := range []int{1, 8} {
-		for _, option := range []string{"", "ORDERED k"} {
-			b.Run(fmt.Sprintf("workers=%d/ordered=%v", workers, option != ""), func(b *testing.B) {
+		for _, option := range []string{"", "ORDERED k", "FAIR k"} {
+			b.Run(fmt.Sprintf("workers=%d/%s", workers, cmp.Or(option, "ordinary")), func(b *testing.B) {
 				r, rnd := statetest.NewRig(b), rand.New(rand.NewPCG(1, 2))
 				r.Do("XGROUP CREATE s g 0 MKSTREAM " + option)
 				fillOrdered(r, 1, 100*b.N+10_000, func(int) string { return "customer" + strconv.Itoa(rnd.IntN(10_000)) })

@@ -67,24 +67,53 @@ func decodeBusyPage(number int, b []byte) (*busyPage, error) {
 // busyTable is the decoded table of a group.
 type busyTable struct {
 	pages  [tablePages]*busyPage // nil: not used so far
-	byHash map[keyHash]*busyKey
-	byID   map[ID]*busyKey     // the keys with a pending entry
-	byRank map[uint64]*busyKey // the keys with a ready entry
+	byHash map[keyHash]*busyKey  // in a fair group, only the keys with parked entries
+	byID   map[ID]*busyKey       // the keys with a pending entry
+	byRank map[uint64]*busyKey   // the keys with a ready entry
+	counts map[keyHash]uint64    // the pending entries of each key; nil unless the group is fair
 
 	full, dirty, stored uint64 // a bit for each page that has no free slot, that flush has to write, and that has a record
 	buf                 []byte // of flush
 }
 
-func (t *busyTable) index(k *busyKey) {
-	if k.isReady() {
-		t.byRank[k.rank] = k
+func (t *busyTable) fair() bool { return t.counts != nil }
+
+// counted reports whether k is only one of the pending entries of its key.
+func (t *busyTable) counted(k *busyKey) bool { return t.fair() && !k.isParked() }
+
+// add lets the maps find k, which has taken a slot.
+func (t *busyTable) add(k *busyKey) {
+	if t.counted(k) {
+		t.counts[k.hash]++
 	} else {
+		t.byHash[k.hash] = k
+	}
+	t.index(k)
+}
+
+// remove is the reverse of add.
+func (t *busyTable) remove(k *busyKey) {
+	switch {
+	case !t.counted(k):
+		delete(t.byHash, k.hash)
+	case t.counts[k.hash] == 1:
+		delete(t.counts, k.hash)
+	default:
+		t.counts[k.hash]--
+	}
+	t.unindex(k)
+}
+
+func (t *busyTable) index(k *busyKey) {
+	if k.inLine() {
+		t.byRank[k.rank] = k
+	} else if !k.isParked() {
 		t.byID[k.id] = k
 	}
 }
 
 func (t *busyTable) unindex(k *busyKey) {
-	if k.isReady() {
+	if k.isParked() {
 		delete(t.byRank, k.rank)
 	} else {
 		delete(t.byID, k.id)
@@ -107,6 +136,9 @@ func (tx *Tx) busyKeys(h *Head, g *group) (busyKeys, error) {
 		return b, nil
 	}
 	t := &busyTable{byHash: map[keyHash]*busyKey{}, byID: map[ID]*busyKey{}, byRank: map[uint64]*busyKey{}, stored: b.pages}
+	if g.fair() {
+		t.counts = map[keyHash]uint64{}
+	}
 	for left := b.pages; left != 0; left &= left - 1 {
 		n := bits.TrailingZeros64(left)
 		v, err := b.indexed(append(b.key(0, orderPage), byte(n)))
@@ -118,8 +150,7 @@ func (tx *Tx) busyKeys(h *Head, g *group) (busyKeys, error) {
 			return b, err
 		}
 		for k := range p.all {
-			t.byHash[k.hash] = k
-			t.index(k)
+			t.add(k)
 		}
 		if t.pages[n] = p; p.used == math.MaxUint64 {
 			t.full |= 1 << n
@@ -157,9 +188,9 @@ func (b busyKeys) indexed(key []byte) ([]byte, error) {
 	return v, err
 }
 
-// find returns the key with this hash, or nil if it is not busy.
+// find returns the key with this hash, or nil if it is not busy. In a fair group it finds only a key with parked entries.
 func (b busyKeys) find(hash keyHash) (k *busyKey, err error) {
-	if k = b.table.byHash[hash]; k == nil && b.spiltPending > 0 {
+	if k = b.table.byHash[hash]; k == nil && b.spiltPending > 0 && !b.table.fair() {
 		k, err = b.findSpilt(0, hash)
 	}
 	if k == nil && err == nil && b.spiltReady > 0 {
@@ -195,12 +226,18 @@ func (b busyKeys) ofPending(id ID) (*busyKey, error) {
 	if k := b.table.byID[id]; k != nil {
 		return k, nil
 	}
-	v, err := b.indexed(id.appendBytes(b.key(0, orderPending)))
+	v, err := b.indexed(b.pendingKey(id))
 	if err != nil {
 		return nil, err
 	}
-	return b.named(v)
+	if !b.table.fair() {
+		return b.named(v)
+	}
+	hash, err := storedHash(v)
+	return &busyKey{hash: hash, id: id, slot: noSlot}, err
 }
+
+func (b busyKeys) pendingKey(id ID) []byte { return id.appendBytes(b.key(0, orderPending)) }
 
 // ofRank returns the key that has this rank, or nil if the rank was returned.
 func (b busyKeys) ofRank(rank uint64) (*busyKey, error) {
@@ -236,8 +273,7 @@ func (b busyKeys) occupy(hash keyHash, id ID, rank uint64) error {
 	}
 	k := &p.keys[i]
 	*k = busyKey{hash: hash, id: id, rank: rank, slot: n*pageSlots + i}
-	t.byHash[hash] = k
-	t.index(k)
+	t.add(k)
 	t.dirty |= 1 << n
 	b.pages |= 1 << n
 	return nil
@@ -249,8 +285,7 @@ func (b busyKeys) free(k *busyKey) error {
 		return b.unspill(k)
 	}
 	t, n := b.table, k.slot/pageSlots
-	delete(t.byHash, k.hash)
-	t.unindex(k)
+	t.remove(k)
 	t.full &^= 1 << n
 	t.dirty |= 1 << n
 	if t.pages[n].used &^= 1 << (k.slot % pageSlots); t.pages[n].used == 0 {
@@ -282,7 +317,7 @@ func (b busyKeys) save(k *busyKey) error {
 }
 
 func (b busyKeys) spiltKey(k *busyKey) []byte {
-	if k.isReady() {
+	if k.isParked() {
 		return append(b.key(b.epoch, orderBusy), k.hash[:]...)
 	}
 	return append(b.key(0, orderBusy), k.hash[:]...)
@@ -290,23 +325,36 @@ func (b busyKeys) spiltKey(k *busyKey) []byte {
 
 // spill writes the records of a key outside the table.
 func (b busyKeys) spill(k *busyKey) error {
-	if k.isReady() {
+	switch {
+	case b.table.counted(k):
+		return b.spillFair(k)
+	case k.inLine():
 		b.spiltReady++
 		return keyspace.FirstError(b.save(k), b.tx.Batch.Set(b.rankKey(k.rank), k.hash[:]))
+	case k.isParked():
+		b.spiltReady++
+		return b.save(k)
 	}
 	b.spiltPending++
-	return keyspace.FirstError(b.save(k), b.tx.Batch.Set(k.id.appendBytes(b.key(0, orderPending)), k.hash[:]))
+	return keyspace.FirstError(b.save(k), b.tx.Batch.Set(b.pendingKey(k.id), k.hash[:]))
 }
 
 // unspill deletes the records that spill has written.
 func (b busyKeys) unspill(k *busyKey) error {
+	if b.table.counted(k) {
+		return b.unspillFair(k)
+	}
 	err := b.tx.Batch.Delete(b.spiltKey(k))
-	if k.isReady() {
+	switch {
+	case k.inLine():
 		b.spiltReady--
 		return keyspace.FirstError(err, b.tx.Batch.Delete(b.rankKey(k.rank)))
+	case k.isParked():
+		b.spiltReady--
+		return err
 	}
 	b.spiltPending--
-	return keyspace.FirstError(err, b.tx.Batch.Delete(k.id.appendBytes(b.key(0, orderPending))))
+	return keyspace.FirstError(err, b.tx.Batch.Delete(b.pendingKey(k.id)))
 }
 
 // flushTable writes the changed pages of g, if it is ordered, into b.

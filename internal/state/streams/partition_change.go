@@ -75,6 +75,7 @@ var (
 	errOrderedByOther = resp.Err("ERR ORDERED must name the partition field")
 	errCreateTaken    = resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
 	errCreateOrdinary = resp.Err("BUSYKEY the key holds an ordinary stream; XPART CONVERT gives it partitions")
+	errFairByOther    = resp.Err("ERR FAIR must name the partition field")
 	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
 )
 
@@ -292,6 +293,11 @@ func refuseOnRoot(h *Head, cmd *keyspace.Command, words [][]byte) *resp.Value {
 			if command.IsWord(words[i], "ORDERED") {
 				if i++; i < len(words) && !bytes.Equal(words[i], h.part.field) {
 					return &errOrderedByOther
+				}
+			} else if command.IsWord(words[i], "FAIR") {
+				i++
+				if i < len(words) && !bytes.Equal(words[i], h.part.field) {
+					return &errFairByOther
 				}
 			}
 		}

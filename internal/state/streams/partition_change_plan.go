@@ -179,7 +179,7 @@ type streamOptions struct {
 type groupTemplate struct {
 	name      []byte
 	delivered ID
-	ordered   bool // by the partition field
+	ordered   bool // or fair, by the partition field
 	rules     groupRules
 }
 
@@ -201,6 +201,7 @@ func readTemplate(r *keyspace.Reader) (t streamTemplate) {
 	for ; n > 0 && !r.Bad; n-- {
 		g := groupTemplate{r.Bytes(), readShortID(r), r.Bool(), readGroupRules(r)}
 		r.Require(len(g.name) <= partition.MaxNameBytes && g.rules.valid() && g.rules.filterRefusal() == nil)
+		r.Require(g.ordered || g.rules.limits.keyPending == 0)
 		t.groups = append(t.groups, g)
 	}
 	return t

@@ -165,7 +165,7 @@ func (tx *Tx) familyOf(h *Head) ([]*Head, error) {
 // changeDeadLetter begins an XGROUP CFGSET that sends the letters of the root h to the stream name. A missing stream is created
 // first. Meanwhile h takes no other change, and the plan carries the command.
 func (tx *Tx) changeDeadLetter(h *Head, l *partition.Layout, words [][]byte, name []byte) (resp.Value, error) {
-	_, _, refusal, err := tx.xgroupTarget(words)
+	_, _, refusal, err := tx.cfgSetTarget(words)
 	if refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}

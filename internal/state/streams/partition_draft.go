@@ -195,7 +195,7 @@ func (tx *Tx) continuesGroup(h *Head, from *rdb.Group) (bool, error) {
 	if g == nil || err != nil {
 		return h.GroupCount < maxPartitionedGroups, err
 	}
-	if g.delivered != ID(from.Delivered) || g.ordered() != (from.Order != nil) {
+	if g.delivered != ID(from.Delivered) || g.ordered() != (from.Order != nil) || g.fair() != (limitsOf(from).keyPending != 0) {
 		return false, nil
 	}
 	var ids []rdb.ID

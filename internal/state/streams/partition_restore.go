@@ -136,6 +136,7 @@ func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words []
 	r.Require(!t.options.rules.hasLocal())
 	for i, g := range t.groups {
 		r.Require(command.CheckGroupNames(g.name) == nil && (i == 0 || bytes.Compare(t.groups[i-1].name, g.name) < 0))
+		r.Require(g.rules.limits.refuseOver(l.Len()) == nil)
 	}
 	for p := range l.Holders() {
 		words = append(words, r.Bytes())
@@ -218,11 +219,11 @@ func parseRestore(name []byte, words [][]byte) (*restoration, *resp.Value) {
 // adoptionOf returns the word of partition p, for Tx.beginStep.
 func (r *restoration) adoptionOf(p int) ([]byte, bool) { return r.adoptions[p], true }
 
-// bareTemplate returns the template without the rules of its groups, because each draft has its own.
+// bareTemplate returns the template without the rules of its groups, because each draft has its own. Only KEY-PENDING stays, which tells a fair group.
 func (r *restoration) bareTemplate() streamTemplate {
 	t := streamTemplate{r.template.options, slices.Clone(r.template.groups)}
 	for i := range t.groups {
-		t.groups[i].rules = groupRules{}
+		t.groups[i].rules = groupRules{limits: groupLimits{keyPending: t.groups[i].rules.limits.keyPending}}
 	}
 	return t
 }
@@ -421,7 +422,7 @@ func (tx *Tx) wholeDraft(c *change, p int, a *adoption) (*Head, []*group, error)
 	groups := make([]*group, len(t.groups))
 	for i, want := range t.groups {
 		g, err := tx.group(h, want.name)
-		if g == nil || g.ordered() != want.ordered || g.ordered() && !bytes.Equal(g.orderedBy(), l.Field) {
+		if g == nil || g.ordered() != want.ordered || g.fair() != (want.rules.limits.keyPending != 0) || g.ordered() && !bytes.Equal(g.orderedBy(), l.Field) {
 			return nil, nil, err
 		}
 		groups[i] = g

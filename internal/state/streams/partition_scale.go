@@ -62,6 +62,9 @@ func (tx *Tx) changeScale(h *Head, l *partition.Layout, words [][]byte) (resp.Va
 		return changeRedirect(l, false), nil
 	}
 	family, refusal, err := tx.scalableFamily(h, l)
+	if refusal == nil && err == nil {
+		refusal, err = tx.refuseShares(family, int(n))
+	}
 	if refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}

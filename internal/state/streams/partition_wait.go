@@ -16,7 +16,7 @@ import (
 
 // After a SCALE, the older entries of a key that has moved are in the parent, and the newer ones in the child. So a group of the
 // child waits until the same group of the parent has passed the cut: it has delivered all entries up to it, and if it is
-// ordered, none of them is pending or parked. Until then the parent owes the child a release.
+// ordered, none of them is pending or parked. It must also be within its new share of the limits. Until then the parent owes the child a release.
 //
 //	partition 0   5-0  6-0 | 9-0       the cut is 6-0
 //	partition 2            | 7-2  8-2  waits until the group has passed 6-0 in partition 0
@@ -245,6 +245,10 @@ func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
 	cuts := g.owedCuts(h)
 	if len(cuts) == 0 || g.gone || g.waits() {
 		return 0, nil
+	}
+	above, err := tx.aboveShare(h, g)
+	if above || err != nil {
+		return 0, err
 	}
 	if g.ordered() && len(g.leftovers) > 0 { // firstUnacked would walk over them in each call; the last _CLEANUP asks again
 		return 0, nil

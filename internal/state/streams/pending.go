@@ -224,9 +224,10 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 }
 
 // own counts one more entry for its new owner c. The entry is in a run that starts at start.
-// For a nil c it does nothing.
+// A nil c stands for no owner.
 func (tx *Tx) own(h *Head, g *group, c *consumer, start ID) {
 	if c == nil {
+		tx.noteOwnerless(h, g, 1)
 		return
 	}
 	c.pending++
@@ -236,11 +237,13 @@ func (tx *Tx) own(h *Head, g *group, c *consumer, start ID) {
 	tx.changedConsumer(h, g, c)
 }
 
-// disown counts one entry less for the owner with this number. For zero it does nothing.
+// disown counts one entry less for the owner with this number. Zero stands for no owner.
 func (tx *Tx) disown(h *Head, g *group, cid uint64) error {
 	if cid == 0 {
+		tx.noteOwnerless(h, g, -1)
 		return nil
 	}
+	tx.noteDisowned(h, g)
 	c, err := tx.consumerByCID(h, g, cid)
 	if err != nil {
 		return err

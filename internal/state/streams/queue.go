@@ -106,7 +106,7 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //	| redeliveries, deadLetters, deadRun, stuckUntilMS, stuckMS: uvarints               |
 //	+-----------------------------------------------------------------------------------+
 //
-// If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint.
+// If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. If the rules have limits, a limitUsage ends it.
 type retryPolicy struct {
 	groupRules
 
@@ -120,6 +120,8 @@ type retryPolicy struct {
 	walking   bool       // whether pending entries may have turns of an older policy
 	walk      ID         // those before it do not
 
+	usage limitUsage // see group_limits.go
+
 	resumedMS uint64 // when PAUSED NO last ended a pause of a group with DEAD-PAUSE; zero: never
 }
 
@@ -129,6 +131,8 @@ type retryPolicy struct {
 //	| ackTimeoutMS uvarint | backoffMS: number uvarint, of each: uvarint | paused u8 |
 //	| maxDeliveries, deadPause: uvarints | deadLetter, filter: length uvarint, bytes |
 //	+--------------------------------------------------------------------------------+
+//
+// If there are limits, rulesHaveLimits is added to the number of pauses, and the groupLimits follow. Earlier releases refuse that number.
 type groupRules struct {
 	ackTimeoutMS  uint64
 	backoffMS     []uint64 // the pause after each delivery; the last one repeats
@@ -137,7 +141,10 @@ type groupRules struct {
 	deadPause     uint64 // dead letters in a row after which the group pauses
 	deadLetter    string // the name of the stream for spent entries
 	filter        string // an expression that new entries must match; see group_filter.go
+	limits        groupLimits
 }
+
+const rulesHaveLimits = 2 * maxBackoffs
 
 const (
 	retryVersion        = 2
@@ -152,20 +159,34 @@ func newRetryPolicy(rules groupRules) *retryPolicy {
 var noTurns = claimPlace{due: math.MaxUint64, id: MaxID}
 
 func (s *groupRules) append(b []byte) []byte {
-	b = keyspace.AppendUvarints(b, s.ackTimeoutMS, uint64(len(s.backoffMS)))
+	n := uint64(len(s.backoffMS))
+	if !s.limits.none() {
+		n += rulesHaveLimits
+	}
+	b = keyspace.AppendUvarints(b, s.ackTimeoutMS, n)
 	b = wire.AppendBool(keyspace.AppendUvarints(b, s.backoffMS...), s.paused)
 	b = keyspace.AppendUvarints(b, s.maxDeliveries, s.deadPause)
-	return wire.AppendBytes(wire.AppendBytes(b, []byte(s.deadLetter)), []byte(s.filter))
+	b = wire.AppendBytes(wire.AppendBytes(b, []byte(s.deadLetter)), []byte(s.filter))
+	if s.limits.none() {
+		return b
+	}
+	return s.limits.append(b)
 }
 
 func readGroupRules(r *keyspace.Reader) groupRules {
 	s := groupRules{ackTimeoutMS: r.Uvarint()}
-	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+	n := r.Uvarint()
+	hasLimits := n&rulesHaveLimits != 0
+	for n &^= rulesHaveLimits; n > 0 && !r.Bad; n-- {
 		s.backoffMS = append(s.backoffMS, r.Uvarint())
 		r.Bad = r.Bad || n > maxBackoffs
 	}
 	s.paused, s.maxDeliveries, s.deadPause = r.U8() != 0, r.Uvarint(), r.Uvarint()
 	s.deadLetter, s.filter = string(r.Bytes()), string(r.Bytes())
+	if hasLimits {
+		s.limits = readGroupLimits(r)
+		r.Require(!s.limits.none())
+	}
 	return s
 }
 
@@ -184,6 +205,9 @@ func (p *retryPolicy) append(b []byte) []byte {
 	b = keyspace.AppendUvarints(b, p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS)
 	if version == resumedRetryVersion {
 		b = binary.AppendUvarint(b, p.resumedMS)
+	}
+	if !p.limits.none() {
+		b = p.usage.window.append(binary.AppendUvarint(b, p.usage.ownerless))
 	}
 	return b
 }
@@ -208,6 +232,9 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	if version == resumedRetryVersion {
 		p.resumedMS = r.Uvarint()
 	}
+	if !p.limits.none() {
+		p.usage = limitUsage{r.Uvarint(), readRateWindow(&r)}
+	}
 	return p, r.Err("retry policy", nil)
 }
 
@@ -216,7 +243,8 @@ func (p *retryPolicy) print() string {
 	if p == nil {
 		return ""
 	}
-	return " retry=" + strings.NewReplacer(" resumedMS:0}", "}", " ", ",").Replace(fmt.Sprintf("%+v", *p))
+	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
+	return " retry=" + strings.NewReplacer(" resumedMS:0}", "}", noLimits, "", noUsage, "", " ", ",").Replace(fmt.Sprintf("%+v", *p))
 }
 
 // on reports whether the policy delivers entries again. p may be nil.
@@ -231,7 +259,7 @@ func (p *retryPolicy) usedUp(e pendingEntry) bool {
 
 // empty reports whether the group needs no policy any more.
 func (p *retryPolicy) empty() bool {
-	return !p.on() && !p.paused && p.deadPause == 0 && p.filter == "" && !p.walking
+	return !p.on() && !p.paused && p.deadPause == 0 && p.filter == "" && p.limits.none() && !p.walking
 }
 
 // sameRules reports whether pending entries have the same turns under both policies. o may be nil.

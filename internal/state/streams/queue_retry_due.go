@@ -9,9 +9,10 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// The duty of retry policies has three parts:
+// The duty of retry policies has four parts:
 //
 //   - It wakes blocked readers when a pending entry is to be delivered again. To do so it touches the stream, as an XADD does.
+//   - It wakes them too when RATE allows a delivery again; see group_rate.go.
 //   - It turns spent entries into dead letters; see queue_deadletter.go.
 //   - After XGROUP CFGSET has changed a policy, it walks over the pending entries, and gives them new turns.
 //
@@ -106,7 +107,7 @@ func tendRetries(tx *Tx, h *Head, most int) (units int, nextMS int64, err error)
 			return false, keyspace.FirstError(err, fmt.Errorf("stream: group %q of %q has no retry policy", name, h.Name))
 		}
 		n, atMS, err := tx.tendGroup(h, g, max(most-units, 1))
-		units, nextMS = units+tendUnits+n, keyspace.Earliest(nextMS, atMS)
+		units, nextMS = units+tendUnits+n, keyspace.Earliest(nextMS, keyspace.Earliest(atMS, tx.tendRate(h, g)))
 		return true, err
 	})
 	return units, nextMS, err

@@ -15,7 +15,7 @@ const maxGoneRetries = 1000
 // entries wait too, at most half of the reply is retries. Entries that were deleted from the stream leave the group.
 func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTake) error {
 	most := take.left
-	if r.hasNew() || r.g.readyParked(r.h) > 0 {
+	if r.hasFresh() {
 		most = (most + 1) / 2
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
@@ -181,6 +181,7 @@ func (tx *Tx) giveBack(h *Head, g *group, c *consumer, most int) error {
 			return false, err
 		}
 		n += len(r.ids)
+		tx.noteOwnerless(h, g, len(r.ids))
 		if c.pending -= uint64(len(r.ids)); c.pending == 0 {
 			c.noPending()
 		}

@@ -68,6 +68,11 @@ func foldYes(values []resp.Value) resp.Value {
 	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return string(v.Str) == "YES" }), 0)]
 }
 
+// foldAny returns the first value that is not null, if there is one.
+func foldAny(values []resp.Value) resp.Value {
+	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return !v.IsNull() }), 0)]
+}
+
 // foldID returns the greatest or the least of the IDs that are not 0-0.
 func foldID(least bool) fold {
 	return func(values []resp.Value) resp.Value {

@@ -1,0 +1,334 @@
+package streams
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// Limits protect the service behind the workers of a group. A worker needs to know nothing of them, because ">" only answers
+// fewer entries. For example, 100 entries wait in a group with MAX-PENDING 3 RATE 4/1s:
+//
+//	time     command         entries   with consumers   deliveries in the last second
+//	0 ms     XREADGROUP >    3         3                3
+//	200 ms   XACK of two               1                3        the XACK wakes blocked readers
+//	300 ms   XREADGROUP >    1         2                4
+//	1 s      _DUE                      2                1        _DUE wakes blocked readers
+//
+// The limits are a part of the group's rules, so they go wherever a retry policy goes. group_rate.go counts the deliveries,
+// and ordered_fair.go applies KEY-PENDING.
+//
+// Partitions share no state, so each keeps to its share of a limit. The code relies on these invariants:
+//
+//   - Tx.Stock and readyXReadGroup apply the same limits as Tx.deliver. Otherwise a blocked reader would spin or oversleep.
+//   - Whatever takes an entry from a consumer wakes the readers of a group with MAX-PENDING.
+//   - While RATE allows no delivery, the stream is on the due queue.
+//   - The share of a partition before a SCALE is the sum of the shares that it and its children have afterwards. The children
+//     wait until it is within its new share (Tx.aboveShare), so the total holds during the SCALE too.
+
+// The bounds of the limits.
+const (
+	maxLimit        = 1_000_000_000
+	minRatePeriodMS = 100
+	maxRatePeriodMS = 7 * 86_400_000
+
+	// unlimited is the allowance under a limit that is off.
+	unlimited = math.MaxInt64
+	// maxCountedConsumers bounds the consumers that XGROUP CFGSET reads; see Tx.countOwnerless.
+	maxCountedConsumers = 4096
+)
+
+// groupLimits are the limits among the rules of a group. Zero stands for OFF. They are stored as four uvarints, from level 4 on.
+type groupLimits struct {
+	maxPending     uint64
+	rate, periodMS uint64 // so many deliveries in that time
+	keyPending     uint64 // zero unless the group is fair; see anyKeyPending
+}
+
+func (l groupLimits) append(b []byte) []byte {
+	return keyspace.AppendUvarints(b, l.maxPending, l.rate, l.periodMS, l.keyPending)
+}
+
+func readGroupLimits(r *keyspace.Reader) groupLimits {
+	return groupLimits{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()}
+}
+
+func (l groupLimits) none() bool { return l == groupLimits{} }
+
+// valid reports whether XGROUP CFGSET could have set l.
+func (l groupLimits) valid() bool {
+	periodFits := l.rate == 0 && l.periodMS == 0 || l.rate > 0 && l.periodMS >= minRatePeriodMS && l.periodMS <= maxRatePeriodMS
+	return periodFits && max(l.maxPending, l.rate) <= maxLimit && l.keyPending <= anyKeyPending
+}
+
+// limitUsage says how much of its limits a group has used. It is stored only if the group has limits.
+//
+//	+-------------------+------------------------------+
+//	| ownerless uvarint | window (group_rate.go)       |
+//	+-------------------+------------------------------+
+type limitUsage struct {
+	ownerless uint64     // pending entries that are with no consumer; zero without MAX-PENDING
+	window    rateWindow // empty without RATE
+}
+
+// limits returns the limits of g.
+func (g *group) limits() groupLimits {
+	if g.retry == nil {
+		return groupLimits{}
+	}
+	return g.retry.limits
+}
+
+// groupLimitOptions are the options that XGROUP CREATE takes as well as XGROUP CFGSET.
+var groupLimitOptions = []groupOption{
+	{"MAX-PENDING", func(p *groupRules, v []byte) bool { return setCount(&p.limits.maxPending, v, maxLimit) }, "OFF or between 1 and 1000000000"},
+	{"RATE", (*groupRules).setRate, "OFF or like 100/1s: 1 to 1000000000 deliveries in 100 milliseconds to 7 days"},
+	{"KEY-PENDING", (*groupRules).setKeyPending, "OFF or between 1 and 1000000000"},
+}
+
+func isLimitOption(word []byte) bool {
+	return slices.ContainsFunc(groupLimitOptions, func(o groupOption) bool { return command.IsWord(word, o.name) })
+}
+
+func (p *groupRules) setRate(value []byte) bool {
+	p.limits.rate, p.limits.periodMS = 0, 0
+	if command.IsWord(value, "OFF") {
+		return true
+	}
+	count, period, _ := bytes.Cut(value, []byte("/"))
+	n, isInt := command.ParseInt(count)
+	ms, isDuration := parseDuration(period)
+	p.limits.rate, p.limits.periodMS = uint64(n), uint64(ms)
+	return isInt && isDuration && n > 0 && p.limits.valid()
+}
+
+// plainRate returns the value of RATE with a plain duration.
+func plainRate(value string) (string, error) {
+	count, period, _ := strings.Cut(value, "/")
+	period, err := plainDuration(period)
+	return count + "/" + period, err
+}
+
+// rateText returns the value of RATE, or "" if it is off.
+func (l groupLimits) rateText() string {
+	if l.rate == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d/%s", l.rate, inUnits(int64(l.periodMS), durationUnits))
+}
+
+// addTo adds the options of XGROUP CFGSET that set l.
+func (l groupLimits) addTo(o Options) {
+	if l.maxPending != 0 {
+		o["max-pending"] = strconv.FormatUint(l.maxPending, 10)
+	}
+	if l.rate != 0 {
+		o["rate"] = l.rateText()
+	}
+	if l.keyPending == anyKeyPending {
+		o["key-pending"] = "OFF"
+	} else if l.keyPending != 0 {
+		o["key-pending"] = strconv.FormatUint(l.keyPending, 10)
+	}
+}
+
+var (
+	errLimitLevel = resp.Err("ERR MAX-PENDING, RATE, FAIR and KEY-PENDING need feature level 4; finalize the upgrade of the cluster first")
+	errNotFair    = resp.Err("ERR KEY-PENDING needs a group that was created with FAIR")
+)
+
+// refuseLimits returns the refusal of the limits among some valid options for a group of h, or nil. h may be nil.
+func (tx *Tx) refuseLimits(h *Head, fair bool, options [][]byte) *resp.Value {
+	named := false
+	for option := range slices.Chunk(options, 2) {
+		named = named || isLimitOption(option[0])
+	}
+	if !named {
+		return nil
+	}
+	var given groupRules
+	_ = setGroupOptions(options, &given)
+	switch {
+	case tx.Level < level.Four:
+		return &errLimitLevel
+	case given.limits.keyPending != 0 && !fair:
+		return &errNotFair
+	case h.isRoot():
+		return given.limits.refuseOver(h.part.count)
+	}
+	return nil
+}
+
+// refuseOver returns the refusal to divide l over so many partitions, or nil. A partition without a share would never deliver.
+func (l groupLimits) refuseOver(partitions int) *resp.Value {
+	switch n := uint64(partitions); {
+	case l.maxPending != 0 && l.maxPending < n:
+		return new(resp.Err(fmt.Sprintf("ERR MAX-PENDING %d is too low for %d partitions, because each needs a share", l.maxPending, n)))
+	case l.rate != 0 && l.rate < n:
+		return new(resp.Err(fmt.Sprintf("ERR RATE %s is too low for %d partitions, because each needs a share; "+
+			"name more deliveries in a longer time", l.rateText(), n)))
+	}
+	return nil
+}
+
+// refuseShares returns the refusal to give the roots so many partitions, if that leaves one without a share of a limit.
+func (tx *Tx) refuseShares(roots []*Head, partitions int) (*resp.Value, error) {
+	for _, h := range roots {
+		groups, err := tx.listGroups(h)
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range groups {
+			refusal := g.limits().refuseOver(partitions)
+			if refusal != nil {
+				return new(resp.Err(string(refusal.Str) + " (group '" + keyspace.InText(g.name) + "')")), nil
+			}
+		}
+	}
+	return nil, nil
+}
+
+// share returns the part of a limit that h may use. For example, four partitions get 3, 3, 2 and 2 of 10.
+func (h *Head) share(limit uint64) int64 {
+	if !h.isPartition() {
+		return int64(limit)
+	}
+	return (int64(limit) + int64(h.part.count-1-h.part.index)) / int64(h.part.count)
+}
+
+// aboveShare reports whether g uses more of a limit than the partition h may since its last SCALE.
+func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
+	above := g.pendingLeft(h) < 0 || g.rateLeft(h, tx.NowMS) < 0
+	return above, tx.awaitRate(h, g) // the smaller share may be used up without a delivery
+}
+
+// pendingLeft returns how many more entries may be with the consumers of g. It is negative if there are too many.
+func (g *group) pendingLeft(h *Head) int64 {
+	if g.limits().maxPending == 0 {
+		return unlimited
+	}
+	return h.share(g.retry.limits.maxPending) - int64(g.pending-g.retry.usage.ownerless)
+}
+
+// allowed returns how many entries the limits let g deliver at nowMS, out of some retries and some entries that were never delivered.
+func (g *group) allowed(h *Head, nowMS int64, retries, fresh int) int {
+	n := int64(retries) + min(int64(fresh), max(g.pendingLeft(h), 0))
+	return int(min(n, max(g.rateLeft(h, nowMS), 0)))
+}
+
+// noteOwnerless counts n more pending entries of g without an owner. n may be negative.
+func (tx *Tx) noteOwnerless(h *Head, g *group, n int) {
+	if g.limits().maxPending == 0 {
+		return
+	}
+	u := &g.retry.usage
+	u.ownerless = uint64(max(int64(u.ownerless)+int64(n), 0)) // it may have begun too low; see Tx.countOwnerless
+	tx.changedGroup(h, g)
+}
+
+// noteDisowned wakes the blocked readers of a group with MAX-PENDING, because a consumer has lost an entry.
+func (tx *Tx) noteDisowned(h *Head, g *group) {
+	if g.limits().maxPending != 0 {
+		tx.TouchKey(&h.Key)
+	}
+}
+
+// countOwnerless returns how many pending entries of g are with no consumer. If it has too many consumers to ask, the answer is
+// zero. MAX-PENDING then counts these entries too, until they have left the group.
+func (tx *Tx) countOwnerless(h *Head, g *group) (uint64, error) {
+	if g.pending == 0 || g.released == 0 || g.consumers > maxCountedConsumers {
+		return 0, nil
+	}
+	members, err := tx.listConsumers(h, g, &replySize{left: keyspace.MaxReplyMemory})
+	if errors.Is(err, keyspace.ErrReplySize) {
+		return 0, nil
+	}
+	n := g.pending
+	for _, c := range members {
+		n -= c.pending
+	}
+	return n, err
+}
+
+// usageUnder returns the usage of g once it has the limits l. A limit that stays on keeps its usage, so that a program may set
+// its limits at each start.
+func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err error) {
+	old := g.limits()
+	if l.rate != 0 && old.rate != 0 {
+		u.window = g.retry.usage.window
+	}
+	switch {
+	case l.maxPending == 0:
+	case old.maxPending != 0:
+		u.ownerless = g.retry.usage.ownerless
+	default:
+		u.ownerless, err = tx.countOwnerless(h, g)
+	}
+	return u, err
+}
+
+// heldBy returns the limit that keeps waiting entries from the consumers of g, as XINFO names it, or "".
+func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
+	unread := h.Length > 0 && g.delivered.Less(h.LastEntry)
+	waiting := unread || g.parked() > 0
+	rateSpent := g.rateLeft(h, tx.NowMS) <= 0
+	switch {
+	case g.withholds():
+	case unread && g.order.stopped():
+		return "parked", nil
+	case waiting && rateSpent:
+		return "rate", nil
+	case waiting && g.pendingLeft(h) <= 0:
+		return "max-pending", nil
+	case waiting && g.fair() && !unread && g.order.ready == 0:
+		return "key-pending", nil
+	case rateSpent:
+		retries, err := tx.countReady(h, g)
+		if retries > 0 {
+			return "rate", err
+		}
+		return "", err
+	}
+	return "", nil
+}
+
+// withLimits adds the limits of g to its policy in a reply, if it has any.
+func (tx *Tx) withLimits(h *Head, g *group, policy resp.Value) (resp.Value, error) {
+	l := g.limits()
+	if l.none() {
+		return policy, nil
+	}
+	held, err := tx.heldBy(h, g)
+	policy.Elems = append(policy.Elems,
+		resp.BulkString("max-pending"), numberOrNull(l.maxPending),
+		resp.BulkString("rate"), textOrNull(l.rateText()),
+		resp.BulkString("key-pending"), numberOrNull(l.shownKeyPending()),
+		resp.BulkString("held-by"), textOrNull(held))
+	return policy, err
+}
+
+// checkLimits verifies the limits of a group and their usage.
+func (g *groupCheck) checkLimits(err *keyspace.Findings) {
+	p := g.group.retry
+	if p == nil {
+		return
+	}
+	var ownerless uint64
+	for _, e := range g.pending {
+		if e.cid == 0 && p.limits.maxPending != 0 {
+			ownerless++
+		}
+	}
+	err.That(p.limits.valid() && (!g.group.fair() || g.group.ordered()), "the limits %+v do not fit the group", p.limits)
+	err.That(p.usage.ownerless <= ownerless, "it counts %d entries without an owner, and has %d", p.usage.ownerless, ownerless)
+	err.That(p.limits.rate != 0 || len(p.usage.window) == 0, "it counts deliveries without RATE")
+}

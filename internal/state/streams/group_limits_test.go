@@ -1,0 +1,240 @@
+package streams_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/internal/state"
+	"millrace/internal/state/statetest"
+	"millrace/kv"
+)
+
+// wantWakes checks that a command wakes the blocked readers of s.
+func wantWakes(r *statetest.Rig, line string) {
+	r.T.Helper()
+	r.State.Touched()
+	r.Do(line)
+	if names := r.Touched(); !slices.Contains(strings.Fields(names), "s") {
+		r.T.Fatalf("%s touches only %q", line, names)
+	}
+}
+
+func TestMaxPendingWakesBlockedReaders(t *testing.T) {
+	for _, line := range []string{
+		"XACK s g 1-0", "XNACK s g FAIL IDS 1 1-0", "XDELEX s DELREF IDS 1 1-0", "XTRIM s MAXLEN 2 DELREF", "XGROUP DELCONSUMER s g c",
+		"XGROUP CFGSET s g MAX-PENDING 2",
+	} {
+		r := statetest.NewRig(t)
+		r.Do("XGROUP CREATE s g 0 MKSTREAM MAX-PENDING 1")
+		fillOrdered(r, 1, 3, oneKey)
+		wantOrdered(r, 1)
+		wantAvailable(r, 0)
+		wantWakes(r, line)
+		wantAvailable(r, 1)
+		wantOrdered(r, 2)
+		r.Check(t)
+	}
+}
+
+// sleepUntilDue moves the clock on to the next _DUE, runs it, and reports whether it has woken the readers of s.
+func sleepUntilDue(r *statetest.Rig) bool {
+	r.T.Helper()
+	_, atMS, err := r.State.Due(r.Reader(), r.NowMS)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	r.NowMS = max(r.NowMS, atMS)
+	r.State.Touched()
+	r.Do("_DUE")
+	return r.Touched() == "s"
+}
+
+// The workers here run only when _DUE wakes them, and then take 5 ms to arrive. The leader changes again and again.
+func TestRateIsReachedAndNeverExceeded(t *testing.T) {
+	for _, c := range []struct{ n, periodMS, count int }{{1, 1000, 1}, {5, 60_000, 1}, {100, 1000, 3}, {3000, 1000, 20}} {
+		const periods = 6
+		r := statetest.NewRig(t)
+		r.Do(fmt.Sprintf("XGROUP CREATE s g 0 MKSTREAM RATE %d/%d", c.n, c.periodMS))
+		fillOrdered(r, 1, periods*c.n+1, oneKey)
+		var times []int64
+		for len(times) <= periods*c.n {
+			r.NowMS += 5
+			got := orderedNumbers(r.Do(fmt.Sprintf("XREADGROUP GROUP g c COUNT %d NOACK STREAMS s >", c.count)))
+			times = append(times, slices.Repeat([]int64{r.NowMS}, len(got))...)
+			if len(got) > 0 {
+				continue
+			}
+			wantAvailable(r, 0)
+			r.State = state.New(0, kv.Slots-1)
+			if !sleepUntilDue(r) && !sleepUntilDue(r) { // the first one may be that of XGROUP CREATE
+				t.Fatalf("%+v: nothing wakes the readers", c)
+			}
+		}
+		for i := c.n; i < len(times); i++ {
+			if times[i]-times[i-c.n] < int64(c.periodMS) {
+				t.Fatalf("%+v: %d deliveries within %d ms", c, c.n+1, times[i]-times[i-c.n])
+			}
+		}
+		if ms := times[periods*c.n] - times[0]; 95*ms > 100*periods*int64(c.periodMS) {
+			t.Errorf("%+v: %d periods have taken %d ms", c, periods, ms)
+		}
+		r.Check(t)
+	}
+}
+
+func TestRateWithClockThatJumps(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM RATE 2/1s")
+	fillOrdered(r, 1, 9, oneKey)
+	start := r.NowMS
+	wantOrdered(r, 1, 2)
+	r.NowMS = start + 3600_000
+	wantOrdered(r, 3, 4) // an hour saves up no tokens
+	for _, ms := range []int64{-5000, 1000, 3600_999} {
+		r.NowMS = start + ms
+		wantOrdered(r)
+	}
+	r.NowMS++
+	wantOrdered(r, 5, 6)
+}
+
+// Random commands must keep the limits, and what blocked readers are told must agree with what a read gets.
+func TestLimitsAgainstModel(t *testing.T) {
+	const maxPending, rate, periodMS = 4, 6, 1000
+	for seed, options := range []string{"", "ACK-TIMEOUT 700 BACKOFF 300", "MAX-DELIVERIES 2 DEAD-LETTER {s}:dead"} {
+		r, rnd := statetest.NewRig(t), rand.New(rand.NewPCG(uint64(seed), 55))
+		r.Do("XGROUP CREATE s g 0 MKSTREAM")
+		fillOrdered(r, 1, 1000, oneKey)
+		r.Do("XREADGROUP GROUP g c0 COUNT 3 STREAMS s >")
+		r.Do("XNACK s g FAIL IDS 1 1-0")
+		set := fmt.Sprintf("XGROUP CFGSET s g MAX-PENDING %d RATE %d/%d %s", maxPending, rate, periodMS, options)
+		r.Do(set)
+		var times []int64
+		last := 3 // the greatest entry so far
+		for range 400 {
+			id, consumer, delivered := last-rnd.IntN(min(last, 6)), "c"+strconv.Itoa(rnd.IntN(3)), 0
+			switch p := rnd.IntN(20); {
+			case p < 6:
+				last, delivered = limitedRead(r, consumer, last, maxPending)
+			case p < 11:
+				r.Do(fmt.Sprintf("XACK s g %d-0", id))
+			case p < 13:
+				r.Do(fmt.Sprintf("XNACK s g FAIL IDS 1 %d-0", id))
+			case p < 15:
+				delivered = len(r.Do(fmt.Sprintf("XCLAIM s g %s 0 %d-0", consumer, id)).Elems)
+			case p == 15:
+				r.Do("XGROUP DELCONSUMER s g " + consumer)
+			case p == 16:
+				r.Do(set)
+				r.State = state.New(0, kv.Slots-1)
+				r.Check(t)
+			default:
+				r.NowMS += int64(rnd.IntN(500))
+				r.Do("_DUE")
+			}
+			times = append(times, slices.Repeat([]int64{r.NowMS}, delivered)...)
+			if n := len(times); n > rate && times[n-1]-times[n-1-rate] < periodMS {
+				t.Fatalf("seed %d: deliveries at %v", seed, times[n-1-rate:])
+			}
+		}
+		if last < 30 {
+			t.Errorf("seed %d: only %d entries were delivered", seed, last)
+		}
+	}
+}
+
+// limitedRead reads a group whose new entries come after last, and checks the reply against MAX-PENDING.
+func limitedRead(r *statetest.Rig, consumer string, last, maxPending int) (newLast, delivered int) {
+	r.T.Helper()
+	line := "XREADGROUP GROUP g " + consumer + " STREAMS s >"
+	group, _, _ := r.State.Block(statetest.Argv(strings.Fields(line)...)).Takes()
+	stock, err := r.State.Stock(r.Reader(), r.NowMS, []byte("s"), group)
+	wantAvailable(r, stock)
+	got := orderedNumbers(r.Do(line))
+	owned := 0
+	for _, c := range r.Do("XINFO CONSUMERS s g").Elems {
+		owned += int(c.Elems[3].Int)
+	}
+	newLast = slices.Max(append(got, last))
+	heldByRate := strings.Contains(changeText(r.Do("XINFO GROUPS s POLICY")), "held-by rate")
+	if err != nil || (stock > 0) != (len(got) > 0) || newLast > last && owned > maxPending || owned < maxPending && !heldByRate {
+		r.T.Fatalf("the stock is %d, the read answers %v after %d, and consumers have %d; error %v", stock, got, last, owned, err)
+	}
+	return newLast, len(got)
+}
+
+func TestLimitsNeedLevelFour(t *testing.T) {
+	source := statetest.NewRig(t)
+	source.Do("XGROUP CREATE s g 0 MKSTREAM RATE 1/1s")
+	r := statetest.NewRig(t)
+	r.State.SetLevel(3)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
+	before := r.Records()
+	for _, argv := range append(statetest.Commands(
+		"XGROUP CREATE other g 0 MKSTREAM FAIR k", "XGROUP CREATE s h 0 MAX-PENDING 1", "XGROUP CFGSET s g RATE 1/1s", "XGROUP CFGSET s g PAUSED YES RATE OFF",
+	), statetest.Argv("RESTORE", "other", "0", string(source.Do("DUMP s").Str))) {
+		if got := r.Run(argv); !strings.Contains(string(got.Str), "need feature level 4") || r.Records() != before {
+			t.Errorf("%.40q answers %s, or changes the state", argv, got.Str)
+		}
+	}
+}
+
+// readAll reads all partitions of s, and returns the IDs that each has delivered.
+func (r *changeRig) readAll() (ids [][]string, total int) {
+	for p := range r.layout("s").Len() {
+		var own []string
+		for _, word := range strings.Fields(changeText(r.on("s", p, "XREADGROUP GROUP g c STREAMS @s >"))) {
+			if strings.Contains(word, "-") {
+				own = append(own, word)
+			}
+		}
+		ids, total = append(ids, own), total+len(own)
+	}
+	return ids, total
+}
+
+// scaleAtLimit lets two partitions use up a limit of 7 with all their entries. Then it gives each of four partitions five more.
+func scaleAtLimit(t *testing.T, limit string) (r *changeRig, delivered [][]string) {
+	r = newChangeRig(t)
+	r.change("XPART CREATE s 2 BY k", "XGROUP CREATE s g 0 "+limit, "XPART SCALE s 8 -> ERR "+limit+" is too low for 8 partitions")
+	for i := range 7 {
+		r.add(keyIn(i%2, 2))
+	}
+	delivered, _ = r.readAll()
+	r.change("XPART SCALE s 4")
+	for i := range 20 {
+		r.add(keyIn(i%4, 4))
+	}
+	return r, delivered
+}
+
+func (r *changeRig) wantDelivered(after time.Duration, want int) {
+	r.t.Helper()
+	r.settle(after)
+	if ids, total := r.readAll(); total != want {
+		r.t.Fatalf("the partitions deliver %v, not %d entries", ids, want)
+	}
+}
+
+func TestMaxPendingHoldsDuringScale(t *testing.T) {
+	r, delivered := scaleAtLimit(t, "MAX-PENDING 7")
+	r.wantDelivered(0, 0)
+	r.on("s", 0, "XACK @s g "+strings.Join(delivered[0][:2], " "))
+	r.wantDelivered(0, 2) // in its child
+	r.on("s", 1, "XACK @s g "+strings.Join(delivered[1], " "))
+	r.wantDelivered(0, 3)
+	r.change("XGROUP CFGSET s g MAX-PENDING 3 DEAD-LETTER {s}:dead -> ERR MAX-PENDING 3 is too low", "XGROUP CREATE s h 0 FAIR other -> ERR FAIR must name")
+	r.wantNames(5)
+}
+
+func TestRateHoldsDuringScale(t *testing.T) {
+	r, _ := scaleAtLimit(t, "RATE 7/1m")
+	r.wantDelivered(30*time.Second, 0)
+	r.wantDelivered(31*time.Second, 7)
+	r.wantDelivered(30*time.Second, 0)
+}
