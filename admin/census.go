@@ -76,6 +76,14 @@ type Group struct {
 	// Ordered is the field of an ordered group. Parked entries wait for an earlier one with their key, and are a part of Lag.
 	Ordered Text  `json:"ordered,omitempty"`
 	Parked  int64 `json:"parked,omitempty"`
+	// Fair is the field of a fair group, which parks entries too. A limit of zero is off. RateLimit deliveries are allowed in RatePeriodMS.
+	Fair         Text  `json:"fair,omitempty"`
+	KeyPending   int64 `json:"key_pending,omitempty"`
+	MaxPending   int64 `json:"max_pending,omitempty"`
+	RateLimit    int64 `json:"rate_limit,omitempty"`
+	RatePeriodMS int64 `json:"rate_period_ms,omitempty"`
+	// HeldBy is the limit that keeps waiting entries from the consumers, in any partition: max-pending, rate, key-pending or parked.
+	HeldBy string `json:"held_by,omitempty"`
 	// Partitions and Uncounted are those of its Stream. In WaitingPartitions the group waits after a SCALE.
 	Partitions        int32 `json:"partitions,omitempty"`
 	Uncounted         int32 `json:"uncounted_partitions,omitempty"`

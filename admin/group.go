@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
+	"millrace/internal/base/input"
 	"millrace/internal/lang/glob"
 	"millrace/resp"
 )
@@ -45,7 +47,19 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
 	c.Complete(groups)
 	groups[0].Ordered, groups[0].Parked = Text(Field(at(policy, 0), "ordered").Str), Field(at(policy, 0), "parked").Int
+	groups[0].setLimits(at(policy, 0))
 	return GroupInfo{groups[0], policyOf(at(policy, 0)), retryOf(at(policy, 0))}, err
+}
+
+// setLimits takes the limits from a row of XINFO GROUPS key POLICY. Without any, only the census knows whether the group is held.
+func (g *Group) setLimits(row resp.Value) {
+	count, period, _ := strings.Cut(string(Field(row, "rate").Str), "/")
+	g.RateLimit, _ = strconv.ParseInt(count, 10, 64) // zero if it is off
+	g.RatePeriodMS, _ = input.Millis(period)
+	g.Fair, g.KeyPending, g.MaxPending = Text(Field(row, "fair").Str), Field(row, "key-pending").Int, Field(row, "max-pending").Int
+	if g.Fair != "" || g.MaxPending > 0 || g.RateLimit > 0 || g.HeldBy != "parked" {
+		g.HeldBy = string(Field(row, "held-by").Str)
+	}
 }
 
 func noGroup(key, name string) error {
@@ -64,7 +78,8 @@ func (c *Conn) Complete(groups []Group) {
 			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
 			g.DeadStream, g.DeadDepth, g.DeadShared = row.DeadStream, row.DeadDepth, row.DeadShared
 			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
-			g.Ordered, g.Parked = row.Ordered, row.Parked
+			g.Ordered, g.Parked, g.Fair, g.HeldBy = row.Ordered, row.Parked, row.Fair, row.HeldBy
+			g.KeyPending, g.MaxPending, g.RateLimit, g.RatePeriodMS = row.KeyPending, row.MaxPending, row.RateLimit, row.RatePeriodMS
 			g.Partitions, g.Uncounted, g.WaitingPartitions = row.Partitions, row.Uncounted, row.WaitingPartitions
 			if g.Lag == UnknownLag && row.Uncounted == 0 {
 				g.Lag = row.Lag

@@ -219,11 +219,16 @@ func (p Plan) Ordered(field string) Plan {
 	return Plan{words, fmt.Sprintf("%s Of the entries with the same %v, one at a time is pending.", p.Effect, Text(field))}
 }
 
-// OrderFacts describes the order of a group and its waits line by line. An ordinary group has no line.
+// OrderFacts describes the order of a group, its limits and its waits line by line. An ordinary group has no line.
 func (g *Group) OrderFacts() []Fact {
 	var f facts
 	f.add(g.Ordered != "", "ordered by", g.Ordered.String())
-	f.add(g.Ordered != "", "parked", strconv.FormatInt(g.Parked, 10))
+	f.add(g.Fair != "", "fair by", g.Fair.String())
+	f.add(g.Ordered != "" || g.Fair != "", "parked", strconv.FormatInt(g.Parked, 10))
+	f.add(g.KeyPending > 0, "key pending", Number(g.KeyPending))
+	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending))
+	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS))
+	f.add(g.HeldBy != "", "held back by", g.HeldBy)
 	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
 	return f
 }

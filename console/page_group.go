@@ -29,12 +29,18 @@ func groupPage(v *view) error {
 	if g.WaitingPartitions > 0 {
 		s.warn("The group waits in " + admin.Counted(int64(g.WaitingPartitions), "new partition") + ", until it has caught up in the older ones.")
 	}
+	if g.HeldBy == "parked" {
+		s.warn("The group has parked as many entries as it may, so it takes no new ones of any key.")
+	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
 	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
 	if g.Ordered != "" {
 		v.add(&section{ID: "order", Title: "Order", Side: true, Live: true, Facts: []admin.Fact{
 			{Label: "Ordered by", Value: g.Ordered.String()}, {Label: "Parked", Value: admin.Number(g.Parked)},
 		}})
+	}
+	if g.Fair != "" || g.MaxPending > 0 || g.RateLimit > 0 {
+		v.add(&section{ID: "limits", Title: "Limits", Side: true, Live: true, Facts: limitFacts(g.Group)})
 	}
 	s = v.add(&section{ID: "consumers", Title: "Consumers", Live: true, Head: head("Consumer", "#Pending", "#Idle", "Actions"), Empty: "No consumer has read yet."})
 	consumers, err := v.conn.Consumers(key, name)
@@ -57,6 +63,12 @@ func groupPage(v *view) error {
 		}
 	}
 	return nil
+}
+
+// limitFacts describes the limits of a group, without the facts that the page has elsewhere.
+func limitFacts(g admin.Group) []admin.Fact {
+	g.Ordered, g.WaitingPartitions = "", 0
+	return g.OrderFacts()
 }
 
 // oldestPending returns the age of a group's oldest pending entry. It comes from the census, which may lack the group.

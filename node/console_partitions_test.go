@@ -1,6 +1,9 @@
 package node
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestConsolePartitions(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
@@ -26,4 +29,19 @@ func TestConsolePartitions(t *testing.T) {
 	ask("ACL SETUSER ann on >pw ~orders +@read")
 	b.want("login", "user=ann&password=pw", 303)
 	b.want("stream?key=orders", "", 200, `data-label="Most lag">unknown<`, "~{p*}NAME")
+}
+
+// Only one of the partitions is held back, and both the page and the census must say so.
+func TestConsoleLimits(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := asker(t, client)
+	ask("XPART CREATE jobs 2 BY k")
+	ask("XGROUP CREATE jobs g 0 FAIR k MAX-PENDING 2 RATE 600/1m")
+	ask("XADD jobs * k a")
+	ask("XADD jobs * k a")
+	ask("XREADGROUP GROUP g c STREAMS jobs >")
+	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m</dd>", "<dd>max-pending</dd>")
+	if !await(t.Context(), func() bool { return strings.Contains(ask("MILLRACE GROUPS"), `"held_by":"max-pending"`) }) {
+		t.Errorf("the census has %s", ask("MILLRACE GROUPS"))
+	}
 }

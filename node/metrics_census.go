@@ -65,12 +65,39 @@ func streamMetrics(s scrape, choice *census.Choice) {
 		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
 		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
 		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
-		if row.Ordered != "" {
-			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered group has passed and not delivered yet, because their key was busy. They are a part of its lag.")
+		limitMetrics(s, row)
+		if row.Ordered != "" || row.Fair != "" {
+			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered or fair group has passed and not delivered yet, because their key was busy. They are a part of its lag.")
 		}
 		if row.Partitions > 0 {
 			s.gauge("group_waiting_partitions", float64(row.WaitingPartitions), "New partitions from which a group delivers nothing until it has caught up in the older ones.")
 		}
+	}
+}
+
+// limitMetrics adds the limits that a group has, and for each whether it holds the group back.
+func limitMetrics(s scrape, g *admin.Group) {
+	held := func(limit string) {
+		is := 0.0
+		if g.HeldBy == limit {
+			is = 1
+		}
+		s.with("limit", limit).gauge("group_held", is, "1 if this limit keeps waiting entries from a group: max-pending, rate, key-pending, or parked for the bound of parked entries.")
+	}
+	if g.MaxPending > 0 {
+		s.gauge("group_max_pending", float64(g.MaxPending), "MAX-PENDING of a group that has one.")
+		held("max-pending")
+	}
+	if g.RateLimit > 0 {
+		s.gauge("group_rate_limit", float64(g.RateLimit)*1e3/float64(g.RatePeriodMS), "RATE of a group that has one, in deliveries a second.")
+		held("rate")
+	}
+	if g.KeyPending > 0 {
+		s.gauge("group_key_pending", float64(g.KeyPending), "KEY-PENDING of a fair group that has one.")
+		held("key-pending")
+	}
+	if g.Ordered != "" || g.Fair != "" {
+		held("parked")
 	}
 }
 

@@ -42,7 +42,7 @@ func TestMetrics(t *testing.T) {
 	ask := asker(t, client)
 	ask("LPUSH jobs a b")
 	ask("XPART CREATE p 2 BY k")
-	ask("XGROUP CREATE p g 0 ORDERED k")
+	ask("XGROUP CREATE p g 0 FAIR k MAX-PENDING 10 RATE 10/1s")
 	if err := client.Get(ctx, "s").Err(); err == nil {
 		t.Fatal("GET reads a stream")
 	}

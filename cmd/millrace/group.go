@@ -15,16 +15,23 @@ import (
 func groupCommand() *cobra.Command {
 	var o operator
 	var q admin.Query
-	var from, to, ordered string
+	var from, to, ordered, fair string
 	create := o.change("create STREAM GROUP", "Create a group, and its stream if there is none", false, func(in *invocation) (admin.Plan, error) {
 		if ordered == "" && in.cmd.Flags().Changed("ordered") {
 			return admin.Plan{}, usageError("--ordered needs the name of a field")
 		}
+		if in.cmd.Flags().Changed("fair") && (fair == "" || ordered != "") {
+			return admin.Plan{}, usageError("--fair needs the name of a field, and excludes --ordered")
+		}
 		p, err := admin.PlanCreate(in.args[0], in.args[1], from, time.Now())
+		if fair != "" {
+			p.Words, p.Effect = append(p.Words, "FAIR", admin.ParseText(fair)), p.Effect+" The values of "+fair+" are served in turn."
+		}
 		return p.Ordered(admin.ParseText(ordered)), err
 	})
 	create.Flags().StringVar(&from, "from", "end", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m")
 	create.Flags().StringVar(&ordered, "ordered", "", "deliver the entries with the same value of this `field` one at a time, in order")
+	create.Flags().StringVar(&fair, "fair", "", "serve the values of this `field` in turn, so that a flood of one delays no other")
 	reset := o.change("reset STREAM GROUP", "Move a group, so that it gets entries again or skips some", true, func(in *invocation) (admin.Plan, error) {
 		if to == "" {
 			return admin.Plan{}, usageError("--to is required")
@@ -32,7 +39,7 @@ func groupCommand() *cobra.Command {
 		return in.PlanReset(in.args[0], in.args[1], to, time.Now())
 	})
 	reset.Flags().StringVar(&to, "to", "", "`place`: start, end, an ID, a time, an age such as 15m, or entries with a sign, such as -10")
-	return group("group", "List consumer groups with their lag, and create, move, pause or delete one", create, reset, groupLagCommand(), groupPendingCommand(),
+	return group("group", "List consumer groups with their lag, and create, move, limit, pause or delete one", create, reset, groupLimitCommand(&o), groupLagCommand(), groupPendingCommand(),
 		o.change("pause STREAM GROUP", "Stop all deliveries of a group; it still takes acknowledgements", false, func(in *invocation) (admin.Plan, error) {
 			p, err := in.PlanPause(in.args[0], in.args[1], true)
 			return p, planError(in, err)

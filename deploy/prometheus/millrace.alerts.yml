@@ -156,6 +156,13 @@ groups:
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} is so far behind that its lag is not counted."
           runbook_url: docs/reference/problems.md#group-lag
+      - alert: MillraceGroupParkedFull
+        expr: max by (job, stream, group) (max_over_time(millrace_group_held{limit="parked"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning, code: group-lag}
+        annotations:
+          summary: "{{ $labels.group }} of {{ $labels.stream }} has parked a million entries, so a flood holds up all its keys."
+          runbook_url: docs/reference/problems.md#group-lag
       # A queue has no series for a moment after a change of leader. last_over_time keeps these two alerts from starting anew.
       - alert: MillraceQueueGrowing
         expr: last_over_time(millrace:job_queue_depth:max[2m]) > 100 and deriv(millrace:job_queue_depth:max[10m]) > 0

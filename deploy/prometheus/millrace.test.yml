@@ -29,6 +29,7 @@ tests:
       - {series: 'millrace_tls_certificate_expiry_seconds', values: '86400x60'}
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '0+100x60'}
       - {series: 'millrace_group_pending{stream="s",group="far"}', values: '0x60'}
+      - {series: 'millrace_group_held{stream="s",group="g",limit="parked"}', values: '1x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
       - {series: 'millrace_queue_depth{db="1",queue="q",type="list"}', values: '0+100x60'}
@@ -73,6 +74,7 @@ tests:
           - {labels: '{alertname="MillraceCertExpiry"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
+          - {labels: '{alertname="MillraceGroupParkedFull"}', value: 1}
           - {labels: '{alertname="MillraceQueueGrowing"}', value: 1}
           - {labels: '{alertname="MillraceQueueStuck"}', value: 1}
           - {labels: '{alertname="MillraceFiguresOld"}', value: 1}
@@ -115,6 +117,7 @@ tests:
       - {series: 'millrace_tls_certificate_expiry_seconds', values: '9000000x60'}
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '9000-100x60'}
       - {series: 'millrace_group_pending{stream="s",group="g"}', values: '0x60'}
+      - {series: 'millrace_group_held{stream="s",group="g",limit="rate"}', values: '1x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '5x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}

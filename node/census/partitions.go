@@ -231,4 +231,7 @@ func (g *groupSum) add(part *admin.Group, hashes []byte) {
 	g.Pending, g.Parked, g.WaitingPartitions = g.Pending+part.Pending, g.Parked+part.Parked, g.WaitingPartitions+part.WaitingPartitions
 	g.DeadLetters, g.DeadDepth = g.DeadLetters+part.DeadLetters, g.DeadDepth+part.DeadDepth
 	g.OldestPendingMS = max(g.OldestPendingMS, part.OldestPendingMS)
+	if g.HeldBy == "" || part.HeldBy == "parked" { // that one has an alert
+		g.HeldBy = part.HeldBy
+	}
 }

@@ -73,6 +73,12 @@ func parseGroups(v resp.Value) (groups []admin.Group) {
 			Ordered:           admin.Text(optional(row, 9).Str),
 			Parked:            optional(row, 10).Int,
 			WaitingPartitions: int32(optional(row, 11).Int),
+			Fair:              admin.Text(optional(row, 13).Str),
+			MaxPending:        optional(row, 14).Int,
+			RateLimit:         optional(row, 15).Int,
+			RatePeriodMS:      optional(row, 16).Int,
+			KeyPending:        optional(row, 17).Int,
+			HeldBy:            string(optional(row, 18).Str),
 		})
 	}
 	return groups

@@ -53,7 +53,7 @@ func (s *streamRow) bytes() int {
 }
 
 func (g *groupRow) bytes() int {
-	return rowBytes + len(g.Name) + len(g.Position) + len(g.DeadStream) + len(g.Ordered) + 4*cap(g.Trend)
+	return rowBytes + len(g.Name) + len(g.Position) + len(g.DeadStream) + len(g.Ordered) + len(g.Fair) + 4*cap(g.Trend)
 }
 
 // group returns the row of a group, or nil. s may be nil.
