@@ -59,9 +59,11 @@ var (
 		"repeating":         {mirrorsPage, notMirrored, "delayed or repeating entries"},
 		"expiry":            {mirrorsPage, notMirrored, "deadlines"},
 		"compaction":        {mirrorsPage, notMirrored, "no policies"},
+		"limits":            {mirrorsPage, notMirrored, "no policies"},
 		"filter":            {mirrorsPage, notMirrored, "filters"},
 		"idmp":              {mirrorsPage, notMirrored, "idempotent IDs"},
 		"ordered":           {mirrorsPage, goesBack, goesBack},
+		"fair":              {mirrorsPage, goesBack, goesBack},
 		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
 		"local-limit":       {mirrorsPage, notMirrored, "no policies"},
 		"sets":              {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
@@ -70,8 +72,10 @@ var (
 		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
 	}
 	lostByFailback = map[string]loss{
+		"limits":          {mirrorsPage, goesBack, goesBack},
 		"pending":         {mirrorsPage, goesBack, goesBack},
 		"ordered":         {mirrorsPage, goesBack, goesBack},
+		"fair":            {mirrorsPage, goesBack, goesBack},
 		"cold":            {mirrorsPage, goesBack, goesBack},
 		"cold-partitions": {mirrorsPage, "so no entry stays pending there", goesBack},
 	}
@@ -85,10 +89,12 @@ var (
 		"repeating":         {migrationPage, notExported, "delayed or repeating entries"},
 		"expiry":            {migrationPage, notExported, "a stream's retention"},
 		"compaction":        {migrationPage, notExported, "a stream's retention"},
+		"limits":            {migrationPage, notExported, "retry policies"},
 		"filter":            {migrationPage, notExported, "filters"},
 		"fence":             {migrationPage, notExported, "a stream's fence"},
 		"idmp":              {migrationPage, notExported, "idempotent IDs"},
 		"ordered":           {exportPage, "An RDB file has no place for ORDERED", "order of groups"},
+		"fair":              {exportPage, "An RDB file has no place for ORDERED", "order of groups"},
 		"partitions":        {exportPage, becomesOrdinary, "become ordinary ones"},
 		"converted":         {exportPage, becomesOrdinary, "become ordinary ones"},
 		"partitioned-queue": {migrationPage, notExported, "retry policies"},
@@ -115,6 +121,7 @@ var (
 		"repeating": {migrationPage, coldIsLarge, "delayed or repeating entries of a large stream"},
 		"idmp":      {migrationPage, coldIsLarge, "idempotent IDs of a large stream"},
 		"ordered":   {exportPage, "too large for DUMP or have cold entries", "large streams with an ordered group"},
+		"fair":      {exportPage, "too large for DUMP or have cold entries", "large streams with an ordered group"},
 	}
 )
 
@@ -132,7 +139,7 @@ var moves = []move{
 	{name: "lines", move: byLines, loses: lostByLines},
 	{
 		name: "scan", move: byScan, loses: lostByScan, losesIfCold: lostByColdScan,
-		leavesOut: []string{"partitions", "converted", "partitioned-queue", "cold-partitions", "ordered"},
+		leavesOut: []string{"partitions", "converted", "partitioned-queue", "cold-partitions", "ordered", "fair"},
 	},
 }
 

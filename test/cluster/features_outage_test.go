@@ -108,6 +108,19 @@ var outages = map[string]outage{
 			XACK KEY workers 2-0 => 1
 			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[-\d]+,kind,paid,item,oil`,
 	},
+	"limits": {
+		during: `XREADGROUP GROUP workers bob STREAMS KEY > => ()`,
+		dropped: `XACK KEY workers 1-0
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[-\d]+,kind,paid,item,oil`,
+	},
+	"fair": {
+		during: `XACK KEY workers 1-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => COLD
+			XADD KEY 4-0 tenant other
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,4-0,tenant,other`,
+		back:    `XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
+		dropped: `XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[-\d]+,kind,paid,item,oil`,
+	},
 	"partitions": {
 		during: `XRANGE KEY - + => COLD
 			XREADGROUP GROUP workers ann STREAMS KEY > => COLD

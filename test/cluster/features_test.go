@@ -257,6 +257,27 @@ var features = []feature{
 			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
 	},
 	{
+		name: "limits",
+		before: `XGROUP CREATE KEY workers 0 MAX-PENDING 1 RATE 50/1h
+			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*`,
+		shows: `XINFO GROUPS KEY POLICY => .*,max-pending,1,rate,50/1h,key-pending,,held-by,max-pending
+			XREADGROUP GROUP workers bob STREAMS KEY > => ()`,
+		works: `XACK KEY workers 1-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,2-0,[^-]*`,
+	},
+	{
+		// No entry has the field, so all share one key.
+		name: "fair",
+		before: `XGROUP CREATE KEY workers 0 FAIR tenant KEY-PENDING 2
+			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
+		shows: `XINFO GROUPS KEY POLICY => .*,fair,tenant,parked,1,.*,key-pending,2,held-by,key-pending
+			XPENDING KEY workers - + 9 => 1-0,ann,\d+,1,2-0,ann,\d+,1`,
+		works: `XREADGROUP GROUP workers bob STREAMS KEY > => ()
+			XACK KEY workers 2-0 => 1
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
+		remains: `XREADGROUP GROUP workers bob COUNT 2 STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
+	},
+	{
 		// The key a moves from partition 1 to 3, and the key d stays in partition 0.
 		name: "partitions", partitioned: true,
 		before: `XPART CREATE KEY 2 BY k
@@ -283,7 +304,8 @@ var features = []feature{
 		before: `XPART CREATE KEY 2 BY k
 			XCFGSET KEY TRIM-MAXLEN 2 IDMP-DURATION 3600
 			XGROUP CREATE KEY workers 0 ORDERED k
-			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h MAX-DELIVERIES 2 DEAD-LETTER DEAD
+			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h MAX-DELIVERIES 2 DEAD-LETTER DEAD MAX-PENDING 40
+			XGROUP CREATE KEY tenants $ FAIR k KEY-PENDING 3 RATE 40/1m
 			XADD KEY IDMP till 17 * k a n 1
 			XREADGROUP GROUP workers ann STREAMS KEY >
 			XNACK KEY workers FATAL IDS 1 ID
@@ -293,7 +315,7 @@ var features = []feature{
 			XADD KEY * k a n 3
 			XADD KEY DELAY 1h * k d n later => @.*`,
 		shows: `XINFO STREAM KEY POLICY => trim-maxlen,[28],.*
-			XINFO GROUPS KEY POLICY => .*,max-deliveries,2,.*dead-letter,DEAD,.*,ordered,k,.*
+			XINFO GROUPS KEY POLICY => .*,fair,k,.*,rate,40/1m,key-pending,3,.*,max-deliveries,2,.*dead-letter,DEAD,.*,ordered,k,.*,max-pending,40,.*
 			XSCHED LIST KEY => @[^@]*,k,d,n,later
 			XADD KEY IDMP till 17 * k a n 1 => \d+-1
 			XLEN KEY => 3`,

@@ -233,6 +233,10 @@ var rows = []row{
 		load:  on(load{fillOrdered, paired(orderedReads("ORDERED", keyField), orderedReads())}, millrace),
 		goals: []goal{atLeast("times an ordinary group", byPlain, 0.7)},
 	}, {
+		key: "fair", title: "the same in a fair group; plain: an ordinary group", unit: " entries/s",
+		load:  on(load{fillOrdered, paired(orderedReads("FAIR", keyField), orderedReads())}, millrace),
+		goals: []goal{atLeast("times an ordinary group", byPlain, 0.7)},
+	}, {
 		key: "multi", title: "1,000 XADDs over 10 streams in MULTI and EXEC, 3 clients; plain: a pipeline", unit: "/s",
 		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
 	}, {

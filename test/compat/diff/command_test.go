@@ -206,7 +206,7 @@ var docsDifferences = []tableDifference{
 	{"set", "history", "IFEQ, IFNE and those of digests are newer."},
 	{"xadd", "arguments", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
 	{"xadd", "history", "KEEPREF, DELREF, ACKED, IDMP and IDMPAUTO are newer."},
-	{"xgroup|create", "arguments", "ORDERED is Millrace's own."},
+	{"xgroup|create", "arguments", "ORDERED, FAIR and the limits are Millrace's own."},
 	{"xinfo|consumers", "history", "The field inactive is newer."},
 	{"xinfo|groups", "arguments", "POLICY is Millrace's own."},
 	{"xinfo|stream", "arguments", "POLICY is Millrace's own."},

@@ -23,8 +23,13 @@ var groupKinds = map[string]string{
 func (p *program) createGroup() {
 	name, mark, atEnd := oneOf(p, slices.Sorted(maps.Keys(groupKinds))...), p.oldMark(), p.rng.IntN(4) == 0
 	options := p.option("", "MKSTREAM")
-	if name == "ordered" {
+	keyPending := 1 + mark%2
+	switch {
+	case name != "ordered":
+	case keyPending == 1:
 		options = append(options, "ORDERED", "k")
+	default: // limits that are reached would give each partition other entries
+		options = append(options, "FAIR", "k", "KEY-PENDING", "2", "MAX-PENDING", "1000000", "RATE", "1000000/100ms")
 	}
 	p.same("XGROUP CREATE", func(w *twin) string {
 		if name == "retries" {
@@ -37,7 +42,7 @@ func (p *program) createGroup() {
 		return out
 	})
 	if p.groups[name] == nil {
-		p.groups[name] = &group{behindScale: p.scaled}
+		p.groups[name] = &group{behindScale: p.scaled, keyPending: keyPending}
 	}
 }
 
@@ -161,7 +166,7 @@ func (p *program) deliverIn(name string, g *group) {
 	}
 }
 
-// workInOrder acknowledges all entries of the ordered group, as its workers would. No key may have two entries pending.
+// workInOrder acknowledges all entries of the ordered group, as its workers would. No key may have too many entries pending.
 func (p *program) workInOrder() {
 	g := p.groups["ordered"]
 	if g == nil || g.paused {
@@ -178,12 +183,13 @@ func (p *program) workInOrder() {
 			if len(page) == 0 {
 				break
 			}
-			busy, ack := map[string]bool{}, []string{"XACK", w.stream, "ordered"}
+			busy, ack := map[string]int{}, []string{"XACK", w.stream, "ordered"}
 			for _, e := range page {
-				if busy[w.keyOf[e.name]] && p.keepsOrder(g) {
-					w.fatalf("key %q has two entries pending", w.keyOf[e.name])
+				if busy[w.keyOf[e.name]] == g.keyPending && p.keepsOrder(g) {
+					w.fatalf("key %q has too many entries pending", w.keyOf[e.name])
 				}
-				busy[w.keyOf[e.name]], ack = true, append(ack, e.id)
+				busy[w.keyOf[e.name]]++
+				ack = append(ack, e.id)
 			}
 			w.must(ack...)
 			done = append(done, page...)

@@ -38,6 +38,8 @@ type group struct {
 	behindScale bool
 	// parks says that the group may have parked entries, which later steps may have deleted.
 	parks bool
+	// keyPending is how many entries of a key the group "ordered" may have pending. Above 1 it is a fair group.
+	keyPending int
 }
 
 // A step draws its arguments, and then calls program.same. It does nothing if the program's state does not allow it.
