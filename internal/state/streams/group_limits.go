@@ -34,6 +34,7 @@ import (
 //   - While RATE allows no delivery, the stream is on the due queue.
 //   - The share of a partition before a SCALE is the sum of the shares that it and its children have afterwards. The children
 //     wait until it is within its new share (Tx.aboveShare), so the total holds during the SCALE too.
+//   - After a CONVERT the origin has the whole limit, and the partitions wait until it needs none of it.
 
 // The bounds of the limits.
 const (
@@ -199,7 +200,7 @@ func (tx *Tx) refuseShares(roots []*Head, partitions int) (*resp.Value, error) {
 
 // share returns the part of a limit that h may use. For example, four partitions get 3, 3, 2 and 2 of 10.
 func (h *Head) share(limit uint64) int64 {
-	if !h.isPartition() {
+	if !h.isPartition() || h.isOrigin() {
 		return int64(limit)
 	}
 	return (int64(limit) + int64(h.part.count-1-h.part.index)) / int64(h.part.count)
@@ -207,8 +208,27 @@ func (h *Head) share(limit uint64) int64 {
 
 // aboveShare reports whether g uses more of a limit than the partition h may since its last SCALE.
 func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
+	if h.isOrigin() {
+		return tx.usesLimits(h, g)
+	}
 	above := g.pendingLeft(h) < 0 || g.rateLeft(h, tx.NowMS) < 0
 	return above, tx.awaitRate(h, g) // the smaller share may be used up without a delivery
+}
+
+// usesLimits reports whether g still uses a part of a limit in the origin h. Any pending entry may need a token for its retry.
+func (tx *Tx) usesLimits(h *Head, g *group) (bool, error) {
+	l := g.limits()
+	switch {
+	case l.maxPending != 0 && g.pendingLeft(h) < int64(l.maxPending), l.rate != 0 && g.pending > 0:
+		return true, nil
+	case l.rate == 0:
+		return false, nil
+	}
+	recent := g.retry.usage.window.after(tx.NowMS - int64(l.periodMS))
+	if len(recent) == 0 {
+		return false, nil
+	}
+	return true, tx.wake(h, recent.belowFrom(1, int64(l.periodMS)))
 }
 
 // pendingLeft returns how many more entries may be with the consumers of g. It is negative if there are too many.

@@ -238,3 +238,21 @@ func TestRateHoldsDuringScale(t *testing.T) {
 	r.wantDelivered(31*time.Second, 7)
 	r.wantDelivered(30*time.Second, 0)
 }
+
+func TestLimitsHoldDuringConvert(t *testing.T) {
+	for _, limit := range []string{"MAX-PENDING 4", "RATE 4/1m"} {
+		r := newChangeRig(t)
+		r.plain("XGROUP CREATE s g 0 MKSTREAM "+limit, "XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s 3-0 k a", "XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+		r.change("XPART CONVERT s 5 BY k -> ERR CONVERT is not possible, because 's' has the group 'g', whose", "XPART CONVERT s 2 BY k")
+		for i := range 20 {
+			r.add(keyIn(i%2, 2))
+		}
+		r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 1-0 2-0")
+		r.wantDelivered(time.Second, 0)
+		r.inOrigin("XACK @s g 3-0")
+		if strings.HasPrefix(limit, "RATE") {
+			r.wantDelivered(30*time.Second, 0)
+		}
+		r.wantDelivered(31*time.Second, 4)
+	}
+}

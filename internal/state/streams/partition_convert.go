@@ -213,8 +213,12 @@ func (tx *Tx) obstacleIn(h *Head, l *partition.Layout) (string, error) {
 		switch {
 		case len(g.name) > partition.MaxNameBytes:
 			return fmt.Sprintf("has a group whose name is longer than %d bytes", partition.MaxNameBytes), nil
+		case g.fair() && !bytes.Equal(g.orderedBy(), l.Field):
+			return "has the group '" + keyspace.InText(g.name) + "', which is fair by another field", nil
 		case g.ordered() && !bytes.Equal(g.orderedBy(), l.Field):
 			return "has the group '" + keyspace.InText(g.name) + "', which is ordered by another field", nil
+		case g.limits().refuseOver(l.Len()) != nil:
+			return "has the group '" + keyspace.InText(g.name) + "', whose MAX-PENDING or RATE is below the number of partitions", nil
 		}
 	}
 	if cutOf(h, groups).MS >= maxInt64 || h.sched.last > maxOriginTickets {
