@@ -72,7 +72,6 @@ var (
 		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
 	}
 	lostByFailback = map[string]loss{
-		"limits":          {mirrorsPage, goesBack, goesBack},
 		"pending":         {mirrorsPage, goesBack, goesBack},
 		"ordered":         {mirrorsPage, goesBack, goesBack},
 		"fair":            {mirrorsPage, goesBack, goesBack},

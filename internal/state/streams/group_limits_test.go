@@ -61,6 +61,7 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 		r := statetest.NewRig(t)
 		r.Do(fmt.Sprintf("XGROUP CREATE s g 0 MKSTREAM RATE %d/%d", c.n, c.periodMS))
 		fillOrdered(r, 1, periods*c.n+1, oneKey)
+		sleepUntilDue(r) // that of XGROUP CREATE
 		var times []int64
 		for len(times) <= periods*c.n {
 			r.NowMS += 5
@@ -71,7 +72,7 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 			}
 			wantAvailable(r, 0)
 			r.State = state.New(0, kv.Slots-1)
-			if !sleepUntilDue(r) && !sleepUntilDue(r) { // the first one may be that of XGROUP CREATE
+			if !sleepUntilDue(r) {
 				t.Fatalf("%+v: nothing wakes the readers", c)
 			}
 		}
@@ -188,7 +189,7 @@ func TestLimitsNeedLevelFour(t *testing.T) {
 func (r *changeRig) readAll() (ids [][]string, total int) {
 	for p := range r.layout("s").Len() {
 		var own []string
-		for _, word := range strings.Fields(changeText(r.on("s", p, "XREADGROUP GROUP g c STREAMS @s >"))) {
+		for word := range strings.FieldsSeq(changeText(r.on("s", p, "XREADGROUP GROUP g c STREAMS @s >"))) {
 			if strings.Contains(word, "-") {
 				own = append(own, word)
 			}
