@@ -61,7 +61,6 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 		r := statetest.NewRig(t)
 		r.Do(fmt.Sprintf("XGROUP CREATE s g 0 MKSTREAM RATE %d/%d", c.n, c.periodMS))
 		fillOrdered(r, 1, periods*c.n+1, oneKey)
-		sleepUntilDue(r) // that of XGROUP CREATE
 		var times []int64
 		for len(times) <= periods*c.n {
 			r.NowMS += 5
@@ -72,7 +71,8 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 			}
 			wantAvailable(r, 0)
 			r.State = state.New(0, kv.Slots-1)
-			if !sleepUntilDue(r) {
+			woken := sleepUntilDue(r)
+			if !woken && !sleepUntilDue(r) { // the first _DUE may have been overdue
 				t.Fatalf("%+v: nothing wakes the readers", c)
 			}
 		}
