@@ -92,10 +92,12 @@ func Key(entry [][]byte, field []byte) []byte {
 
 // Name returns the name of partition p of the stream root.
 func Name(root []byte, p int, salt uint32) []byte {
-	b := append(make([]byte, 0, len(root)+16), "{p"...)
-	b = append(strconv.AppendInt(b, int64(p), 10), '.')
-	b = append(strconv.AppendUint(b, uint64(salt), 10), '}')
-	return append(b, root...)
+	return append(appendTag(make([]byte, 0, len(root)+16), p, salt), root...)
+}
+
+func appendTag(b []byte, p int, salt uint32) []byte {
+	b = append(strconv.AppendInt(append(b, "{p"...), int64(p), 10), '.')
+	return append(strconv.AppendUint(b, uint64(salt), 10), '}')
 }
 
 // RootOf returns the name of the stream that a partition belongs to.

@@ -42,8 +42,8 @@ func readOrigin(r *wire.Reader) *Origin {
 // OriginSalt returns the least salt that puts the origin of a stream into the slot of its root. That takes 16,384 tries on average.
 func OriginSalt(root []byte) uint32 {
 	slot := kv.Slot(root)
-	salt := uint32(0)
-	for kv.Slot(Name(nil, OriginNumber, salt)) != slot {
+	salt, tag := uint32(0), make([]byte, 0, 32)
+	for kv.Slot(appendTag(tag, OriginNumber, salt)) != slot {
 		salt++
 	}
 	return salt

@@ -21,8 +21,8 @@ import (
 // the receipt, and is forwarded in a further part. Those parts follow from the receipt alone, so all couriers make
 // the same ones. They are delivered one after another, because two of them may hold entries with the same key.
 //
-// After a CONVERT, each command for the ordinary stream goes to the origin, which has its entries and idempotent IDs. The
-// origin redirects a new entry once more.
+// After a CONVERT, a command on the entries of the ordinary stream goes to the origin, which has them and their idempotent IDs.
+// The origin redirects a new entry once more.
 type part struct {
 	intent.Part
 	path    []byte
@@ -124,7 +124,7 @@ func (p *part) forward(nowMS int64, tail [][]byte) {
 			continue
 		}
 		argv := slices.Concat(partition.Inner(p.Cmds[i]), tail)
-		converted := r.Layout.HasOrigin() && len(argv) > 1 && bytes.Equal(argv[1], r.Layout.Name)
+		converted := r.Layout.HasOrigin() && len(argv) > 1 && bytes.Equal(argv[1], r.Layout.Name) && runsInOrigin(argv[0])
 		switch {
 		case !command.IsWord(argv[0], "XADD") && !converted:
 			p.replies[i] = onMissingStream(argv, v)
@@ -146,6 +146,12 @@ func (p *part) forward(nowMS int64, tail [][]byte) {
 		}
 		f.Cmds, f.of = append(f.Cmds, argv), append(f.of, i)
 	}
+}
+
+// runsInOrigin reports whether a command may follow a converted stream to its origin. These are the stream commands of
+// state.MaySpanSlots. Another one, such as DEL, would part the origin from its stream.
+func runsInOrigin(name []byte) bool {
+	return slices.ContainsFunc([]string{"XADD", "XACK", "XDEL", "XACKDEL", "XTRIM"}, func(word string) bool { return command.IsWord(name, word) })
 }
 
 // readdress returns an XADD for its partition in l, or for the plain name if l has no partitions. It may change argv.

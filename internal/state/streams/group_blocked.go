@@ -192,5 +192,5 @@ func checkStock(h *Head, group string) (rest string, ok bool) {
 	}
 	r := keyspace.NewReader([]byte(group[1:]))
 	stamp := partition.Stamp{Number: r.Uvarint(), Version: r.Uvarint()}
-	return group[len(group)-len(r.Rest):], h.isPartition() && h.part.fits(stamp) && h.part.phase != phaseClosed
+	return group[len(group)-len(r.Rest):], h.isPartition() && h.part.fits(stamp) && (h.part.phase != phaseClosed || h.emptyOrigin())
 }

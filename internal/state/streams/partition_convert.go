@@ -109,18 +109,19 @@ const maxOriginTickets = ticketMark / 2
 type convertee struct {
 	name []byte
 	head *Head
+	salt uint32 // of its origin
 }
 
 // convertibleFamily returns the stream of l and all streams to which its letters lead, or the refusal to convert them. If l has an
 // origin, it is that of a mirror's source.
 func (tx *Tx) convertibleFamily(l *partition.Layout) (family []convertee, refusal *resp.Value, err error) {
 	family = []convertee{{name: l.Name}}
-	salt, templateBytes := partition.OriginSalt(l.Name), 0
+	templateBytes := 0
 	for i := 0; i < len(family); i++ {
 		name := family[i].name
 		h, err := tx.head(name)
 		if err == nil {
-			refusal, err = tx.refuseConvertee(l, name, h, salt)
+			refusal, err = tx.refuseConvertee(l, name, h)
 		}
 		if refusal != nil || err != nil {
 			return nil, refusal, err
@@ -151,30 +152,44 @@ func (tx *Tx) convertibleFamily(l *partition.Layout) (family []convertee, refusa
 			family = append(family, convertee{name: []byte(dead)})
 		}
 	}
-	refusal, err = tx.refuseOtherSources(family)
+	if refusal, err = tx.refuseOtherSources(family); refusal == nil && err == nil {
+		refusal, err = tx.nameOrigins(family)
+	}
 	return family, refusal, err
+}
+
+// nameOrigins sets the salts of a family, or refuses it because the name of an origin is taken. The search for the salt is the
+// most expensive check, so it comes last.
+func (tx *Tx) nameOrigins(family []convertee) (*resp.Value, error) {
+	salt := partition.OriginSalt(family[0].name)
+	for i := range family {
+		family[i].salt = salt
+		name := partition.Name(family[i].name, partition.OriginNumber, salt)
+		switch taken, err := tx.head(name); {
+		case err != nil:
+			return nil, err
+		case taken != nil:
+			return new(resp.Err("BUSYKEY the name of the origin is taken: '" + keyspace.InText(name) + "'")), nil
+		}
+	}
+	return nil, nil
 }
 
 func inFamily(family []convertee, name string) bool {
 	return slices.ContainsFunc(family, func(m convertee) bool { return string(m.name) == name })
 }
 
-// refuseConvertee returns the refusal to convert the value h, which may be nil, along with the stream of l. salt is that of its origin.
-func (tx *Tx) refuseConvertee(l *partition.Layout, name []byte, h *Head, salt uint32) (*resp.Value, error) {
-	originName, top, forMirror := partition.Name(name, partition.OriginNumber, salt), bytes.Equal(name, l.Name), l.Origin != nil
-	taken, err := tx.head(originName)
+// refuseConvertee returns the refusal to convert the value h, which may be nil, along with the stream of l.
+func (tx *Tx) refuseConvertee(l *partition.Layout, name []byte, h *Head) (_ *resp.Value, err error) {
+	top, forMirror := bytes.Equal(name, l.Name), l.Origin != nil
 	cause := ""
 	switch mirrored := tx.mirrorOf(name) != nil; {
-	case err != nil:
-		return nil, err
 	case h == nil && top && !forMirror:
 		return &errConvertMissing, nil
 	case h == otherType && top:
 		return &keyspace.ErrWrongType, nil
 	case forMirror && !mirrored:
 		return &errConvertRaced, nil
-	case taken != nil:
-		return new(resp.Err("BUSYKEY the name of the origin is taken: '" + keyspace.InText(originName) + "'")), nil
 	case database.Of(name) != 0:
 		cause = "is in a numbered database"
 	case mirrored && !forMirror:
@@ -299,12 +314,12 @@ func (tx *Tx) afterReserve(c *change, replies []resp.Value) (resp.Value, error) 
 		c.reply = *ending
 		return tx.beginStep(c, stepDrop, nil)
 	}
-	next, salt := &change{reply: resp.OK}, partition.OriginSalt(c.layout().Name)
+	next := &change{reply: resp.OK}
 	var waits []byte
 	var roots []*Head
 	for i, m := range family {
 		l := c.members[i].layout
-		root, origin, err := tx.convertOne(m.head, l, salt)
+		root, origin, err := tx.convertOne(m.head, l, m.salt)
 		if err != nil {
 			return resp.Value{}, err
 		}

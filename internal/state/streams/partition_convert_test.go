@@ -349,3 +349,50 @@ func TestHandoverIsRepeated(t *testing.T) {
 	r.settle(time.Minute)
 	r.wantOrigin("s", false)
 }
+
+// The shard of partition 0 does not take INHERIT, so the origin stays closed.
+func TestRetiringOriginHoldsUpNoDelivery(t *testing.T) {
+	r, key := newChangeRig(t), keyIn(1, 2)
+	r.plain("XGROUP CREATE s g 0 MKSTREAM")
+	r.change("XPART CONVERT s 2 BY k")
+	for range 3 {
+		r.Sleep(time.Minute)
+		r.RunDue()
+	}
+	l, id := r.layout("s"), r.add(key)
+	names := strings.NewReplacer("@o", string(l.OriginName()), "@1", string(l.NameOf(1)))
+	want := func(line, want string) {
+		t.Helper()
+		if got := changeText(r.RunWords(l.Stamp().Wrap(fanouttest.Words(names.Replace(line))))); !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+	want("XLEN @o", "busy")
+	want("_XREADY GROUP g c STREAMS @o >", "0")
+	want("XREADGROUP GROUP g c STREAMS @o >", "null")
+	want("_XKNOWN @o IDMP p 1 * k a", "0")
+	want("XREADGROUP GROUP g c STREAMS @1 >", id)
+	r.settle(time.Minute)
+	r.wantOrigin("s", false)
+	want("XREADGROUP GROUP g c STREAMS @o >", "redirect")
+}
+
+func TestCourierDeletesNoOrigin(t *testing.T) {
+	r := newChangeRig(t)
+	r.plain("XADD s 1-0 k a")
+	in := &intent.Intent{Parts: []intent.Part{{Slot: kv.Slot([]byte("s")), Cmds: [][][]byte{
+		fanouttest.Words("DEL s"), fanouttest.Words("XADD s 9-9 k a"),
+	}}}}
+	if err := courier.Begin(r, in); err != nil {
+		t.Fatal(err)
+	}
+	r.change("XPART CONVERT s 2 BY k")
+	replies, _, err := courier.Deliver(r, in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := changeText(replies[0][0]) + ", " + changeText(replies[0][1]); got != "redirect, ERR a partitioned stream takes only * as ID" {
+		t.Errorf("the replies are %s", got)
+	}
+	r.inOrigin("XLEN @s -> 1")
+}

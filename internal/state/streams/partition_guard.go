@@ -153,7 +153,7 @@ func (tx *Tx) checkEnveloped(in *keyspace.Invocation, at int, h *Head) (Objectio
 		return Objection{Redirect: &partition.Redirect{Layout: &partition.Layout{Name: name}}}, nil
 	case h.isRoot() && in.Cmd.Is(command.Internal) && !needsPartitions(in.Cmd) && h.part.fits(in.Stamp):
 		return Objection{}, nil
-	case h.isRoot() || !h.part.fits(in.Stamp) || h.part.phase == phaseClosed:
+	case h.isRoot() || !h.part.fits(in.Stamp) || h.closedFor(in.Cmd):
 		return tx.redirectTo(h, h.part.phase == phaseClosed)
 	}
 	if in.Stamp.Version == partition.AnyVersion && in.Cmd.Name == "xadd" {

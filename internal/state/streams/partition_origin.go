@@ -25,7 +25,7 @@ import (
 //
 // An origin that is no longer needed retires, in a change that it begins itself:
 //
-//  1. It closes, so that commands which need it wait. XADD goes on.
+//  1. It closes, so that commands which need its counters wait. XADD and the delivery of new entries go on.
 //  2. INHERIT: partition 0 adds the counters of the origin to its own, so that no sum falls.
 //  3. It is removed, and the layout of the root says so. A router learns that from its next command for the origin.
 
@@ -90,8 +90,21 @@ func (h *Head) knowsIIDs(nowMS int64) bool {
 }
 
 // drained reports whether h is an open origin without entries of any kind, for which no partition waits.
-func (h *Head) drained() bool {
-	return h.isOrigin() && h.part.phase == phaseReady && h.Length+h.Pending+h.sched.count+h.part.owes == 0 && h.part.family.handed.IsZero()
+func (h *Head) drained() bool { return h.emptyOrigin() && h.part.phase == phaseReady }
+
+// emptyOrigin is drained for an origin in any phase.
+func (h *Head) emptyOrigin() bool {
+	return h.isOrigin() && h.Length+h.Pending+h.sched.count+h.part.owes == 0 && h.part.family.handed.IsZero()
+}
+
+// closedFor reports whether a command in an envelope must wait for the root or partition h. A retiring origin still tells readers and
+// writers that it has nothing for them. Otherwise all partitions would stall while the shard of partition 0 cannot take INHERIT.
+func (h *Head) closedFor(c *keyspace.Command) bool {
+	if h.part.phase != phaseClosed {
+		return false
+	}
+	findsNothing := h.emptyOrigin() && (c.Name == "xreadgroup" || c.Name == "_xready" || c.Name == "_xknown")
+	return !findsNothing
 }
 
 // watchOrigin puts an origin on the agenda if the call has drained it.
