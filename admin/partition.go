@@ -159,6 +159,7 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 	}
 	plan.Effect += textIf(letters != nil, " Its dead letters in "+strings.Join(letters, ", ")+" are converted too.")
 	plan.Effect += fmt.Sprintf(" MAXLEN and the limits of entries and bytes will count for each partition and for the present entries, so up to %d times as many may stay. ", n+1)
+	plan.Effect += "XADD with MAXLEN will not remove the present entries: they stay until XTRIM or TRIM-MAXAGE removes them. "
 	plan.Effect += lostByConvert
 	return plan, nil
 }

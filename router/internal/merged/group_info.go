@@ -70,12 +70,16 @@ func xinfoGroups(r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	var cut streams.ID
+	if o := r.Layout.Origin; o != nil {
+		cut = streams.ID{MS: o.CutMS, Seq: o.CutSeq}
+	}
 	groups := make(map[string]*groupSum)
 	err = r.readAll(op.XGroups(nil), 1, func(v resp.Value) error {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if groups[name] == nil {
-				groups[name] = &groupSum{consumers: make(map[string]struct{}), complete: streams.MaxID}
+				groups[name] = &groupSum{consumers: make(map[string]struct{}), complete: streams.MaxID, cut: cut}
 			}
 			groups[name].add(row, closed)
 		}
@@ -102,6 +106,7 @@ type groupSum struct {
 	unknown            bool       // a partition does not know its lag
 	furthest           streams.ID // the greatest position
 	complete           streams.ID // no partition has an undelivered entry up to here, or will get one
+	cut                streams.ID // of a converted stream, otherwise zero
 }
 
 // add takes a map of _XGROUPS. No partition assigns an ID up to closed any more.
@@ -121,15 +126,15 @@ func (g *groupSum) add(row resp.Value, closed streams.ID) {
 	position := idInBulk(*mapField(row, "last-delivered-id"))
 	g.furthest, g.complete = greaterID(g.furthest, position), lesserID(g.complete, greaterID(position, closed))
 	if next := mapField(row, "undelivered"); !next.IsNull() {
-		g.complete = lesserID(g.complete, idBefore(idInBulk(*next)))
+		g.complete = lesserID(g.complete, idBefore(idInBulk(*next), g.cut))
 	}
 }
 
 // idBefore returns the greatest ID below id that a partitioned stream could have. So its numbers still fit a double.
-func idBefore(id streams.ID) streams.ID {
+// Up to the cut of a CONVERT, the stream could have any ID.
+func idBefore(id, cut streams.ID) streams.ID {
 	before, _ := id.Pred()
-	before.Seq = min(before.Seq, partition.MaxSeq-1)
-	return before
+	return greaterID(lesserID(before, cut), streams.ID{MS: before.MS, Seq: min(before.Seq, partition.MaxSeq-1)})
 }
 
 // row returns the map of XINFO GROUPS.

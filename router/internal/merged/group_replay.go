@@ -20,6 +20,8 @@ var noLetter, noEntry = resp.Int(-1), resp.Int(0)
 
 const errOriginGone = fanout.Refusal("ERR READD is not possible for a letter from before a CONVERT, because the stream has no origin to take it; add the entry with XADD")
 
+const errLettersLeft = fanout.Refusal("ERR XREPLAY is not possible from an ordinary stream, because the origin of the converted stream is gone; add the entries with XADD")
+
 // layoutOfLetters returns the layout of XREPLAY's first key, or nil if that is no partitioned stream. It has a cut of its own.
 func (r *Request) layoutOfLetters() (*partition.Layout, error) {
 	v, err := fanout.Ask(r.Cluster, r.Argv[1], call.Read, op.XLayout(r.Argv[1]))
@@ -40,27 +42,19 @@ func xreplay(r *Request) ([]byte, error) {
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
-	dead, err := r.layoutOfLetters()
-	if err == nil && dead != nil && dead.HasOrigin() && !r.Layout.HasOrigin() {
-		_, err = r.emptyPages() // no partition is asked about some IDs, and the layout may be out of date
+	var dead *partition.Layout
+	var err error
+	if r.Layout.HasOrigin() {
+		if dead, err = r.layoutOfLetters(); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	answers := slices.Repeat([]resp.Value{noLetter}, len(ids))
 	places := make(map[int][]int) // of the IDs of each partition
 	for i, id := range ids {
 		// A partition that the layout lacks is asked of another one, which finds no letter, or that the layout is stale.
 		p := partition.OfSeq(id.Seq) % r.Layout.Len()
-		inOrigin := dead != nil && dead.OfID(id.MS, id.Seq) == dead.Len()
-		switch {
-		case r.Layout.HasOrigin() && (inOrigin || dead == nil):
+		if r.Layout.HasOrigin() && (dead == nil || inOrigin(dead, id)) {
 			p = r.Layout.Len()
-		case inOrigin && readd:
-			return nil, errOriginGone
-		case inOrigin:
-			answers[i] = noEntry
-			continue
 		}
 		places[p] = append(places[p], i)
 	}
@@ -93,13 +87,51 @@ func xreplay(r *Request) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return r.joinReplays(r.Cluster.Do(calls), answers, func(i int) []int { return places[partitions[i]] })
+	answers := make([]resp.Value, len(ids))
+	changed, err := joinReplays(r.Cluster.Do(calls), answers, func(i int) []int { return places[partitions[i]] })
+	if err != nil {
+		return nil, err
+	}
+	if !r.Layout.HasOrigin() && slices.ContainsFunc(answers, isNoLetter) {
+		// An error would hide the letters that were replayed.
+		if err := r.explainMissing(ids, answers, readd); err != nil && !changed {
+			return nil, err
+		}
+	}
+	return resp.Encode(resp.Array(answers...), int(r.Proto)), nil
 }
 
-// joinReplays returns the reply to an XREPLAY. places returns the indexes of the IDs that a call had.
-func (r *Request) joinReplays(results []call.Result, answers []resp.Value, places func(call int) []int) ([]byte, error) {
-	var failed error
-	changed := false
+func inOrigin(l *partition.Layout, id streams.ID) bool { return l.OfID(id.MS, id.Seq) == l.Len() }
+
+func isNoLetter(answer resp.Value) bool { return answer.Int == noLetter.Int }
+
+// explainMissing corrects the answers for letters that no partition has found, because they are from before a CONVERT and the stream
+// has no origin. Even a stream that was never converted may have taken over such letters. Only the shard of the roots knows, so
+// it is not asked while the partitions find all letters.
+func (r *Request) explainMissing(ids []streams.ID, answers []resp.Value, readd bool) error {
+	dead, err := r.layoutOfLetters()
+	if err != nil || dead == nil && r.Layout.Origin == nil {
+		return err
+	}
+	if dead == nil {
+		length, err := fanout.Ask(r.Cluster, r.Argv[1], call.Read, [][]byte{[]byte("XLEN"), r.Argv[1]})
+		if err == nil && length.Int > 0 {
+			return errLettersLeft
+		}
+		return err
+	}
+	for i, id := range ids {
+		if isNoLetter(answers[i]) && inOrigin(dead, id) {
+			if answers[i] = noEntry; readd {
+				err = errOriginGone
+			}
+		}
+	}
+	return err
+}
+
+// joinReplays fills in the answers of an XREPLAY, and reports whether a letter was replayed. places returns the indexes of the IDs that a call had.
+func joinReplays(results []call.Result, answers []resp.Value, places func(call int) []int) (changed bool, failed error) {
 	for i, res := range results {
 		v, err := fanout.Decode(res)
 		if err == nil && len(v.Elems) != len(places(i)) {
@@ -114,7 +146,7 @@ func (r *Request) joinReplays(results []call.Result, answers []resp.Value, place
 		}
 	}
 	if failed != nil {
-		return nil, fanout.AfterChanges(changed, failed)
+		return changed, fanout.AfterChanges(changed, failed)
 	}
-	return resp.Encode(resp.Array(answers...), int(r.Proto)), nil
+	return changed, nil
 }
