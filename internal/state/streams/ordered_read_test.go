@@ -248,3 +248,20 @@ func BenchmarkOrdered(b *testing.B) {
 		}
 	}
 }
+
+// An ordered group parks nothing of an ordinary backlog, and only a part of a flood.
+func TestOrderedBacklogIsNotParked(t *testing.T) {
+	for keys, most := range map[int]int64{200: 0, 4: 34_000} {
+		r := statetest.NewRig(t)
+		r.Do("XGROUP CREATE s g 0 MKSTREAM ORDERED k")
+		fillOrdered(r, 1, 45_000, func(n int) string { return strconv.Itoa(n % keys) })
+		for range 40 {
+			for _, n := range orderedNumbers(r.Do("XREADGROUP GROUP g c COUNT 2 STREAMS s >")) {
+				r.Do(fmt.Sprintf("XACK s g %d-0", n))
+			}
+		}
+		if parked := r.Do("_CENSUSGROUPS s g").Elems[0].Elems[10].Int; parked > most || parked < most/2 {
+			t.Errorf("with %d keys, %d entries are parked", keys, parked)
+		}
+	}
+}

@@ -24,6 +24,9 @@ import (
 // The line and the position then take turns: if the line has had most of a reply, the next read begins at the position. There it
 // parks the entries of the keys that have a queue, up to 5,000 of them, so it soon gets past a flood.
 //
+// An ordered group has not asked for fairness, and must not get slower with an ordinary backlog. So it runs ahead only through
+// a flood of few keys, and less far.
+//
 // Running ahead never waits for the bucket: it ends at a cold block that is not loaded, and the line goes on.
 
 const (
@@ -31,6 +34,9 @@ const (
 	maxProbed = 1024
 	// probeUnits bounds the probes of one call. An entry takes a unit, and one more for each keyspace.ReadUnit of its bytes.
 	probeUnits = 4 * maxProbed
+	// An ordered group runs ahead only where a probe has at most floodKeys, and until it has parked maxOrderedAhead entries.
+	floodKeys       = 32
+	maxOrderedAhead = 1 << 15
 	// maxColdAhead bounds the cold blocks of the work before the line, in bytes.
 	maxColdAhead = maxColdPassed / 2
 )
@@ -71,7 +77,7 @@ func (o *orderedRead) takesTurns() bool {
 func (o *orderedRead) takeInTurn() error {
 	err := o.runAhead()
 	before := len(o.take.entries)
-	if err == nil && o.turns.newFirst && o.ready > 0 {
+	if err == nil && o.turns.newFirst && o.ready > 0 && o.mayParkAhead() {
 		err = o.takeNew(o.leavesRoom)
 	}
 	if err != nil && o.tx.passOver(o.r, o.take.limit, err) {
@@ -96,6 +102,14 @@ func (o *orderedRead) leavesRoom() bool {
 	return !o.take.full() && o.take.limit.examined < maxExamined/2 && o.tx.Spent < o.tx.Budget/4 && o.tx.coldBytes < maxColdAhead
 }
 
+// mayParkAhead reports whether the group has room for the entries of one more probe.
+func (o *orderedRead) mayParkAhead() bool {
+	if o.g.fair() {
+		return o.parked+maxProbed <= maxParked
+	}
+	return o.parked+maxProbed <= maxOrderedAhead
+}
+
 // runAhead parks the entries after the position if they are crowded.
 func (o *orderedRead) runAhead() error {
 	if !o.needsProbe() {
@@ -114,7 +128,7 @@ func (o *orderedRead) runAhead() error {
 // needsProbe reports whether the entries after the position are unknown, and the reply may have no room for them all.
 func (o *orderedRead) needsProbe() bool {
 	g, limit := o.g, o.take.limit
-	if g.delivered.Less(o.turns.probed) || limit.probed >= probeUnits || !o.leavesRoom() {
+	if g.delivered.Less(o.turns.probed) || limit.probed >= probeUnits || !o.leavesRoom() || !o.mayParkAhead() {
 		return false
 	}
 	unread, known := g.unread(o.h)
@@ -123,7 +137,7 @@ func (o *orderedRead) needsProbe() bool {
 	return !allFit && !movedBack
 }
 
-// probe looks at some entries after the position. It returns the last one, and whether they have at most half as many keys.
+// probe looks at some entries after the position. It returns the last one, and whether they have few keys: at most half as many.
 func (o *orderedRead) probe() (last ID, crowded bool, err error) {
 	var keys keySketch
 	limit, entries := o.take.limit, 0
@@ -136,7 +150,8 @@ func (o *orderedRead) probe() (last ID, crowded bool, err error) {
 	if o.tx.forgive(err) {
 		err = nil
 	}
-	return last, 2*keys.count() <= entries, keyspace.FirstError(err, o.tx.Step(entries))
+	crowded = 2*keys.count() <= entries && (o.g.fair() || keys.count() <= floodKeys)
+	return last, crowded, keyspace.FirstError(err, o.tx.Step(entries))
 }
 
 // keySketch counts different keys, with one of 16,384 bits for each. Of 1,024 keys it misses about 30.
