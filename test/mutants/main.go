@@ -70,7 +70,6 @@ var catchers = []catcher{
 	{"0", "stale reads go back in time after a crash", "shard", "^TestStaleReadsAfterCrash$", time.Minute},
 	{"A", "a merged read leaves the partitions behind its cursor open", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 	{"B", "a new partition's group does not wait for its parent", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
-	{"O", "a partition's group does not wait for the origin", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 	{"C", "a part of a transaction runs again", "test/chaos", "^TestTransactionsOverCrashes$", 2 * time.Minute},
 	{"D", "entries leave the disk before their upload is committed", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
 	{"E", "a live segment is collected as garbage", "test/chaos", "^TestTieredStreams$", 2 * time.Minute},
@@ -79,6 +78,7 @@ var catchers = []catcher{
 	{"H", "a node that has forgotten votes as usual", "shard", "^TestForgetfulVoterWaits$/^3_voters$", time.Minute},
 	{"I", "a replica that has lost its leader stands without a majority", "shard", "^TestOneVoterUnseatsNobody$", time.Minute},
 	{"J", "a view skips the deferred writes of the state", "shard", "^TestDeferredWritesAreSeen$", time.Minute},
+	{"O", "a partition's group does not wait for the origin", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
 }
 
 func main() {
