@@ -299,6 +299,9 @@ func (a *applier) committed(at format.Position) error {
 	a.messages.committed(at.Index, end)
 	a.now = at
 	a.clock.applied(at.ClockMS)
+	if a.leads() == 0 {
+		a.clock.forgetJumps() // the leader has reported them
+	}
 	a.reached(at)
 	return nil
 }
@@ -329,6 +332,13 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 			a.answers = append(a.answers, answer{proposal: ours, refusal: a.hint()})
 		}
 		return false, nil
+	}
+	if m, ok := a.cfg.Machine.(steadyClocked); ok {
+		if ms := jumpOf(&r, at.ClockMS); ms > 0 {
+			if err := m.ClockJumped(kv, ms); err != nil {
+				return false, err
+			}
+		}
 	}
 	at.ClockMS = max(at.ClockMS, r.NowMS)
 	if mutant.ClockInApply {

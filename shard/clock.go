@@ -43,6 +43,13 @@ type shardClock struct {
 	last   atomic.Int64
 	floor  atomic.Int64            // the clock of the applied records; only the applier writes it
 	median atomic.Pointer[reading] // of the voters' clocks; nil: no other one is known
+	lead   atomic.Int64            // how far the clock was ahead of the stopwatch at the last record, in ms; see jump.go
+}
+
+func newShardClock(node func() int64, watch stopwatch) *shardClock {
+	c := &shardClock{node: node, watch: watch}
+	c.lead.Store(unknownLead)
+	return c
 }
 
 // maxSkewMS is how far a shard's clock may be from the median of the voters' clocks.

@@ -62,6 +62,12 @@ type (
 	memoryBounded interface{ SetMemoryHalvings(n uint8) }
 )
 
+// steadyClocked is implemented by a Machine that measures periods which must not end early when the shard's clock jumps ahead.
+type steadyClocked interface {
+	// ClockJumped is called before the calls of a record if so much of the time since the record before may not have passed.
+	ClockJumped(b kv.Batch, ms int64) error
+}
+
 // Causal is implemented by a Machine with commands that follow from records of other shards.
 type Causal interface {
 	// Cause returns the time of the record that a command follows from, or zero. The leader tries not to stamp the

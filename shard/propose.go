@@ -306,9 +306,12 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 		}
 	}
 	active := p.cfg.Level()
-	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), format.Record{
-		Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term, NowMS: p.clock.now(),
-	}, len(prop.calls))
+	header := format.Record{Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term}
+	header.NowMS, header.JumpMS = p.clock.stamp()
+	if active < level.Four {
+		header.JumpMS = 0
+	}
+	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), header, len(prop.calls))
 	var halvings uint8
 	if m, ok := p.cfg.Machine.(smallLeader); ok && active >= level.Four {
 		halvings = m.OwnMemoryHalvings()

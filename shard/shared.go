@@ -64,7 +64,7 @@ func newShared(cfg *Config) *shared {
 		cfg:        cfg,
 		appliedKey: kv.SystemKey(cfg.FirstSlot, kv.SystemApplied),
 		watch:      watch,
-		clock:      &shardClock{node: cfg.Clock, watch: watch},
+		clock:      newShardClock(cfg.Clock, watch),
 		inflight:   newInflight(binary.BigEndian.Uint64(origin[:])),
 		progress:   &progressClock{watch: watch, hung: cfg.Timing.Hung},
 		replies:    new(replyCache),

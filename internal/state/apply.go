@@ -246,6 +246,19 @@ func (s *State) undo(b kv.Batch, p keyspace.Savepoint) error {
 // The rules of a shard never go back: after one call at level 3, a record of level 2 follows the rules of level 3.
 func (s *State) SetLevel(l uint8) { s.level.Store(uint32(l)) }
 
+// ClockJumped says that so much of the time since the last record may not have passed. It precedes the calls of a record.
+func (s *State) ClockJumped(b kv.Batch, ms int64) error {
+	if s.store.Sys == nil {
+		if err := s.streams.Load(b); err != nil {
+			return err
+		}
+	}
+	if sys := s.store.Sys; sys.CountsJumps {
+		sys.JumpedMS, sys.Dirty = sys.JumpedMS+uint64(ms), true
+	}
+	return nil
+}
+
 // recordLevel returns the level of the last SetLevel. It may run beside the goroutine that applies.
 func (s *State) recordLevel() uint8 { return uint8(s.level.Load()) }
 

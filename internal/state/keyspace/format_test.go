@@ -16,6 +16,8 @@ var systemRecords = []struct {
 		"03000000000000012c000000000000000564802064c8010380808080804002"},
 	{"system with an agenda", System{Keys: 300, Settings: Settings{100, 4096, 100, 200, 30}, Agenda: TimeIndex{Count: 3, FirstMS: 1 << 41}},
 		"04000000000000012c000000000000000064802064c8010000000380808080804000"},
+	{"system that counts jumps", System{Settings: Settings{100, 4096, 100, 200, 30}, Level: 4, CountsJumps: true, JumpedMS: 300},
+		"850000000000000000000000000000000064802064c80100000000000004ac02"},
 }
 
 func TestSystemBytes(t *testing.T) {

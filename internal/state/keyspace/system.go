@@ -22,6 +22,7 @@ import (
 //	| + 32    | any of these, and nothing more: the shard has had tiering              |
 //	| + 16    | any of these, and then: leases: count uvarint, firstMS                 |
 //	|         | uvarint | popLeaseSeconds uvarint                                      |
+//	| + 128   | any of these, and then: jumpedMS uvarint; from level 4 on              |
 //	+---------+------------------------------------------------------------------------+
 type System struct {
 	Keys      uint64 // number of keys
@@ -37,7 +38,10 @@ type System struct {
 	Partitioned bool
 	Partitions  uint64 // number of the keys that are partitions, which clients do not see
 	Tiered      bool   // whether a stream has ever asked for an upload; until then no call can need a cold block
-	Dirty       bool   // whether Flush has to write it
+	// CountsJumps says that a group has had a RATE. From then on, JumpedMS is the sum of all jumps of the shard's clock.
+	CountsJumps bool
+	JumpedMS    uint64
+	Dirty       bool // whether Flush has to write it
 }
 
 // Settings holds Redis's stream-* parameters, and pop-lease. They are part of the state, because they
@@ -70,6 +74,7 @@ const (
 	systemTiered      = 32
 	// systemLeases is added while the shard has leases, or pop-lease is not the default.
 	systemLeases = 16
+	systemJumps  = 128
 )
 
 // Encode returns the stored form of s.
@@ -104,12 +109,17 @@ func (s *System) Encode() []byte {
 		b[0] |= systemLeases
 		b = binary.AppendUvarint(s.Leases.append(b), s.Settings.PopLeaseSeconds)
 	}
+	if s.CountsJumps {
+		b[0] |= systemJumps
+		b = binary.AppendUvarint(b, s.JumpedMS)
+	}
 	return b
 }
 
 func decodeSystem(b []byte) (*System, error) {
 	r := NewReader(b)
 	v := r.U8()
+	v, jumps := v&^systemJumps, v&systemJumps != 0
 	v, leases := v&^systemLeases, v&systemLeases != 0
 	v, partitioned, tiered := v&^(systemPartitioned|systemTiered), v&systemPartitioned != 0, v&systemTiered != 0
 	if v < systemVersion || v > systemVersionLevel {
@@ -132,6 +142,9 @@ func decodeSystem(b []byte) (*System, error) {
 	if s.Settings.PopLeaseSeconds = defaultPopLeaseSec; leases {
 		s.Leases, s.Settings.PopLeaseSeconds = readTimeIndex(&r), r.Uvarint()
 	}
+	if jumps {
+		s.CountsJumps, s.JumpedMS = true, r.Uvarint()
+	}
 	return s, r.Err("system record", nil)
 }
 
@@ -152,7 +165,7 @@ func (tx *Tx) Settings() *Settings { return &tx.Store.Sys.Settings }
 
 // System returns the shard's own record. A write may change it.
 func (tx *Tx) System() (*System, error) {
-	if tx.Store != nil {
+	if tx.Store != nil && tx.Store.Sys != nil { // a read may use the caches of a Store that is not loaded
 		return tx.Store.Sys, nil
 	}
 	return LoadSystem(tx.KV, tx.FirstSlot)
@@ -164,6 +177,14 @@ func (s *System) printWalk() string {
 		return ""
 	}
 	return fmt.Sprintf(" walk=%d", s.Walk)
+}
+
+// printJumps describes the jumps of the clock, if there were any.
+func (s *System) printJumps() string {
+	if s.JumpedMS == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" jumpedMS=%d", s.JumpedMS)
 }
 
 // Count sets the counts of s to the sums over the sections of the slots first to last.

@@ -182,7 +182,7 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 		}
 		fresh += int(max(n, 1))
 	}
-	return g.allowed(h, tx.NowMS, retries, fresh), nil
+	return tx.allowed(h, g, retries, fresh), nil
 }
 
 // checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.

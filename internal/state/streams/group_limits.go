@@ -211,7 +211,7 @@ func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
 	if h.isOrigin() {
 		return tx.usesLimits(h, g)
 	}
-	above := g.pendingLeft(h) < 0 || g.rateLeft(h, tx.NowMS) < 0
+	above := g.pendingLeft(h) < 0 || tx.rateLeft(h, g) < 0
 	return above, tx.awaitRate(h, g) // the smaller share may be used up without a delivery
 }
 
@@ -224,11 +224,11 @@ func (tx *Tx) usesLimits(h *Head, g *group) (bool, error) {
 	case l.rate == 0:
 		return false, nil
 	}
-	recent := g.retry.usage.window.after(tx.NowMS - int64(l.periodMS))
-	if len(recent) == 0 {
+	freeMS := tx.rateBelowMS(g, 1)
+	if freeMS == 0 {
 		return false, nil
 	}
-	return true, tx.wake(h, recent.belowFrom(1, int64(l.periodMS)))
+	return true, tx.wake(h, freeMS)
 }
 
 // pendingLeft returns how many more entries may be with the consumers of g. It is negative if there are too many.
@@ -239,10 +239,10 @@ func (g *group) pendingLeft(h *Head) int64 {
 	return h.share(g.retry.limits.maxPending) - int64(g.pending-g.retry.usage.ownerless)
 }
 
-// allowed returns how many entries the limits let g deliver at nowMS, out of some retries and some entries that were never delivered.
-func (g *group) allowed(h *Head, nowMS int64, retries, fresh int) int {
+// allowed returns how many entries the limits let g deliver now, out of some retries and some entries that were never delivered.
+func (tx *Tx) allowed(h *Head, g *group, retries, fresh int) int {
 	n := int64(retries) + min(int64(fresh), max(g.pendingLeft(h), 0))
-	return int(min(n, max(g.rateLeft(h, nowMS), 0)))
+	return int(min(n, max(tx.rateLeft(h, g), 0)))
 }
 
 // noteOwnerless counts n more pending entries of g without an owner. n may be negative.
@@ -300,7 +300,7 @@ func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err er
 func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 	unread := h.Length > 0 && g.delivered.Less(h.LastEntry)
 	waiting := unread || g.parked() > 0
-	rateSpent := g.rateLeft(h, tx.NowMS) <= 0
+	rateSpent := tx.rateLeft(h, g) <= 0
 	switch {
 	case g.withholds():
 	case unread && g.order.stopped():

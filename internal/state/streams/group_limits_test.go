@@ -88,7 +88,7 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 	}
 }
 
-func TestRateWithClockThatJumps(t *testing.T) {
+func TestRateSavesNoTokens(t *testing.T) {
 	r := statetest.NewRig(t)
 	r.Do("XGROUP CREATE s g 0 MKSTREAM RATE 2/1s")
 	fillOrdered(r, 1, 9, oneKey)
@@ -102,6 +102,26 @@ func TestRateWithClockThatJumps(t *testing.T) {
 	}
 	r.NowMS++
 	wantOrdered(r, 5, 6)
+}
+
+// The part of the time that the leader calls a jump returns no token, also after a restart, and the readers are woken later.
+func TestRateLeavesOutJumps(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM RATE 2/1s")
+	fillOrdered(r, 1, 9, oneKey)
+	for first := 1; first < 7; first += 2 {
+		wantOrdered(r, first, first+1)
+		tokenMS := r.NowMS + 3600_000 + 1000
+		r.NowMS += 3600_000 + 400
+		r.Commit(func(b kv.Batch) error { return r.State.ClockJumped(b, 3600_000) })
+		r.State = state.New(0, kv.Slots-1)
+		wantAvailable(r, 0)
+		wantOrdered(r)
+		if sleepUntilDue(r) || !sleepUntilDue(r) || r.NowMS != tokenMS {
+			t.Fatalf("the readers are not woken first at %d; it is %d", tokenMS, r.NowMS)
+		}
+	}
+	r.Check(t)
 }
 
 // Random commands must keep the limits, and what blocked readers are told must agree with what a read gets.

@@ -10,9 +10,9 @@ import (
 // RATE n/period is a bucket of n tokens. A delivery takes one, and that token comes back one period later. So no stretch of that
 // length has more than n deliveries. A bucket that fills evenly would allow 2n: the full bucket, and then its refill.
 //
-// The group remembers its deliveries of the last period in a window, by the clock of the records. So a new leader goes on where the
-// old one has ended. A clock that stands still or goes back returns no token. One that jumps ahead returns them early, but at most
-// n, and no more until it has passed that time again.
+// The group remembers its deliveries of the last period in a window, so a new leader goes on where the old one has ended. The times in
+// the window are those of the steady clock: the clock of the records, less all its jumps ahead. That clock may stand still, but it never
+// runs faster than time, so no token comes back early.
 
 // rateSlices is the number of parts into which a window divides the period. The deliveries of one part count as made at the time
 // of the last one. So a window has a bounded size, and a token is late by at most 1/64 of the period.
@@ -21,7 +21,7 @@ const rateSlices = 64
 // rateWindow holds the recent deliveries of a group, the oldest first.
 //
 //	+-----------+------------------------------------------------------------------+
-//	| n uvarint | n times: ms since the one before, or since 1970; count: uvarints |
+//	| n uvarint | n times: ms since the one before, or since zero; count: uvarints |
 //	+-----------+------------------------------------------------------------------+
 type rateWindow []rateSlice
 
@@ -84,22 +84,46 @@ func (w rateWindow) belowFrom(most, periodMS int64) (atMS int64) {
 	return atMS
 }
 
-// rateLeft returns how many deliveries RATE allows g at nowMS. It is negative if there have been too many.
-func (g *group) rateLeft(h *Head, nowMS int64) int64 {
+// jumpedMS returns how far the steady clock is behind the clock of the records.
+func (tx *Tx) jumpedMS() int64 {
+	sys, err := tx.System()
+	if err != nil { // only a read can fail here, and it only says whether a write is worth a try
+		return 0
+	}
+	return int64(sys.JumpedMS)
+}
+
+// recentDeliveries returns the deliveries of g that still count against its RATE.
+func (tx *Tx) recentDeliveries(g *group) rateWindow {
+	return g.retry.usage.window.after(tx.NowMS - tx.jumpedMS() - int64(g.limits().periodMS))
+}
+
+// rateLeft returns how many deliveries RATE allows g now. It is negative if there have been too many.
+func (tx *Tx) rateLeft(h *Head, g *group) int64 {
 	l := g.limits()
 	if l.rate == 0 {
 		return unlimited
 	}
-	return h.share(l.rate) - g.retry.usage.window.after(nowMS-int64(l.periodMS)).count()
+	return h.share(l.rate) - tx.recentDeliveries(g).count()
 }
 
-// nextTokenMS returns the time at which RATE allows g a delivery again, or zero if it does at nowMS.
-func (g *group) nextTokenMS(h *Head, nowMS int64) int64 {
+// rateBelowMS returns the time, by the clock of the records, from which fewer than most deliveries count against the RATE of g.
+// It returns zero if that is so now.
+func (tx *Tx) rateBelowMS(g *group, most int64) int64 {
+	atMS := tx.recentDeliveries(g).belowFrom(most, int64(g.limits().periodMS))
+	if atMS == 0 {
+		return 0
+	}
+	return atMS + tx.jumpedMS()
+}
+
+// nextTokenMS returns the time at which RATE allows g a delivery again, or zero if it does now.
+func (tx *Tx) nextTokenMS(h *Head, g *group) int64 {
 	l := g.limits()
 	if l.rate == 0 {
 		return 0
 	}
-	return g.retry.usage.window.after(nowMS-int64(l.periodMS)).belowFrom(h.share(l.rate), int64(l.periodMS))
+	return tx.rateBelowMS(g, h.share(l.rate))
 }
 
 // spendRate counts n deliveries of g.
@@ -108,15 +132,18 @@ func (tx *Tx) spendRate(h *Head, g *group, n int) error {
 	if l.rate == 0 || n == 0 {
 		return nil
 	}
+	if sys := tx.Store.Sys; !sys.CountsJumps {
+		sys.CountsJumps, sys.Dirty = true, true
+	}
 	u := &g.retry.usage
-	u.window = u.window.with(int64(n), tx.NowMS, int64(l.periodMS))
+	u.window = u.window.with(int64(n), tx.NowMS-tx.jumpedMS(), int64(l.periodMS))
 	tx.changedGroup(h, g)
 	return tx.awaitRate(h, g)
 }
 
 // awaitRate puts h on the agenda for the next token of g, if it has none.
 func (tx *Tx) awaitRate(h *Head, g *group) error {
-	atMS := g.nextTokenMS(h, tx.NowMS)
+	atMS := tx.nextTokenMS(h, g)
 	if atMS == 0 {
 		return nil
 	}
@@ -125,7 +152,7 @@ func (tx *Tx) awaitRate(h *Head, g *group) error {
 
 // tendRate wakes the blocked readers of a group with RATE if it has a token. Otherwise it returns the time of the next one.
 func (tx *Tx) tendRate(h *Head, g *group) (nextMS int64) {
-	nextMS = g.nextTokenMS(h, tx.NowMS)
+	nextMS = tx.nextTokenMS(h, g)
 	if g.limits().rate != 0 && nextMS == 0 {
 		tx.TouchKey(&h.Key)
 	}
@@ -134,7 +161,7 @@ func (tx *Tx) tendRate(h *Head, g *group) (nextMS int64) {
 
 // rateBars reports whether RATE forbids a claim for now. JUSTID delivers nothing, so heartbeats go on.
 func (tx *Tx) rateBars(h *Head, g *group, a *claimArgs) bool {
-	return !a.justID && g.rateLeft(h, tx.NowMS) <= 0
+	return !a.justID && tx.rateLeft(h, g) <= 0
 }
 
 // spendClaim counts a claimed entry as a delivery, unless the claim has JUSTID.

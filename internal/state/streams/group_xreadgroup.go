@@ -272,7 +272,7 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
 	c, err := tx.attend(r.h, r.g, a.Consumer)
-	tokens := r.g.rateLeft(r.h, tx.NowMS)
+	tokens := tx.rateLeft(r.h, r.g)
 	if err != nil || r.g.withholds() || tokens <= 0 {
 		return nil, err
 	}
@@ -401,7 +401,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		switch {
 		case !r.fresh:
 			return true, nil
-		case r.g.withholds(), r.g.rateLeft(r.h, tx.NowMS) <= 0:
+		case r.g.withholds(), tx.rateLeft(r.h, r.g) <= 0:
 			continue
 		case r.hasFresh():
 			return true, nil

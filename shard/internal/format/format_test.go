@@ -116,6 +116,7 @@ func encodeAgain(r Record) []byte {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(AppendHeader(nil, Record{}, 0))
+	f.Add(AppendCall(AppendHeader(nil, Record{Level: 4, NowMS: 9000, JumpMS: 2000}, 1), Call{Commands: [][][]byte{words("A")}}))
 	f.Add(AppendCall(AppendHeader(nil, Record{}, 1), Call{Proto: 3, Sender: 1, Serial: 2, Commands: [][][]byte{words("A")}}))
 	f.Add(AppendCall(AppendHeader(nil, Record{Origin: 1, Seq: 2, Term: 3, NowMS: -4}, 1), Call{Multi: true, Commands: [][][]byte{words("XADD", "s", "*", "f", "v"), words("")}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -136,6 +137,9 @@ func FuzzRecord(f *testing.F) {
 			t.Fatalf("%x became %x", again, encodeAgain(r2))
 		}
 		size := RecordHeaderLen
+		if r.JumpMS != 0 {
+			size += 8
+		}
 		for _, c := range r.Calls {
 			sent := call.Call{Cmds: c.Commands, Multi: c.Multi}
 			if c.Proto != 0 {

@@ -33,6 +33,8 @@ import (
 //	a request ID:  RESP version u8 | sender u64 | serial u64; only with its flag, from level 3 on
 //	a command:  number of arguments | arguments, each its length and its bytes
 //
+// From level 4 on, the highest bit of ncalls may be set. Then jumpMS u64 stands before the calls; see Record.JumpMS.
+//
 // The halvings are a number from 0 to 3, and 0 below level 4; see Call.Halvings.
 //
 // level is the feature level that was active when the record was made. It says how the rest is read.
@@ -50,6 +52,8 @@ const (
 	flagRequestID = 1 << 2
 	requestIDLen  = 17
 
+	flagJump = 1 << 31
+
 	halvingsShift = 3
 	halvingsMask  = 3 << halvingsShift
 )
@@ -63,7 +67,9 @@ type Record struct {
 	Origin, Seq uint64
 	Term        uint64
 	NowMS       int64 // the author's clock; the shard's clock is the greatest so far
-	Calls       []Call
+	// JumpMS is how much further the author's clock has advanced than its stopwatch, since the record before. It is zero below level 4.
+	JumpMS int64
+	Calls  []Call
 }
 
 // Call is one call of a Record.
@@ -93,7 +99,11 @@ func AppendHeader(dst []byte, r Record, ncalls int) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, r.Seq)
 	dst = binary.BigEndian.AppendUint64(dst, r.Term)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.NowMS))
-	return binary.BigEndian.AppendUint32(dst, uint32(ncalls))
+	if r.JumpMS == 0 {
+		return binary.BigEndian.AppendUint32(dst, uint32(ncalls))
+	}
+	dst = binary.BigEndian.AppendUint32(dst, uint32(ncalls)|flagJump)
+	return binary.BigEndian.AppendUint64(dst, uint64(r.JumpMS))
 }
 
 // CallOf returns c as a record holds it.
@@ -207,6 +217,10 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 	r := wire.Reader{Rest: data}
 	rec := Record{Level: r.U8(), Origin: r.U64(), Seq: r.U64(), Term: r.U64(), NowMS: int64(r.U64())}
 	ncalls := r.U32()
+	if ncalls&flagJump != 0 {
+		ncalls, rec.JumpMS = ncalls&^flagJump, int64(r.U64())
+		r.Require(rec.Level >= level.Four && rec.JumpMS > 0)
+	}
 	// One walk checks and counts, a second one fills: at most three allocations for any record.
 	ncmds, nargs, err := measureCalls(r, ncalls)
 	if err != nil {
@@ -237,7 +251,7 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 // takes at least one byte, so the counts are bounded by the length of the data.
 func measureCalls(r wire.Reader, ncalls uint32) (cmds, args int, err error) {
 	if r.Bad {
-		return 0, 0, fmt.Errorf("%w: its header is cut short", ErrRecord)
+		return 0, 0, fmt.Errorf("%w: its header is malformed or cut short", ErrRecord)
 	}
 	for i := range ncalls {
 		flags := r.U8()
@@ -276,6 +290,9 @@ func PrintRecord(data []byte) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "origin=%016x seq=%d term=%d now=%d", r.Origin, r.Seq, r.Term, r.NowMS)
+	if r.JumpMS != 0 {
+		fmt.Fprintf(&b, " jump=%d", r.JumpMS)
+	}
 	switch {
 	case len(r.Calls) == 0 && r.Origin == 0 && r.Seq == 0:
 		b.WriteString(" (skipped)")
