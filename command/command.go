@@ -148,7 +148,7 @@ const maxDeclaration = 4096
 // allowed for as long as deliveries are. Otherwise no worker could start to drain a queue that has filled the disk.
 func (c *Command) Declares(argv [][]byte) bool {
 	switch c.Name {
-	case "xgroup|create", "xgroup|createconsumer", "xgroup|cfgset", "xsched|set", "xpart|create":
+	case "xgroup|create", "xgroup|createconsumer", "xgroup|cfgset", "xsched|set", "xpart|create", "xpart|convert":
 	default:
 		return false
 	}

@@ -145,7 +145,7 @@ func TestUserLimitOfDiskOnPartitions(t *testing.T) {
 	joe, full := g.asUser("disk=70"), "-"+textUserSpace
 	used.Store(71)
 	g.wantAll(joe, "XADD orders * k a", full, "XLEN orders", ":0", "XADD orders * k a", full, "XPART SCALE orders 8", full,
-		"XPART CREATE orders 4 BY k", "+OK", "XGROUP CREATE orders h 0", "+OK", "XREADGROUP GROUP g me STREAMS orders >", "nilarray")
+		"XPART CREATE orders 4 BY k", "+OK", "XPART CONVERT orders 4 BY k", "+OK", "XGROUP CREATE orders h 0", "+OK", "XREADGROUP GROUP g me STREAMS orders >", "nilarray")
 	for _, lines := range [][]string{overShards, adds(0, 16, false)} {
 		joe.wantExec("-EXECABORT Transaction discarded because of previous errors.", lines...)
 	}
