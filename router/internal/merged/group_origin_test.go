@@ -68,13 +68,18 @@ func TestReplayNeedsNoRoot(t *testing.T) {
 	if got := r.value("XREPLAY {s}:dead s IDS 1 " + letter.String()).Elems[0].Int; got != 1 {
 		t.Errorf("XREPLAY answers %d", got)
 	}
+	if got := r.value("XREPLAY {s}:dead s IDS 1 " + letter.String()).Elems[0].Int; got != -1 {
+		t.Errorf("the second XREPLAY answers %d", got)
+	}
 }
 
 func TestReplayOfLettersThatWereTakenOver(t *testing.T) {
 	r, letter := newLetterRig(t)
 	r.declare("CONVERT")
 	r.change("DEL s")
-	r.declare("CREATE")
+	r.Run("XADD s 1-0 k a")
+	r.Run("XTRIM s MAXLEN 0")
+	r.declare("CONVERT")
 	if got := r.value("XREPLAY {s}:dead s IDS 2 " + letter + " 99999999-0").Elems; got[0].Int != 0 || got[1].Int != -1 {
 		t.Errorf("XREPLAY answers %v", got)
 	}

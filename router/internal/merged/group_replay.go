@@ -92,7 +92,7 @@ func xreplay(r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !r.Layout.HasOrigin() && slices.ContainsFunc(answers, isNoLetter) {
+	if r.Layout.Origin != nil && r.Layout.Origin.Gone && slices.ContainsFunc(answers, isNoLetter) {
 		// An error would hide the letters that were replayed.
 		if err := r.explainMissing(ids, answers, readd); err != nil && !changed {
 			return nil, err
@@ -105,12 +105,11 @@ func inOrigin(l *partition.Layout, id streams.ID) bool { return l.OfID(id.MS, id
 
 func isNoLetter(answer resp.Value) bool { return answer.Int == noLetter.Int }
 
-// explainMissing corrects the answers for letters that no partition has found, because they are from before a CONVERT and the stream
-// has no origin. Even a stream that was never converted may have taken over such letters. Only the shard of the roots knows, so
-// it is not asked while the partitions find all letters.
+// explainMissing corrects the answers for letters that no partition has found, because they are from before a CONVERT and the origin
+// is gone. Only the shard of the roots knows, so it is not asked while the partitions find all letters.
 func (r *Request) explainMissing(ids []streams.ID, answers []resp.Value, readd bool) error {
 	dead, err := r.layoutOfLetters()
-	if err != nil || dead == nil && r.Layout.Origin == nil {
+	if err != nil {
 		return err
 	}
 	if dead == nil {
