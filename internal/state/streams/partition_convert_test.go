@@ -367,7 +367,11 @@ func TestRetiringOriginHoldsUpNoDelivery(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
-	want("XLEN @o", "busy")
+	want("XLEN @o", "busy") // it needs partition 0 anyway
+	for _, line := range []string{"XACK @o g 1-1", "XDEL @o 1-1", "XNACK @o g FAIL IDS 1 1-1"} {
+		want(line, "0")
+	}
+	want("XACKDEL @o g IDS 1 1-1", "-1")
 	want("_XREADY GROUP g c STREAMS @o >", "0")
 	want("XREADGROUP GROUP g c STREAMS @o >", "null")
 	want("_XKNOWN @o IDMP p 1 * k a", "0")

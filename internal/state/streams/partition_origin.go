@@ -103,8 +103,11 @@ func (h *Head) closedFor(c *keyspace.Command) bool {
 	if h.part.phase != phaseClosed {
 		return false
 	}
-	findsNothing := h.emptyOrigin() && (c.Name == "xreadgroup" || c.Name == "_xready" || c.Name == "_xknown")
-	return !findsNothing
+	switch c.Name {
+	case "xreadgroup", "_xready", "_xknown", "xack", "xackdel", "xnack", "xclaim", "xdel", "xdelex":
+		return !h.emptyOrigin()
+	}
+	return true
 }
 
 // watchOrigin puts an origin on the agenda if the call has drained it.
