@@ -21,6 +21,9 @@ type Command struct {
 	// Destroys reports whether the command would replace, move or remove the key argv[at] whatever its type is, now or at a
 	// deadline. A partitioned stream refuses such a command. Nil means that it never does, or that it is DEL.
 	Destroys func(argv [][]byte, at int) bool
+	// AtLevel3 returns argv with an unknown word in place of each option that feature level 4 has brought. Below that level, Check
+	// gets these words from a script, because the script may store the refusal. Nil for a command without such options.
+	AtLevel3 func(argv [][]byte) [][]byte
 }
 
 // Always serves as Command.Destroys of a command that destroys all of its keys.

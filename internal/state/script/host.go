@@ -189,7 +189,11 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 		if !h.tx.Spend(checkCost(c, argv)) {
 			return nil, &errSpent
 		}
-		if e := c.Check(argv); e != nil && e.IsErr() {
+		checked := argv
+		if c.AtLevel3 != nil && h.tx.Level < level.Four {
+			checked = c.AtLevel3(argv)
+		}
+		if e := c.Check(checked); e != nil && e.IsErr() {
 			return nil, e
 		}
 	}

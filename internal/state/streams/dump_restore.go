@@ -92,6 +92,9 @@ func restorable(s *rdb.Stream) bool {
 
 // admitRestored serves as keyspace.Restorer.Admit.
 func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
+	if tx.InScript && tx.Level < level.Four && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
+		checked = &keyspace.ErrRestoreFormat
+	}
 	if refusal = checked; refusal == nil {
 		if tx.Level < level.Three && hasOrdered(s) {
 			return &errOrderedLevel, nil

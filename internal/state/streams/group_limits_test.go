@@ -205,6 +205,37 @@ func TestLimitsNeedLevelFour(t *testing.T) {
 	}
 }
 
+// The replies are those of the release with level 3.
+func TestScriptsKnowNoLimitsAtLevelThree(t *testing.T) {
+	source := statetest.NewRig(t)
+	source.Do("XGROUP CREATE s g 0 MKSTREAM RATE 1/1s")
+	r := statetest.NewRig(t)
+	r.State.SetLevel(3)
+	r.Do("XGROUP CREATE s g 0 MKSTREAM")
+	call := func(words ...string) string {
+		const script = "local v = redis.pcall(unpack(ARGV)) return v.err or v.ok or tostring(#v)"
+		argv := statetest.Caller{}.Context.Call(statetest.Argv(append([]string{"EVAL", script, "1", "s"}, words...)...), false)
+		return string(statetest.Opened(r.Apply(argv)[0]).Str)
+	}
+	const unknown = "ERR unknown subcommand or wrong number of arguments for 'CREATE'. Try XGROUP HELP."
+	for line, want := range map[string]string{
+		"XGROUP CREATE s h 0 FAIR k":                unknown,
+		"XGROUP CREATE s h 0 RATE 1/6M":             unknown,
+		"XGROUP CREATE s h 0 ORDERED rate":          "OK",
+		"XGROUP CFGSET s g MAX-PENDING 1":           "ERR syntax error",
+		"XGROUP CFGSET s none RATE 1/6M PAUSED YES": "ERR syntax error",
+		"XGROUP CFGSET s g PAUSED 7 KEY-PENDING 1":  "ERR PAUSED must be YES or NO",
+		"XGROUP HELP": "35",
+	} {
+		if got := call(strings.Fields(line)...); got != want {
+			t.Errorf("%s: got %q, want %q", line, got, want)
+		}
+	}
+	if got := call("RESTORE", "s", "0", string(source.Do("DUMP s").Str), "REPLACE"); got != "ERR Bad data format" {
+		t.Errorf("RESTORE: got %q", got)
+	}
+}
+
 // readAll reads all partitions of s, and returns the IDs that each has delivered.
 func (r *changeRig) readAll() (ids [][]string, total int) {
 	for p := range r.layout("s").Len() {

@@ -32,8 +32,14 @@ var xgroupHelp = keyspace.Command{
 		Summary:    "Lists the subcommands, with a sentence on each.",
 		Complexity: "O(1)",
 	},
-	Run: withTx(func(*Tx, [][]byte) (resp.Value, error) {
-		return keyspace.HelpText(
+	Run: withTx(func(tx *Tx, _ [][]byte) (resp.Value, error) {
+		fromLevel4 := func(lines ...string) []string {
+			if tx.InScript && tx.Level < level.Four { // the script may store the reply
+				return nil
+			}
+			return lines
+		}
+		return keyspace.HelpText(slices.Concat([]string{
 			"XGROUP <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 			"CFGSET <key> <groupname> <option> <value> [<option> <value> ...]",
 			"    Say when the group delivers entries again that were not acknowledged. Options:",
@@ -51,12 +57,14 @@ var xgroupHelp = keyspace.Command{
 			"      Which new entries the group delivers.",
 			"    * PAUSED <YES|NO>",
 			"      Whether consumers get nothing for now.",
+		}, fromLevel4(
 			"    * MAX-PENDING <n|OFF>",
 			"      How many entries may be with consumers.",
 			"    * RATE <n/duration|OFF>",
 			"      How many deliveries the group makes in that time.",
 			"    * KEY-PENDING <n|OFF>",
 			"      How many entries of one key may be pending in a fair group.",
+		), []string{
 			"CREATE <key> <groupname> <id|$> [option]",
 			"    Add a group that reads the entries after this ID. Options:",
 			"    * MKSTREAM",
@@ -65,10 +73,12 @@ var xgroupHelp = keyspace.Command{
 			"      Say how many entries the group has read, for its lag.",
 			"    * ORDERED field",
 			"      Keep at most one entry pending for each value of this field.",
+		}, fromLevel4(
 			"    * FAIR field",
 			"      Serve the values of this field in turn.",
 			"    * MAX-PENDING, RATE, KEY-PENDING",
 			"      As in CFGSET.",
+		), []string{
 			"CREATECONSUMER <key> <groupname> <consumer>",
 			"    Add a consumer before its first read.",
 			"DELCONSUMER <key> <groupname> <consumer>",
@@ -79,7 +89,7 @@ var xgroupHelp = keyspace.Command{
 			"    Let the group go on reading after this ID.",
 			"HELP",
 			"    List the subcommands.",
-		), nil
+		})...), nil
 	}),
 }
 
@@ -134,6 +144,17 @@ func resolveGroupCreate(argv [][]byte) ([][]byte, *resp.Value) {
 		}
 	}
 	return argv, nil
+}
+
+// withoutLevel4Options returns argv with "?" in place of FAIR and the names of limits. It looks at every step-th word from an index on.
+func withoutLevel4Options(argv [][]byte, from, step int) [][]byte {
+	argv = slices.Clone(argv)
+	for i := from; i < len(argv); i += step {
+		if isLimitOption(argv[i]) || command.IsWord(argv[i], "FAIR") {
+			argv[i] = []byte("?")
+		}
+	}
+	return argv
 }
 
 // parseXGroupOptions reads the options of XGROUP CREATE, or of SETID when create is false.
@@ -220,8 +241,9 @@ var xgroupCreate = keyspace.Command{
 			return command.CheckGroupNames(argv[3])
 		},
 	},
-	Work: keyspace.Work{Fixed: 50},
-	Run:  withTx(runXGroupCreate),
+	Work:     keyspace.Work{Fixed: 50},
+	Run:      withTx(runXGroupCreate),
+	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 5, 1) }, // a field may have any name
 }
 
 // xgroupCreateMax is the greatest number of words of XGROUP CREATE in Redis. Redis counts them after it

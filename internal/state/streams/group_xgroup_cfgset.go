@@ -36,8 +36,9 @@ var xgroupCfgSet = keyspace.Command{
 			return parseGroupOptions(argv, &groupRules{})
 		},
 	},
-	Work: keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*tablePages*pageSlots},
-	Run:  withTx(runXGroupCfgSet),
+	Work:     keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*tablePages*pageSlots},
+	Run:      withTx(runXGroupCfgSet),
+	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2) },
 }
 
 // The bounds of the options.
