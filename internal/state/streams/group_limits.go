@@ -34,7 +34,7 @@ import (
 //   - While RATE allows no delivery, the stream is on the due queue.
 //   - The share of a partition before a SCALE is the sum of the shares that it and its children have afterwards. The children
 //     wait until it is within its new share (Tx.aboveShare), so the total holds during the SCALE too.
-//   - After a CONVERT the origin has the whole limit, and the partitions wait until it needs none of it.
+//   - After a CONVERT the partitions divide what the origin has not borrowed; see partition_loan.go.
 
 // The bounds of the limits.
 const (
@@ -73,12 +73,13 @@ func (l groupLimits) valid() bool {
 
 // limitUsage says how much of its limits a group has used. It is stored only if the group has limits.
 //
-//	+-------------------+------------------------------+
-//	| ownerless uvarint | window (group_rate.go)       |
-//	+-------------------+------------------------------+
+//	+-------------------+------------------------------+---------------------------+
+//	| ownerless uvarint | window (group_rate.go)       | loans (partition_loan.go) |
+//	+-------------------+------------------------------+---------------------------+
 type limitUsage struct {
 	ownerless uint64     // pending entries that are with no consumer; zero without MAX-PENDING
 	window    rateWindow // empty without RATE
+	loans     loans      // zero unless the stream has an origin
 }
 
 // limits returns the limits of g.
@@ -219,7 +220,7 @@ func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
 func (tx *Tx) usesLimits(h *Head, g *group) (bool, error) {
 	l := g.limits()
 	switch {
-	case l.maxPending != 0 && g.pendingLeft(h) < int64(l.maxPending), l.rate != 0 && g.pending > 0:
+	case l.rate != 0 && g.pending > 0:
 		return true, nil
 	case l.rate == 0:
 		return false, nil
@@ -236,7 +237,7 @@ func (g *group) pendingLeft(h *Head) int64 {
 	if g.limits().maxPending == 0 {
 		return unlimited
 	}
-	return h.share(g.retry.limits.maxPending) - int64(g.pending-g.retry.usage.ownerless)
+	return g.share(h, ofMaxPending) - int64(g.pending-g.retry.usage.ownerless)
 }
 
 // allowed returns how many entries the limits let g deliver now, out of some retries and some entries that were never delivered.
@@ -283,6 +284,11 @@ func (tx *Tx) countOwnerless(h *Head, g *group) (uint64, error) {
 // its limits at each start.
 func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err error) {
 	old := g.limits()
+	for k, loan := range g.loans() {
+		if l.of(limitKind(k)) != 0 {
+			u.loans[k] = loan
+		}
+	}
 	if l.rate != 0 && old.rate != 0 {
 		u.window = g.retry.usage.window
 	}

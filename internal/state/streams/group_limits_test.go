@@ -291,20 +291,55 @@ func TestRateHoldsDuringScale(t *testing.T) {
 	r.wantDelivered(30*time.Second, 0)
 }
 
-func TestLimitsHoldDuringConvert(t *testing.T) {
-	for _, limit := range []string{"MAX-PENDING 4", "RATE 4/1m"} {
-		r := newChangeRig(t)
-		r.plain("XGROUP CREATE s g 0 MKSTREAM "+limit, "XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s 3-0 k a", "XREADGROUP GROUP g c COUNT 1 STREAMS s >")
-		r.change("XPART CONVERT s 5 BY k -> ERR CONVERT is not possible, because 's' has the group 'g', whose", "XPART CONVERT s 2 BY k")
-		for i := range 20 {
-			r.add(keyIn(i%2, 2))
-		}
-		r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 1-0 2-0")
-		r.wantDelivered(time.Second, 0)
-		r.inOrigin("XACK @s g 3-0")
-		if strings.HasPrefix(limit, "RATE") {
-			r.wantDelivered(30*time.Second, 0)
-		}
-		r.wantDelivered(31*time.Second, 4)
+// convertAtLimit converts a stream with three entries, of which the group has one. Then it adds ten for each of two partitions.
+func convertAtLimit(t *testing.T, limit string) *changeRig {
+	r := newChangeRig(t)
+	r.plain("XGROUP CREATE s g 0 MKSTREAM "+limit, "XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s 3-0 k a", "XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+	r.change("XPART CONVERT s 9 BY k -> ERR CONVERT is not possible, because 's' has the group 'g', whose", "XPART CONVERT s 2 BY k")
+	for i := range 20 {
+		r.add(keyIn(i%2, 2))
 	}
+	r.wantDelivered(time.Second, 0)
+	return r
+}
+
+func TestStuckJobInOriginTakesOnePlace(t *testing.T) {
+	r := convertAtLimit(t, "MAX-PENDING 8")
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0")
+	r.wantDelivered(time.Second, 5)
+	r.inOrigin("XACK @s g 2-0 3-0")
+	r.wantDelivered(time.Second, 2)
+	r.change("XGROUP CFGSET s g MAX-PENDING 8", "XPART SCALE s 4")
+	for i := range 20 {
+		r.add(keyIn(i%4, 4))
+	}
+	r.wantDelivered(time.Second, 0)
+	for p := range 2 {
+		r.on("s", p, "XTRIM @s MAXLEN 5 DELREF")
+	}
+	r.wantDelivered(time.Second, 7) // the children know of the loan
+	r.inOrigin("XACK @s g 1-0", "XTRIM @s MAXLEN 0")
+	r.wantDelivered(time.Second, 1)
+	r.settle(time.Minute)
+	r.wantOrigin("s", false)
+}
+
+func TestOriginBorrowsOnlyFreePlaces(t *testing.T) {
+	r := convertAtLimit(t, "MAX-PENDING 4")
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 1-0 2-0 3-0")
+	r.settle(time.Second)
+	delivered, _ := r.readAll()
+	r.change("XGROUP SETID s g 0")
+	r.settle(time.Second)
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> null")
+	r.on("s", 0, "XACK @s g "+delivered[0][0])
+	r.settle(time.Second)
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 1-0", "XREADGROUP GROUP g c STREAMS @s > -> null")
+}
+
+func TestRateHoldsDuringConvert(t *testing.T) {
+	r := convertAtLimit(t, "RATE 4/1m")
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 1-0 2-0 3-0")
+	r.wantDelivered(30*time.Second, 0)
+	r.wantDelivered(31*time.Second, 4)
 }

@@ -373,6 +373,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.afterScaleStep(c, step, roots, replies)
 	case stepSeed:
 		return tx.afterSeed(c, roots)
+	case stepLend:
+		return c.reply, tx.afterLend(c, roots[0], replies)
 	case stepInherit:
 		tx.endChange(roots...)
 		return c.reply, tx.dropOrigin(roots[0])

@@ -52,6 +52,8 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applySeed(c, p, argv[3])
 	case stepInherit:
 		return tx.applyInherit(c, p, argv[3])
+	case stepLend:
+		return tx.applyLend(c, p)
 	case stepRelease:
 		return tx.applyRelease(c, p)
 	}

@@ -35,6 +35,8 @@ const (
 	stepReserve changeStep = "RESERVE"
 	stepSeed    changeStep = "SEED"
 	stepInherit changeStep = "INHERIT"
+	// stepLend is begun by an origin too; see partition_loan.go.
+	stepLend changeStep = "LEND"
 	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
 	stepRelease changeStep = "RELEASE"
 )
@@ -181,6 +183,7 @@ type groupTemplate struct {
 	delivered ID
 	ordered   bool // or fair, by the partition field
 	rules     groupRules
+	loans     loans // stored only if the rules have limits
 }
 
 func (t *streamTemplate) append(b []byte) []byte {
@@ -189,6 +192,9 @@ func (t *streamTemplate) append(b []byte) []byte {
 	b = binary.AppendUvarint(keyspace.AppendUvarints(b, o.idmpSeconds, o.idmpSize), uint64(len(t.groups)))
 	for _, g := range t.groups {
 		b = g.rules.append(wire.AppendBool(g.delivered.appendShort(wire.AppendBytes(b, g.name)), g.ordered))
+		if !g.rules.limits.none() {
+			b = g.loans.append(b)
+		}
 	}
 	return b
 }
@@ -199,7 +205,10 @@ func readTemplate(r *keyspace.Reader) (t streamTemplate) {
 	n := r.Uvarint()
 	r.Require(ok && t.options.idmpSeconds <= MaxIDMPSeconds && t.options.idmpSize <= MaxIDMPSize && n <= maxPartitionedGroups)
 	for ; n > 0 && !r.Bad; n-- {
-		g := groupTemplate{r.Bytes(), readShortID(r), r.Bool(), readGroupRules(r)}
+		g := groupTemplate{name: r.Bytes(), delivered: readShortID(r), ordered: r.Bool(), rules: readGroupRules(r)}
+		if !g.rules.limits.none() {
+			g.loans = readLoans(r)
+		}
 		r.Require(len(g.name) <= partition.MaxNameBytes && g.rules.valid() && g.rules.filterRefusal() == nil)
 		r.Require(g.ordered || g.rules.limits.keyPending == 0)
 		t.groups = append(t.groups, g)
@@ -220,7 +229,7 @@ func (tx *Tx) templateOf(h *Head) (streamTemplate, error) {
 	t := streamTemplate{options: optionsOf(h)}
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
-		copied := groupTemplate{name: g.name, delivered: g.delivered, ordered: g.ordered()}
+		copied := groupTemplate{name: g.name, delivered: g.delivered, ordered: g.ordered(), loans: g.loans().told()}
 		if g.retry != nil {
 			copied.rules = g.retry.groupRules
 		}
@@ -274,5 +283,7 @@ func (tx *Tx) copyGroup(h *Head, t *groupTemplate, number uint64) error {
 		return keyspace.FirstError(err, errGroup)
 	}
 	g.wait.since = number
-	return tx.setRetry(h, g, newRetryPolicy(t.rules))
+	p := newRetryPolicy(t.rules)
+	p.usage.loans = t.loans
+	return tx.setRetry(h, g, p)
 }

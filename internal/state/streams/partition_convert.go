@@ -324,10 +324,13 @@ func (tx *Tx) afterReserve(c *change, replies []resp.Value) (resp.Value, error) 
 			return resp.Value{}, err
 		}
 		next.members, roots = append(next.members, changeMember{layout: l}), append(roots, root)
-		if next.members[i].template, err = tx.templateOf(root); err != nil {
+		if waits, err = tx.appendWaits(waits, origin); err != nil {
 			return resp.Value{}, err
 		}
-		if waits, err = tx.appendWaits(waits, origin); err != nil {
+		if err := tx.firstLoans(root, origin); err != nil {
+			return resp.Value{}, err
+		}
+		if next.members[i].template, err = tx.templateOf(root); err != nil {
 			return resp.Value{}, err
 		}
 	}

@@ -137,30 +137,38 @@ func retireOrigin(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
 	if full != nil || root.part.phase != phaseReady || err != nil {
 		return units, tx.NowMS + retirePauseMS, err
 	}
-	l, err := tx.layout(root)
-	if err != nil {
-		return units, 0, err
-	}
 	word, err := tx.legacyOf(h)
 	if err != nil {
 		return units, 0, err
 	}
-	c := &change{reply: resp.OK}
-	c.enlist(tx, root, l, phaseChanging)
 	tx.setPhase(h, phaseClosed)
-	plan := c.encode()
-	_, err = txn.Begin(&tx.Tx, l.Name, intent.Intent{
-		Parts: stepParts(l, stepInherit, func(p int) ([]byte, bool) { return word, p == 0 }), Tail: [][]byte{plan},
-		Then: [][]byte{[]byte("_XSTEP"), l.Name, []byte(stepInherit), plan}, Unattended: true,
-	})
-	return units, 0, err
+	return units, 0, tx.beginUnattended(root, stepInherit, nil, func(p int) ([]byte, bool) { return word, p == 0 })
 }
 
-// originNeeded reports whether the drained origin h of a root must stay: it knows idempotent IDs, the origin of its source may send it
-// letters, or letters of its own may be replayed.
+// beginUnattended begins a change of one step for which no client waits. For own, see Tx.beginStep.
+func (tx *Tx) beginUnattended(root *Head, step changeStep, words [][]byte, own func(p int) ([]byte, bool)) error {
+	l, err := tx.layout(root)
+	if err != nil {
+		return err
+	}
+	c := &change{words: words, reply: resp.OK}
+	c.enlist(tx, root, l, phaseChanging)
+	plan := c.encode()
+	_, err = txn.Begin(&tx.Tx, l.Name, intent.Intent{
+		Parts: stepParts(l, step, own), Tail: [][]byte{plan},
+		Then: [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), plan}, Unattended: true,
+	})
+	return err
+}
+
+// originNeeded reports whether the drained origin h of a root must stay: it knows idempotent IDs, it has a loan, the origin of its
+// source may send it letters, or letters of its own may be replayed.
 func (tx *Tx) originNeeded(h, root *Head) (bool, error) {
 	if h.knowsIIDs(tx.NowMS) || tx.NowMS < h.part.keptUntilMS {
 		return true, nil
+	}
+	if borrowed, err := tx.hasLoans(h); borrowed || err != nil {
+		return true, err
 	}
 	if name := root.part.family.source; name != "" {
 		if source, err := tx.loadHead(h.beside(name)); source.isOrigin() || err != nil {
@@ -266,7 +274,8 @@ func (tx *Tx) changeRetire(root *Head) (resp.Value, error) {
 	if words != nil && err == nil {
 		err = tx.beginRelease(origin, 1, words)
 	}
-	return resp.OK, keyspace.FirstError(err, tx.dropOrigin(root))
+	repayment, errLoans := tx.repayment(origin) // it may have been a source before a failback
+	return resp.OK, keyspace.FirstError(err, errLoans, tx.dropOrigin(root), tx.beginLend(root, repayment))
 }
 
 // checkOrigin verifies an origin against its layout.

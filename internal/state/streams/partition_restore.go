@@ -136,7 +136,7 @@ func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words []
 	r.Require(!t.options.rules.hasLocal())
 	for i, g := range t.groups {
 		r.Require(command.CheckGroupNames(g.name) == nil && (i == 0 || bytes.Compare(t.groups[i-1].name, g.name) < 0))
-		r.Require(g.rules.limits.refuseOver(l.Len()) == nil)
+		r.Require(g.rules.limits.refuseOver(l.Len()) == nil && g.loans == loans{})
 	}
 	for p := range l.Holders() {
 		words = append(words, r.Bytes())

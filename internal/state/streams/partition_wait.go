@@ -227,6 +227,9 @@ func (tx *Tx) watchCuts() (err error) {
 			f.removed = h.Added - h.Length
 			err = tx.wake(h, tx.NowMS+removalPauseMS)
 		}
+		if err == nil && d.g == nil && h.isOrigin() && !h.Gone {
+			err = tx.watchLoans(h)
+		}
 		if err != nil {
 			return err
 		}

@@ -207,7 +207,7 @@ func (p *retryPolicy) append(b []byte) []byte {
 		b = binary.AppendUvarint(b, p.resumedMS)
 	}
 	if !p.limits.none() {
-		b = p.usage.window.append(binary.AppendUvarint(b, p.usage.ownerless))
+		b = p.usage.loans.append(p.usage.window.append(binary.AppendUvarint(b, p.usage.ownerless)))
 	}
 	return b
 }
@@ -233,7 +233,7 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		p.resumedMS = r.Uvarint()
 	}
 	if !p.limits.none() {
-		p.usage = limitUsage{r.Uvarint(), readRateWindow(&r)}
+		p.usage = limitUsage{r.Uvarint(), readRateWindow(&r), readLoans(&r)}
 	}
 	return p, r.Err("retry policy", nil)
 }

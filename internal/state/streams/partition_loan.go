@@ -1,0 +1,314 @@
+package streams
+
+import (
+	"encoding/binary"
+
+	"millrace/command"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// An origin has no share of a group's limits, because it seldom needs one, and may exist for ever. It borrows what it needs, and the
+// partitions divide the rest. For example, with MAX-PENDING 10 and two partitions:
+//
+//	the origin has                       lent   shares
+//	entries before the cut to deliver    10     0 0
+//	4 entries with consumers             4      3 3
+//	one stuck job                        1      5 4
+//	nothing                              0      5 5
+//
+// LEND tells the partitions the new amount. It is a change of the stream, so it never meets a SCALE or an XGROUP. A partition
+// may be above its new share. It answers this excess, and the origin leaves so much of the loan unused until a later LEND finds less.
+// So the total holds also when the origin borrows again, after XGROUP SETID, XREPLAY or a dead letter.
+
+const (
+	// loanPauseMS is the time from a change of the origin's needs until the LEND, so that one serves many acknowledgements.
+	loanPauseMS = 100
+	// The origin asks again for an excess, or for a busy root, after loanRetryMS. A long period of RATE raises that up to maxLoanRetryMS.
+	loanRetryMS, maxLoanRetryMS = 1000, 60_000
+)
+
+// limitKind names a limit that partitions divide.
+type limitKind int
+
+const (
+	ofMaxPending limitKind = iota
+	ofRate
+	limitKinds
+)
+
+func (l groupLimits) of(k limitKind) uint64 { return [...]uint64{l.maxPending, l.rate}[k] }
+
+// A loan is the part of a limit that the partitions leave to the origin. The root and the partitions have only lent.
+type loan struct {
+	lent   uint64
+	excess uint64 // the part of lent that the partitions may still be using
+	wanted uint64 // the origin delivers no more than this allows, so that a loan can shrink while it is in use
+}
+
+// loans are stored as three uvarints each.
+type loans [limitKinds]loan
+
+func (all loans) append(b []byte) []byte {
+	for _, l := range all {
+		b = keyspace.AppendUvarints(b, l.lent, l.excess, l.wanted)
+	}
+	return b
+}
+
+func readLoans(r *keyspace.Reader) (all loans) {
+	for k := range all {
+		l := loan{r.Uvarint(), r.Uvarint(), r.Uvarint()}
+		r.Require(l.excess <= l.lent && max(l.lent, l.wanted) <= maxLimit)
+		all[k] = l
+	}
+	return all
+}
+
+// told returns the loans as the root and the partitions have them.
+func (all loans) told() loans {
+	for k, l := range all {
+		all[k] = loan{lent: l.lent}
+	}
+	return all
+}
+
+func (g *group) loans() loans {
+	if g.retry == nil {
+		return loans{}
+	}
+	return g.retry.usage.loans
+}
+
+// share returns the part of a limit that g may use in h.
+func (g *group) share(h *Head, k limitKind) int64 {
+	limit, l := g.limits().of(k), g.retry.usage.loans[k]
+	if h.isOrigin() {
+		return int64(min(limit, l.wanted, l.lent-l.excess))
+	}
+	return h.share(limit - min(limit, l.lent))
+}
+
+// used returns how much g uses of a limit that is on.
+func (tx *Tx) used(g *group, k limitKind) uint64 {
+	if k == ofMaxPending {
+		return g.pending - g.retry.usage.ownerless
+	}
+	return uint64(tx.recentDeliveries(g).count())
+}
+
+// wanted returns how much of a limit that is on g should be allowed in the origin h. untilMS is the time at which that changes
+// by itself, or zero.
+func (tx *Tx) wanted(h *Head, g *group, k limitKind) (n uint64, untilMS int64) {
+	limit, used, partitions := g.limits().of(k), tx.used(g, k), uint64(h.part.count)
+	fair := max(limit/(partitions+1), 1)
+	fresh := (&groupRead{h: h, g: g}).hasNew() || g.readyParked(h) > 0
+	switch {
+	case g.wait.owed > 0: // the partitions wait anyway
+		return limit, 0
+	case k == ofMaxPending && fresh:
+		return min(used+fair, limit), 0
+	case k == ofMaxPending, !fresh && g.pending == 0:
+		return 0, 0
+	case limit == partitions: // one partition has no token while the origin has one, so they take turns
+		turnMS := 2 * (int64(g.retry.limits.periodMS) + loanRetryMS)
+		return uint64(tx.NowMS / turnMS % 2), (tx.NowMS/turnMS + 1) * turnMS
+	case fresh:
+		return fair, 0
+	}
+	return min(used+g.pending, fair), 0 // each pending entry may need a token for a retry or a claim
+}
+
+// nextLoans returns the loans that g should have in the origin h, and the time at which to look again, or zero.
+func (tx *Tx) nextLoans(h *Head, g *group) (next loans, atMS int64) {
+	limits := g.limits()
+	periodMS := int64(limits.periodMS)
+	for k := range limitKinds {
+		if limits.of(k) == 0 {
+			continue
+		}
+		old, used := g.retry.usage.loans[k], tx.used(g, k)
+		wanted, untilMS := tx.wanted(h, g, k)
+		need := min(max(wanted, used), limits.of(k))
+		lent := max(need, min(old.lent, need+old.excess)) // an excess must not go to another partition as well
+		next[k] = loan{lent: lent, excess: old.excess + lent - min(lent, old.lent), wanted: wanted}
+		retryMS := int64(loanRetryMS)
+		if k == ofRate {
+			retryMS = min(max(retryMS, periodMS/rateSlices), maxLoanRetryMS)
+		}
+		if next[k].excess > 0 {
+			atMS = keyspace.Earliest(atMS, tx.NowMS+retryMS)
+		}
+		if k == ofRate && used > 0 && g.wait.owed == 0 {
+			tokenMS := tx.rateBelowMS(g, int64(used))
+			atMS = keyspace.Earliest(atMS, max(tokenMS, tx.NowMS+loanPauseMS))
+		}
+		atMS = keyspace.Earliest(atMS, untilMS)
+	}
+	return next, atMS
+}
+
+// setLoans gives g other loans, and wakes its readers.
+func (tx *Tx) setLoans(h *Head, g *group, all loans) error {
+	if g == nil || g.limits().none() || all == g.loans() {
+		return nil
+	}
+	g.retry.usage.loans = all
+	tx.changedGroup(h, g)
+	tx.TouchKey(&h.Key)
+	return tx.awaitRate(h, g)
+}
+
+// firstLoans lends a new origin what it needs. There are no partitions yet that could have an excess. A mirror's copy
+// delivers nothing, and borrows after its promotion.
+func (tx *Tx) firstLoans(root, origin *Head) error {
+	groups, err := tx.listGroups(origin)
+	if err != nil || tx.mirrorOf(origin.Name) != nil {
+		return err
+	}
+	for _, g := range groups {
+		first, _ := tx.nextLoans(origin, g)
+		for k := range first {
+			first[k].excess = 0
+		}
+		inRoot, err := tx.group(root, g.name)
+		if err = keyspace.FirstError(err, tx.setLoans(origin, g, first), tx.setLoans(root, inRoot, first.told())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchLoans puts the origin h on the agenda if its loans need a look.
+func (tx *Tx) watchLoans(h *Head) error {
+	groups, err := tx.listGroups(h)
+	nextMS := int64(0)
+	for _, g := range groups {
+		next, atMS := tx.nextLoans(h, g)
+		if next != g.loans() {
+			atMS = tx.NowMS + loanPauseMS
+		}
+		nextMS = keyspace.Earliest(nextMS, atMS)
+	}
+	return keyspace.FirstError(err, tx.resume(h, nextMS))
+}
+
+// borrow is the duty of an origin with limits.
+func borrow(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
+	if !h.isOrigin() {
+		return 0, 0, nil
+	}
+	root, err := tx.loadHead(h.rootName())
+	if err != nil || !root.isRoot() {
+		return 0, 0, err
+	}
+	groups, err := tx.listGroups(h)
+	var words [][]byte
+	for _, g := range groups {
+		next, atMS := tx.nextLoans(h, g)
+		nextMS = keyspace.Earliest(nextMS, atMS)
+		switch mustLend := next.told() != g.loans().told() || next[ofMaxPending].excess+next[ofRate].excess > 0; {
+		case mustLend && root.part.phase != phaseReady:
+			nextMS = keyspace.Earliest(nextMS, tx.NowMS+loanRetryMS)
+			continue
+		case mustLend:
+			words = append(words, g.name, next.told().append(nil))
+		}
+		err = keyspace.FirstError(err, tx.setLoans(h, g, next))
+	}
+	return tendUnits * len(groups), nextMS, keyspace.FirstError(err, tx.beginLend(root, words))
+}
+
+// hasLoans reports whether the partitions leave a part of a limit to the origin h.
+func (tx *Tx) hasLoans(h *Head) (bool, error) {
+	words, err := tx.repayment(h)
+	return words != nil, err
+}
+
+// repayment returns the words of a LEND that ends all loans of the origin h.
+func (tx *Tx) repayment(h *Head) (words [][]byte, err error) {
+	groups, err := tx.listGroups(h)
+	for _, g := range groups {
+		if g.loans().told() != (loans{}) {
+			words = append(words, g.name, loans{}.append(nil))
+		}
+	}
+	return words, err
+}
+
+// beginLend begins a LEND, unless there are no words. They are the name and the loans of each group.
+func (tx *Tx) beginLend(root *Head, words [][]byte) error {
+	if words == nil {
+		return nil
+	}
+	_, err := tx.lend(root, words) // a SCALE copies the groups of the root
+	return keyspace.FirstError(err, tx.beginUnattended(root, stepLend, words, nil))
+}
+
+// applyLend does the step LEND in partition p.
+func (tx *Tx) applyLend(c *change, p int) (resp.Value, error) {
+	h, err := tx.partitionAt(c.layout(), p)
+	if h == nil {
+		return resp.Null(), err
+	}
+	return tx.lend(h, c.words)
+}
+
+// lend gives groups of h the loans in the words of a LEND. It answers one word, with a uvarint for the excess of each group and limit.
+func (tx *Tx) lend(h *Head, words [][]byte) (resp.Value, error) {
+	var excesses []byte
+	for i := 1; i < len(words); i += 2 {
+		r := keyspace.NewReader(words[i])
+		all := readLoans(&r)
+		if !r.Done() {
+			return command.ErrSyntax, nil
+		}
+		g, err := tx.group(h, words[i-1])
+		if err = keyspace.FirstError(err, tx.setLoans(h, g, all)); err != nil {
+			return resp.Value{}, err
+		}
+		for k := range limitKinds {
+			excess := int64(0)
+			if g != nil && g.limits().of(k) != 0 {
+				excess = max(int64(tx.used(g, k))-g.share(h, k), 0)
+			}
+			excesses = binary.AppendUvarint(excesses, uint64(excess))
+		}
+	}
+	return resp.Bulk(excesses), nil
+}
+
+// afterLend tells the origin of a root the excess of the partitions, and ends the change.
+func (tx *Tx) afterLend(c *change, root *Head, replies []resp.Value) error {
+	tx.endChange(root)
+	origin, err := tx.originOf(root)
+	if origin == nil {
+		return err
+	}
+	sums := make([][limitKinds]uint64, len(c.words)/2)
+	for _, reply := range replies {
+		if reply.IsErr() { // it was lost, so the origin will ask again
+			return nil
+		}
+		r := keyspace.NewReader(reply.Str) // of a missing partition it reads zeros
+		for i := range sums {
+			for k := range limitKinds {
+				sums[i][k] += r.Uvarint()
+			}
+		}
+	}
+	for i, sum := range sums {
+		g, err := tx.group(origin, c.words[2*i])
+		if g != nil {
+			all := g.loans()
+			for k := range all {
+				all[k].excess = min(sum[k], all[k].lent)
+			}
+			err = tx.setLoans(origin, g, all)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
