@@ -127,7 +127,7 @@ var (
 	ShardLarge = kind("shard-large", Notice, "A shard is too large or too busy.",
 		"trim the largest streams, or use several or partitioned ones")
 	ShardCrowded = kind("shard-crowded", Notice, "Replicas of a shard share a locality, although another one has a node. "+
-		"This is a warning, and the cluster is not healthy, if one place has a majority of a shard or of the cluster map, and the nodes allow a spread without one.",
+		"The text names a place that has a majority of a shard or of the cluster map, if the nodes allow a spread without one.",
 		"a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room")
 	UpgradeOpen = kind("upgrade-open", Notice, "All nodes have a new version, and its features are still switched off.",
 		"run millrace cluster upgrade finalize once you do not want to go back")

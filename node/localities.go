@@ -17,7 +17,7 @@ func atHome(m *placement.Map, id string) bool {
 // leadsAway reports whether the controller would take the leadership of a shard from node id for the sake of leader-locality.
 func leadsAway(m *placement.Map, shard uint32, st *placement.ShardStatus, id string) bool {
 	s := m.Shard(shard)
-	if s == nil || s.Pinned || atHome(m, id) {
+	if s == nil || atHome(m, id) {
 		return false
 	}
 	for _, r := range s.Replicas {
@@ -37,8 +37,9 @@ func shardWaits(m *placement.Map, shard uint32, st *placement.ShardStatus) strin
 	return why
 }
 
-// crowdProblems adds that the replicas of a shard could be in more places. That is a warning if the loss of one place
-// would stop the shard, and need not. The voters of the meta group are reported only in that case.
+// crowdProblems adds that the replicas of a shard could be in more places. It names the place whose loss would stop
+// the shard, and need not. The voters of the meta group are reported only if there is one. The problem is always a notice,
+// because the controller may never spread the shard, and a rolling restart must go on.
 func crowdProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
 	placed := m.Shard(s.ID)
 	if s.ID == placement.MetaShard {
@@ -50,9 +51,7 @@ func crowdProblems(s *admin.ShardStatus, m *placement.Map, to *admin.Problems) {
 	place := locality.AvoidableMajority(localitiesOf(m, placed.Replicas), localitiesOf(m, m.Active()))
 	switch {
 	case place != "":
-		k := admin.ShardCrowded
-		k.Severity = admin.Warning
-		to.Add(k, admin.OfShard(s.ID), "%s has a majority of its voters in %s, and would stop with that place; they could be spread", s.Name(), place)
+		to.Add(admin.ShardCrowded, admin.OfShard(s.ID), "%s has a majority of its voters in %s, and would stop with that place; they could be spread", s.Name(), place)
 	case s.ID != placement.MetaShard:
 		to.Add(admin.ShardCrowded, admin.OfShard(s.ID), "shard %d has replicas in one place, and could be in more", s.ID)
 	}

@@ -29,9 +29,9 @@ func TestCrowdProblems(t *testing.T) {
 		{"1231", 1, ""},
 		{"1122", 1, ""},
 		{"1112", 1, "notice: shard 1 has replicas in one place"},
-		{"1123", 1, "warning: shard 1 has a majority of its voters in zone=1,"},
+		{"1123", 1, "notice: shard 1 has a majority of its voters in zone=1,"},
 		{"1112", placement.MetaShard, ""},
-		{"1123", placement.MetaShard, "warning: the cluster map has a majority of its voters in zone=1,"},
+		{"1123", placement.MetaShard, "notice: the cluster map has a majority of its voters in zone=1,"},
 	} {
 		var problems admin.Problems
 		crowdProblems(&admin.ShardStatus{ID: c.shard, Replicas: voters}, zonedMap(c.zones), &problems)
@@ -54,7 +54,7 @@ func TestWaitsForLeaderLocality(t *testing.T) {
 	}{
 		{"led from elsewhere", func(*placement.Shard, *placement.ShardStatus) {}, "is led by node a, and is to be led in zone=2"},
 		{"led at home", func(_ *placement.Shard, st *placement.ShardStatus) { st.Leader = "b" }, ""},
-		{"pinned", func(s *placement.Shard, _ *placement.ShardStatus) { s.Pinned = true }, ""},
+		{"pinned", func(s *placement.Shard, _ *placement.ShardStatus) { s.Pinned = true }, "is led by node a, and is to be led in zone=2"},
 		{"home is down", func(_ *placement.Shard, st *placement.ShardStatus) { st.Servers[1].Answered = false }, ""},
 		{"home is drained", func(_ *placement.Shard, st *placement.ShardStatus) { st.Servers[1].Draining = true }, ""},
 	} {

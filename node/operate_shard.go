@@ -136,7 +136,7 @@ func (o *operator) canLead(ctx context.Context, s *placement.Shard, id string) e
 	case !st.CanTakeOver(id):
 		return fmt.Errorf("%w: the replica on node %.8s does not answer or has not caught up; millrace status --wait waits for it", ErrUnsafe, id)
 	case leadsAway(o.members.maps.Table().Map(), s.ID, &st, id):
-		return fmt.Errorf("%w: node %.8s is outside the leader-locality, so the leadership would return; run millrace shard pin %d first", ErrUnsafe, id, s.ID)
+		return fmt.Errorf("%w: node %.8s is outside the leader-locality, so the leadership would return; change that with millrace cluster set leader-locality", ErrUnsafe, id)
 	}
 	return nil
 }

@@ -57,9 +57,10 @@ func setLeaderLocality(m *Map, places string) (*Map, error) {
 }
 
 // bringHome prefers a healthy replica at home if the preferred leader is elsewhere. It does the same if the preferred leader
-// is at home but has failed, and a node elsewhere has won the election.
+// is at home but has failed, and a node elsewhere has won the election. A pin does not hold it back, because SHARD.MOVE
+// pins the shard that it brings home, and a drain takes the preference from a pinned shard too.
 func (p *planner) bringHome(s *Shard, v *ShardView) bool {
-	if p.m.Settings.home() == "" || s.Pinned {
+	if p.m.Settings.home() == "" {
 		return false
 	}
 	served := p.mayPrefer(v, s.Preferred) || p.m.atHome(v.Status.Leader)

@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
+	"millrace/internal/format/locality"
 )
 
 // newRegionWorld returns a world with the nodes a, b, c and so on in the given regions, and three replicas of each shard.
@@ -145,7 +146,7 @@ func TestLeadersStayHome(t *testing.T) {
 	})
 }
 
-// TestLeaderLocalityAndOtherRules shows that a pin goes before the setting, and the setting before load and balance off.
+// TestLeaderLocalityAndOtherRules shows that the setting goes before a pin, load and balance off.
 func TestLeaderLocalityAndOtherRules(t *testing.T) {
 	for _, balance := range balances {
 		synctest.Test(t, func(t *testing.T) {
@@ -161,9 +162,11 @@ func TestLeaderLocalityAndOtherRules(t *testing.T) {
 			w.mustPropose(t, "SHARD.PIN", "2", fmt.Sprint(w.Map().Shard(2).Version), "1")
 			w.mustPropose(t, "SETTINGS.SET", "balance", balance, "0")
 			w.mustPropose(t, "SETTINGS.SET", "leader-locality", "region=eu", "0")
-			w.wantLeads(t, "shard 2 is pinned", "a5 b1")
-			w.mustPropose(t, "SHARD.PIN", "2", fmt.Sprint(w.Map().Shard(2).Version), "0")
-			w.wantLeads(t, "nothing is pinned", "a6")
+			w.wantLeads(t, "shard 2 is pinned", "a6")
+			w.mustPropose(t, "NODE.DRAIN", id("a"), "1")
+			w.wantLeads(t, "a is drained", "b3 c3")
+			w.mustPropose(t, "NODE.DRAIN", id("a"), "0")
+			w.wantLeads(t, "a is back", "a6")
 		})
 	}
 }
@@ -208,4 +211,25 @@ func TestLastReplicaStaysHome(t *testing.T) {
 			t.Errorf("the new node has %d replicas", n)
 		}
 	})
+}
+
+// TestMovesSpareTheLastReplicaAtHome has a shard on a and b in one region, and on c. Only a is at home, and d is free.
+func TestMovesSpareTheLastReplicaAtHome(t *testing.T) {
+	m := &Map{Shards: []Shard{{ID: 1, Replicas: []string{"a", "b", "c"}}}}
+	m.Settings.leaderLocality = locality.ForLeaders("zone=a")
+	st := ShardStatus{Leader: "a", Bytes: 1 << 30}
+	w := Observed{Alive: map[string]bool{"d": true}, Disks: map[string]Disk{"a": {Total: 100 << 30, Used: 99 << 30}, "d": {Total: 100 << 30}}}
+	for i, region := range []string{"eu", "eu", "us", "ap"} {
+		n := string(rune('a' + i))
+		m.Nodes = append(m.Nodes, Node{ID: n, State: Active, Locality: "region=" + region + ",zone=" + n})
+		st.Servers = append(st.Servers, Server{ID: n, Voter: true, Answered: true, Applied: 1})
+	}
+	w.Shards = map[uint32]ShardView{1: {Status: st}}
+	p := planner{m: m, w: w, nodes: m.Active()}
+	if moves := p.spread(); len(moves) != 1 || moves[0].from != "b" {
+		t.Errorf("to spread: %v", moves)
+	}
+	if moves := p.relieveDisk(); moves != nil {
+		t.Errorf("for the full disk of a: %v", moves)
+	}
 }

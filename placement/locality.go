@@ -111,7 +111,7 @@ func (p *planner) spread() []move {
 				continue
 			}
 			to := p.leastLoaded(s, others)
-			if to != "" && !p.crowds(s, from, to) && p.closeness(to, others) < p.closeness(from, others) {
+			if to != "" && !p.crowds(s, from, to) && !p.displaces(s, from, to) && p.closeness(to, others) < p.closeness(from, others) {
 				return []move{{s, from, to, "it gets its replicas in more places"}}
 			}
 		}

@@ -234,7 +234,7 @@ func (p *planner) relieveDisk() []move {
 			}
 			excess := int64(d.Used - d.Total/100*fullDiskPercent)
 			for _, to := range p.nodes {
-				if !p.mayGet(s, to) || p.w.Disks[to].Total == 0 || !p.hasRoom(s, to) || p.closer(s, from, to) {
+				if !p.mayGet(s, to) || p.w.Disks[to].Total == 0 || !p.hasRoom(s, to) || p.displaces(s, from, to) {
 					continue
 				}
 				r := [3]int64{0, p.size(s), p.bytes[to]}

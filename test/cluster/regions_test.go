@@ -232,7 +232,7 @@ func loseRegion(t *testing.T, l *lab, c *Cluster) {
 	awaitHome(t, c)
 }
 
-// TestLeaderLocality keeps the leaders in a region of two nodes, through a drain, and lets a pinned shard leave it.
+// TestLeaderLocality keeps the leaders in a region of two nodes, through a drain, and lets no shard leave it.
 func TestLeaderLocality(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -262,8 +262,7 @@ func TestLeaderLocality(t *testing.T) {
 	run(0, "node drain "+c.Nodes[1].ID())
 	awaitLeads(0, 0, 2)
 	run(0, "shard pin 1")
-	run(0, transfer)
-	awaitLeads(1, 0, 1)
+	eventually(t, "the transfer of a pinned shard is refused", func() bool { return strings.Contains(run(3, transfer), "outside the leader-locality") })
 }
 
 // leadsOf returns how many data shards each node leads.
