@@ -41,3 +41,11 @@ func TestProblemsPage(t *testing.T) {
 		t.Error("docs/reference/problems.md is stale: run make docs")
 	}
 }
+
+func TestLagInBytes(t *testing.T) {
+	near, far := ReplicaStatus{Node: "b", Voter: true, Reached: true, Lag: 125}, ReplicaStatus{Node: "c", Voter: true, Reached: true, Lag: 125, LagBytes: 500 << 20}
+	s := ShardStatus{Replicas: []ReplicaStatus{{Node: "a", Voter: true, Reached: true}, near, far}}
+	if !near.Healthy() || far.Healthy() || s.Survives("b") {
+		t.Errorf("near is healthy: %t, far: %t; the shard survives near: %t", near.Healthy(), far.Healthy(), s.Survives("b"))
+	}
+}

@@ -89,6 +89,8 @@ type ReplicaStatus struct {
 	Reached bool   `json:"reached"` // whether it answered; if not, Applied and Lag are zero
 	Applied uint64 `json:"applied"` // applied index
 	Lag     uint64 `json:"lag"`     // number of committed records that it has not applied yet
+	// LagBytes is about the size of these records, judged by the mean size of those in the leader's log.
+	LagBytes uint64 `json:"lag_bytes,omitempty"`
 	// Halted says that the replica does nothing any more. It then counts as not reached.
 	Halted bool `json:"halted,omitempty"`
 	// DiffersAt is the index of a record after which the replica had other data than the leader, or 0.
@@ -113,8 +115,13 @@ func (ns *NodeStatus) Needed() string {
 // majority until this voter has caught up.
 const HealthyLag = 1024
 
+// healthyLagBytes is the greatest LagBytes of such a voter: a quarter of the log that a leader keeps for it.
+const healthyLagBytes = 128 << 20
+
 // Healthy reports whether a replica answers and, if it votes, has caught up.
-func (r *ReplicaStatus) Healthy() bool { return r.Reached && (!r.Voter || r.Lag <= HealthyLag) }
+func (r *ReplicaStatus) Healthy() bool {
+	return r.Reached && (!r.Voter || r.Lag <= HealthyLag && r.LagBytes <= healthyLagBytes)
+}
 
 // Survives reports whether a majority of the shard's voters is healthy without node id.
 func (s *ShardStatus) Survives(id string) bool {

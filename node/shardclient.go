@@ -149,6 +149,7 @@ func (sc *shardClient) placementStatus(ctx context.Context, id uint32) (placemen
 	}
 	out := placement.ShardStatus{Leader: st.Node, Term: st.Term, Commit: st.Commit, ConfigIndex: st.ConfigurationIndex, Bytes: st.StateBytes, Load: st.Load}
 	out.OpenIntents, out.OldestIntentMS = st.OpenIntents, st.OldestIntentMS
+	out.RecordBytes = uint64(st.LogBytes) / max(st.LogRecords, 1)
 	if st.End == nil && out.Bytes > placement.LargeShard {
 		out.Middle, _ = sc.middle(ctx, id) // without an answer, no split is advised
 	}
@@ -208,6 +209,7 @@ func (sc *shardClient) shardStatuses(ctx context.Context, t *placement.Table) []
 				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Halted: r.Halted, DiffersAt: r.DiffersAt, Snapshot: r.Snapshot}
 				if r.Answered {
 					rs.Applied, rs.Lag = r.Applied, st.Commit-min(st.Commit, r.Applied)
+					rs.LagBytes = rs.Lag * st.RecordBytes
 				}
 				out[i].Replicas = append(out[i].Replicas, rs)
 			}

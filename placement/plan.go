@@ -15,6 +15,8 @@ const (
 	// when it takes over the leadership. Writes wait while it catches up, and a transfer
 	// that does not finish in time can leave the shard stuck.
 	TransferWithin = 64
+	// plainRecord is the size of the records that these bounds are meant for. Larger records, as on a long link, count for more.
+	plainRecord = 512 << 10
 )
 
 // Server is a member of a shard's Raft configuration.
@@ -46,7 +48,8 @@ type ShardStatus struct {
 	Middle      call.Middle // where a split divides the bytes; only of shards above LargeShard
 	Load        call.Load
 	Servers     []Server
-	End         *End // of a shard that was split; otherwise nil
+	End         *End   // of a shard that was split; otherwise nil
+	RecordBytes uint64 // mean size of the records in the leader's log
 
 	// OpenIntents and OldestIntentMS are passed on to the status of the cluster.
 	OpenIntents    int
@@ -66,6 +69,7 @@ func (s *ShardStatus) Server(id string) *Server {
 // caughtUp reports whether the member has answered and is at most within records behind. One that has applied
 // nothing has not caught up, because the first record may stand for a snapshot of any size.
 func (s *ShardStatus) caughtUp(v *Server, within uint64) bool {
+	within = within * plainRecord / max(s.RecordBytes, plainRecord)
 	return v != nil && v.Answered && v.Applied > 0 && v.LastIndex+within >= s.Commit && v.Applied+within >= s.Commit
 }
 

@@ -479,3 +479,12 @@ func TestPlanSpreads(t *testing.T) {
 		t.Errorf("four shards prefer another leader: %s, want one transfer", shorts(steps))
 	}
 }
+
+func TestLargeRecordsCountForMore(t *testing.T) {
+	for size, want := range map[uint64]bool{0: true, 512 << 10: true, 4 << 20: false} {
+		st := ShardStatus{Commit: 100, RecordBytes: size, Servers: []Server{{ID: "a", Voter: true, Answered: true, LastIndex: 40, Applied: 40}}}
+		if got := st.CanTakeOver("a"); got != want {
+			t.Errorf("60 records of %d bytes behind: can take over is %t", size, got)
+		}
+	}
+}
