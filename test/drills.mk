@@ -88,6 +88,9 @@ probe: ## Print by how much each command on a stream of a million entries delays
 queue-scale: ## Let millions of entries fall due at once, and print the delay of other streams (ENTRIES=10000000)
 	$(GO) test ./test/cluster -run TestQueuesAtScale -count=1 -v -timeout 1h -queue-entries=$(or $(ENTRIES),10000000)
 
+convert-pause: ## Convert a long stream that is partly cold, and short ones, under load; prints the slowest write (ENTRIES=10000000)
+	$(GO) test ./test/cluster -run TestConvertPause -count=1 -v -timeout 1h -convert-entries=$(or $(ENTRIES),10000000)
+
 idle: build ## Measure the processor time of three idle nodes with 16 shards
 	./test/bench/idle.sh
 
