@@ -52,6 +52,9 @@ type watchedLog struct {
 	writingNS atomic.Int64  // when the write that Raft waits for began, on the stopwatch; 0 when there is none
 	appends   atomic.Uint64 // writes since the instance began
 
+	// applied returns the last index that this log's Raft has handed to the state machine. It is nil until Raft has started.
+	applied atomic.Pointer[func() uint64]
+
 	mu       sync.Mutex
 	segments []segment // guarded by mu, as all below; the part of the log that has been seen, oldest first
 	bytes    int64     // of the segments
@@ -79,10 +82,12 @@ type segment struct {
 	last    uint64 // index of its last record
 	bytes   int64
 	records uint64
+	// largeTerm is the term of its last record if that alone has segmentBytes, and otherwise 0. See stub.
+	largeTerm uint64
 }
 
 func (s *segment) add(index uint64, size int64) {
-	s.last = index
+	s.last, s.largeTerm = index, 0
 	s.bytes += size
 	s.records++
 }
@@ -147,12 +152,13 @@ func (w *watchedLog) account(logs []*raft.Log) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, l := range logs {
-		w.addLocked(l.Index, int64(len(l.Data)+len(l.Extensions)))
+		w.addLocked(l)
 	}
 	return w.fullLocked()
 }
 
-func (w *watchedLog) addLocked(index uint64, size int64) {
+func (w *watchedLog) addLocked(l *raft.Log) {
+	index, size := l.Index, int64(len(l.Data)+len(l.Extensions))
 	n := len(w.segments)
 	if n == 0 || w.segments[n-1].bytes >= segmentBytes || w.segments[n-1].records >= segmentRecords {
 		w.segments = append(w.segments, segment{})
@@ -160,6 +166,9 @@ func (w *watchedLog) addLocked(index uint64, size int64) {
 		n++
 	}
 	w.segments[n-1].add(index, size)
+	if size >= segmentBytes {
+		w.segments[n-1].largeTerm = l.Term
+	}
 	w.unmarked.add(index, size)
 	w.bytes += size
 	w.records++
@@ -317,7 +326,7 @@ func (w *watchedLog) forgetTailLocked(lo uint64) {
 		s := &w.segments[n-1]
 		if deleted := s.last - lo + 1; deleted < s.records {
 			w.shrinkLocked(s, s.records-deleted, segmentBytes)
-			s.last = lo - 1
+			s.last, s.largeTerm = lo-1, 0
 			return
 		}
 		w.shrinkLocked(s, 0, 0)
@@ -355,14 +364,17 @@ func (w *watchedLog) replayed(first uint64, seen func(*raft.Log)) {
 	w.replay, w.seen = first, seen
 }
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. It returns a stub for a large record that Raft can only want to send.
 func (w *watchedLog) GetLog(index uint64, l *raft.Log) error {
+	if w.stub(index, l) {
+		return nil
+	}
 	err := w.LogStore.GetLog(index, l)
 	if err == nil && w.appends.Load() == 0 {
 		w.mu.Lock()
 		if index == w.replay {
 			w.replay++
-			w.addLocked(index, int64(len(l.Data)+len(l.Extensions)))
+			w.addLocked(l)
 			w.seen(l)
 		}
 		w.mu.Unlock()

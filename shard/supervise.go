@@ -143,7 +143,7 @@ func (s *supervisor) start() (*instance, error) {
 	if inst.trans, err = newEndpoint(s.cfg.Transport(), needs, s.parts.news, s.replicates); err != nil {
 		return nil, err
 	}
-	inst.trans.logEnd = &inst.log.end
+	inst.trans.logEnd, inst.trans.load = &inst.log.end, inst.log.load
 	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
 	return inst, s.launch(inst, needs, (founded || begotten) && s.cfg.callsElection())
 }
@@ -163,6 +163,8 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 		cancel()
 		return errors.Join(fmt.Errorf("shard %d: start raft: %w", s.cfg.ID, err), inst.trans.Close())
 	}
+	applied := inst.raft.AppliedIndex
+	inst.log.applied.Store(&applied)
 	inst.obs = raft.NewObserver(inst.events, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
 		case raft.RaftState, raft.LeaderObservation:

@@ -52,6 +52,8 @@ type endpoint struct {
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
 	// commits nothing beyond it: see unsynced.
 	onDisk func() uint64
+	// load replaces the stubs in m with their records, and may shorten m; see stub.go.
+	load func(m *raft.AppendEntriesRequest) error
 	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see rest.go.
 	rest func(m *raft.AppendEntriesRequest, took time.Duration)
 	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
@@ -114,6 +116,7 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted, checked: make(chan raft.RPC),
 		logEnd:   new(logEnd),
 		onDisk:   func() uint64 { return math.MaxUint64 },
+		load:     func(*raft.AppendEntriesRequest) error { return nil },
 		rest:     func(*raft.AppendEntriesRequest, time.Duration) {},
 		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
 	}, nil
@@ -166,6 +169,9 @@ func shownBy(m *raft.AppendEntriesRequest) uint64 {
 func (e *endpoint) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
 		return e.append(id, target, args, resp)
+	}
+	if err := e.load(args); err != nil {
+		return err
 	}
 	began := time.Now()
 	err := e.patiently(id, args.Term, func() error {
@@ -228,12 +234,9 @@ func (e *endpoint) announce(id raft.ServerID, self string, at format.Position) b
 	return err == nil && resp.Success
 }
 
-// AppendEntriesPipeline implements raft.Transport.
-func (e *endpoint) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	if e.closed.Load() {
-		return nil, errEnded
-	}
-	return e.Transport.AppendEntriesPipeline(id, target)
+// AppendEntriesPipeline implements raft.Transport by declining, because every message must pass AppendEntries.
+func (e *endpoint) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // RequestVote implements raft.Transport.

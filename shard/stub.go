@@ -1,0 +1,63 @@
+package shard
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft reads up to maxAppendEntries records for each message to a follower, whatever their size, and the transport sends
+// only mostWindow bytes of them. With records of 4 MiB, the leader would read 256 MiB to send 4 MiB. So Raft gets a stub
+// in place of a large record, and the endpoint loads only the records that fit into the message.
+//
+// That is safe for a record that Raft has handed to the state machine. From then on, Raft only compares its term or sends it.
+
+// logStub is the type of a stub, which has the index and the term of its record, and no data.
+const logStub raft.LogType = math.MaxUint8
+
+// stub makes l a stub and returns true if the record at index is large, and Raft has applied it.
+func (w *watchedLog) stub(index uint64, l *raft.Log) bool {
+	applied := w.applied.Load()
+	if applied == nil || index > (*applied)() {
+		return false
+	}
+	s := w.segmentEndingAt(index)
+	if s.largeTerm == 0 {
+		return false
+	}
+	*l = raft.Log{Index: index, Term: s.largeTerm, Type: logStub}
+	return true
+}
+
+// segmentEndingAt returns the segment whose last record is at index, or the zero segment.
+func (w *watchedLog) segmentEndingAt(index uint64) segment {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i, ok := slices.BinarySearchFunc(w.segments, index, func(s segment, index uint64) int { return cmp.Compare(s.last, index) })
+	if !ok {
+		return segment{}
+	}
+	return w.segments[i]
+}
+
+// load replaces the stubs in m with their records. It cuts m before a stub that would take it beyond mostWindow, and Raft
+// continues there. It fails if the log was truncated meanwhile; Raft then tries again, and sends a snapshot.
+func (w *watchedLog) load(m *raft.AppendEntriesRequest) error {
+	var bytes int64
+	for i, l := range m.Entries {
+		if l.Type == logStub {
+			if i > 0 && bytes+w.segmentEndingAt(l.Index).bytes > mostWindow {
+				m.Entries = m.Entries[:i]
+				return nil
+			}
+			if err := w.LogStore.GetLog(l.Index, l); err != nil {
+				return fmt.Errorf("load record %d: %w", l.Index, err)
+			}
+		}
+		bytes += int64(len(l.Data))
+	}
+	return nil
+}
