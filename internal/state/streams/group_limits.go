@@ -201,7 +201,7 @@ func (tx *Tx) refuseShares(roots []*Head, partitions int) (*resp.Value, error) {
 
 // share returns the part of a limit that h may use. For example, four partitions get 3, 3, 2 and 2 of 10.
 func (h *Head) share(limit uint64) int64 {
-	if !h.isPartition() || h.isOrigin() {
+	if !h.isPartition() {
 		return int64(limit)
 	}
 	return (int64(limit) + int64(h.part.count-1-h.part.index)) / int64(h.part.count)
@@ -209,27 +209,11 @@ func (h *Head) share(limit uint64) int64 {
 
 // aboveShare reports whether g uses more of a limit than the partition h may since its last SCALE.
 func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
-	if h.isOrigin() {
-		return tx.usesLimits(h, g)
+	if h.isOrigin() { // it has a loan instead
+		return false, nil
 	}
 	above := g.pendingLeft(h) < 0 || tx.rateLeft(h, g) < 0
 	return above, tx.awaitRate(h, g) // the smaller share may be used up without a delivery
-}
-
-// usesLimits reports whether g still uses a part of a limit in the origin h. Any pending entry may need a token for its retry.
-func (tx *Tx) usesLimits(h *Head, g *group) (bool, error) {
-	l := g.limits()
-	switch {
-	case l.rate != 0 && g.pending > 0:
-		return true, nil
-	case l.rate == 0:
-		return false, nil
-	}
-	freeMS := tx.rateBelowMS(g, 1)
-	if freeMS == 0 {
-		return false, nil
-	}
-	return true, tx.wake(h, freeMS)
 }
 
 // pendingLeft returns how many more entries may be with the consumers of g. It is negative if there are too many.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 	"millrace/kv"
@@ -338,8 +339,42 @@ func TestOriginBorrowsOnlyFreePlaces(t *testing.T) {
 }
 
 func TestRateHoldsDuringConvert(t *testing.T) {
-	r := convertAtLimit(t, "RATE 4/1m")
-	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 1-0 2-0 3-0")
+	r := convertAtLimit(t, "RATE 6/1m")
+	r.inOrigin("XREADGROUP GROUP g c STREAMS @s > -> 3-0", "XACK @s g 2-0 3-0")
+	r.wantDelivered(time.Second, 3)
 	r.wantDelivered(30*time.Second, 0)
-	r.wantDelivered(31*time.Second, 4)
+	r.wantDelivered(31*time.Second, 5) // the stuck job keeps a token for its retry
+	r.inOrigin("XCLAIM @s g d 0 1-0 -> 1-0")
+	if got := changeText(r.RunWords(r.layout("s").Stamp().Wrap(fanouttest.Words("XCLAIM " + string(r.layout("s").OriginName()) + " g c 0 1-0")))); strings.Contains(got, "1-0") {
+		t.Errorf("a seventh delivery: %s", got)
+	}
+	r.inOrigin("XACK @s g 1-0")
+	r.settle(time.Second)
+	r.wantDelivered(61*time.Second, 6)
+}
+
+// The origin and two partitions have two tokens between them.
+func TestOriginTakesTurnsAtLowestRate(t *testing.T) {
+	r := convertAtLimit(t, "RATE 2/1s")
+	var times []int
+	var got [3]int
+	for step := range 80 {
+		r.settle(250 * time.Millisecond)
+		l := r.layout("s")
+		for p := range got {
+			line := "XREADGROUP GROUP g c COUNT 1 STREAMS " + string(l.NameOf(p)) + " >"
+			if p == l.Len() && step > 10 {
+				line = "XCLAIM " + string(l.NameOf(p)) + " g c 0 1-0"
+			}
+			if strings.Contains(changeText(r.RunWords(l.Stamp().Wrap(fanouttest.Words(line)))), "-") {
+				times, got[p] = append(times, step), got[p]+1
+			}
+		}
+		if n := len(times); n > 2 && times[n-1]-times[n-3] < 4 {
+			t.Fatalf("deliveries at the steps %v", times)
+		}
+	}
+	if slices.Min(got[:]) < 5 {
+		t.Errorf("the partitions and the origin deliver %v", got)
+	}
 }

@@ -104,7 +104,7 @@ func (tx *Tx) rateLeft(h *Head, g *group) int64 {
 	if l.rate == 0 {
 		return unlimited
 	}
-	return h.share(l.rate) - tx.recentDeliveries(g).count()
+	return g.share(h, ofRate) - tx.recentDeliveries(g).count()
 }
 
 // rateBelowMS returns the time, by the clock of the records, from which fewer than most deliveries count against the RATE of g.
@@ -123,7 +123,7 @@ func (tx *Tx) nextTokenMS(h *Head, g *group) int64 {
 	if l.rate == 0 {
 		return 0
 	}
-	return tx.rateBelowMS(g, h.share(l.rate))
+	return tx.rateBelowMS(g, g.share(h, ofRate))
 }
 
 // spendRate counts n deliveries of g.
