@@ -217,7 +217,7 @@ func (n *nodes) mustHaveSeen(t *testing.T, sights ...keyed.Sight) {
 // stay close behind the writers.
 func TestKeyedWithoutFaults(t *testing.T) {
 	n := startNodes(t, 3, 400)
-	e, err := workload.Start(n.env, 1, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Keyed: *inTime}, n.verdicts)
+	e, err := workload.Start(n.env, 1, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Keyed: *inTime, Limits: *inTime}, n.verdicts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +226,7 @@ func TestKeyedWithoutFaults(t *testing.T) {
 	if err := e.Finish(everywhere); err != nil {
 		t.Error(err)
 	}
-	n.mustHaveSeen(t, keyed.SawScale, keyed.SawMove, keyed.SawLag, keyed.SawEnd)
+	n.mustHaveSeen(t, keyed.SawScale, keyed.SawMove, keyed.SawLag, keyed.SawEnd, keyed.SawRate, keyed.SawMaxPending, keyed.SawKeyPending)
 	n.report(t)
 }
 

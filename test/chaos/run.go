@@ -191,6 +191,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 		return nil, err
 	}
 	load.Keyed = took
+	load.Limits = took
 	load.Lists = true
 	load.Scripts = true
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)

@@ -43,11 +43,20 @@ const (
 	SawReceipt        Sight = "T1 entries acknowledged in a transaction"
 	SawRestored       Sight = "T1 transactions found whole in backups"
 	SawWithoutIntents Sight = "T2 times that no intent was open"
+
+	SawLimited         Sight = "R1 R2 deliveries of groups with limits"
+	SawRate            Sight = "R1 times that RATE was reached, ordinary stream"
+	SawRateParts       Sight = "R1 times that RATE was reached, partitioned stream"
+	SawMaxPending      Sight = "R2 times that MAX-PENDING was reached, ordinary stream"
+	SawMaxPendingParts Sight = "R2 times that MAX-PENDING was reached, partitioned stream"
+	SawKeyPending      Sight = "R2 times that KEY-PENDING was reached, ordinary stream"
+	SawKeyPendingParts Sight = "R2 times that KEY-PENDING was reached, partitioned stream"
 )
 
 var sights = []Sight{
 	SawWrite, SawRepeat, SawPipelined, SawScale, SawMove, SawRead, SawEnd, SawOrdered, SawOrderedParts, SawRedelivery,
 	SawPlain, SawLag, SawWhole, SawUnknown, SawRefused, SawReceipt, SawRestored, SawWithoutIntents,
+	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts,
 }
 
 // Tally counts the sights of all eras. The zero value is ready, and safe for concurrent use.

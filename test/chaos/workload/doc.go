@@ -8,6 +8,8 @@
 // The files keyed*.go have the clients of a partitioned stream, of ordered groups and of transactions over
 // several shards. They tell a keyed.Model instead of the book.
 //
+// The clients of limits.go work in groups with RATE, MAX-PENDING and KEY-PENDING. They tell a keyed.Limited.
+//
 // The clients of lists.go push to lists and a sorted set, and take the elements with blocking pops. They tell a check.Queue.
 //
 // If the nodes have a bucket, the clients of tiered.go read, consume, delete and trim cold entries.

@@ -60,6 +60,8 @@ type Load struct {
 	Keyed time.Duration
 	// Hurried sends the transactions of these clients without a pause, so that each crash meets some.
 	Hurried bool
+	// Limits is the time over which a stream with limited groups is converted and scaled. With 0, the era has none of the clients of limits.go.
+	Limits time.Duration
 	// Lists adds the clients of lists.go, with blocking pops.
 	Lists bool
 	// Scripts adds a client for each shard that moves tokens with a script.
@@ -82,6 +84,7 @@ type Era struct {
 
 	recorded *Recorded   // nil: no history is recorded
 	keyed    *keyedLoad  // nil: see Load.Keyed
+	limits   *limitLoad  // nil: see Load.Limits
 	lists    *listLoad   // nil: see Load.Lists
 	tiered   *tieredLoad // nil: see Env.Tier
 	scripts  *scriptLoad // nil: see Load.Scripts
@@ -133,6 +136,12 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	if load.Keyed > 0 {
 		var err error
 		if e.keyed, err = e.newKeyedLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if load.Limits > 0 {
+		var err error
+		if e.limits, err = e.newLimitLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -256,6 +265,9 @@ func (e *Era) run() {
 	if e.scripts != nil {
 		e.scripts.run(writer)
 	}
+	if e.limits != nil {
+		e.limits.run(writer, reader)
+	}
 }
 
 // Stop stops the writers and then the readers, and waits until their calls have ended.
@@ -315,6 +327,11 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	}
 	if e.scripts != nil {
 		if err := e.scripts.finish(); err != nil {
+			return err
+		}
+	}
+	if e.limits != nil {
+		if err := e.limits.finish(); err != nil {
 			return err
 		}
 	}

@@ -150,13 +150,8 @@ func (v *survey) drain(ctx context.Context, t *team) error {
 			continue
 		}
 		groups, err := v.ask(ctx, v.s, "XINFO", "GROUPS", name)
-		if err != nil {
+		if err != nil || groups.showsDrained(t.Name) {
 			return err
-		}
-		for i := range groups.len() {
-			if g := groups.at(i); g.field("name").text() == t.Name && g.field("pending").int() == 0 && g.field("lag").count() == 0 {
-				return nil
-			}
 		}
 		if sleep(ctx, restPause); ctx.Err() != nil {
 			return fmt.Errorf("%w: %v", ErrNotQuiet, groups.v)

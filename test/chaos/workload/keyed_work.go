@@ -55,8 +55,10 @@ func (t *team) fetch(ctx context.Context, s *session, consumer string) (entries 
 }
 
 // xack returns the XACK of entries.
-func (t *team) xack(entries []keyed.Entry) []string {
-	words := []string{"XACK", t.Stream.Name, t.Name}
+func (t *team) xack(entries []keyed.Entry) []string { return xackOf(t.Stream.Name, t.Name, entries) }
+
+func xackOf(stream, group string, entries []keyed.Entry) []string {
+	words := []string{"XACK", stream, group}
 	for _, e := range entries {
 		words = append(words, e.ID.String())
 	}

@@ -77,6 +77,16 @@ func (r reply) count() int64 {
 	return r.v.Int
 }
 
+// showsDrained reports whether a group has neither pending nor new entries in a reply of XINFO GROUPS.
+func (r reply) showsDrained(group string) bool {
+	for i := range r.len() {
+		if g := r.at(i); g.field("name").text() == group {
+			return g.field("pending").int() == 0 && g.field("lag").count() == 0
+		}
+	}
+	return false
+}
+
 // progress returns the progress of a group from XINFO STREAM and one row of XINFO GROUPS.
 func progress(where string, info, group reply) check.Progress {
 	return check.Progress{
