@@ -212,6 +212,9 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 		a.cfg.OnEnd()
 	}
 	if opened != 0 {
+		if mutant.RateForgotten {
+			a.cfg.Machine.Reset()
+		}
 		a.observer.opened(opened)
 	}
 	keys, all := a.cfg.Machine.Touched()

@@ -106,4 +106,6 @@ const (
 	DeferredSkipped = false
 	// OriginSkipped (O): after a CONVERT, a group reads the partitions before it has passed the cut.
 	OriginSkipped = false
+	// RateForgotten (R): a new leader reads its groups again, without the deliveries that RATE has counted.
+	RateForgotten = false
 )

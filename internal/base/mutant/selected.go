@@ -55,4 +55,5 @@ var (
 	ElectionWithoutMajority = active == "I"
 	DeferredSkipped         = active == "J"
 	OriginSkipped           = active == "O"
+	RateForgotten           = active == "R"
 )

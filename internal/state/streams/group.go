@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -211,6 +212,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	var err error
 	if v == groupVersionMore {
 		g.retry, err = readRetryPolicy(r.Bytes())
+		if mutant.RateForgotten && g.retry != nil {
+			g.retry.usage.window = nil
+		}
 	}
 	if ordered {
 		g.order = readOrdering(&r)
