@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -131,7 +132,7 @@ const lostByConvert = "From then on it refuses XADD with an ID, IFLAST or FENCE;
 	"ENTRIESREAD and LASTID; RENAME, COPY, DUMP, WATCH and EXPIRE; stream commands in scripts; and reads, XGROUP and DEL in a transaction."
 
 // PlanConvert plans to give an ordinary stream n partitions, among which the value of a field chooses. It finds the usual
-// refusals, but not those for the stream's dead letters.
+// refusals. It looks for a repeating entry among the next 10,000 scheduled ones, and not for other senders of dead letters.
 func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 	s, err := c.Stream(key)
 	if err != nil {
@@ -142,20 +143,15 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 		plan.Effect = "Changes nothing: the stream has " + Counted(int64(p.Count), "partition") + " already."
 		return plan, nil
 	}
-	groups, err := c.Do("XINFO", "GROUPS", key, "POLICY")
-	if err == nil {
-		err = c.checkConvertible(key, field, &s, groups)
-	}
+	family, err := c.checkFamily(key, n, field)
 	if err != nil {
 		return Plan{}, err
 	}
 	plan.Effect = fmt.Sprintf("Gives the stream %s by %v, for good. It keeps %s and %s. Entries stay in order only for each %[2]v.",
 		Counted(int64(n), "partition"), Text(field), Counted(s.Entries, "entry"), Counted(s.Groups, "group"))
 	var letters []string
-	for _, g := range groups.Elems {
-		if name := Text(Field(g, "dead-letter").Str); name != "" && !slices.Contains(letters, name.String()) {
-			letters = append(letters, name.String())
-		}
+	for _, name := range family {
+		letters = append(letters, Text(name).String())
 	}
 	plan.Effect += textIf(letters != nil, " Its dead letters in "+strings.Join(letters, ", ")+" are converted too.")
 	plan.Effect += fmt.Sprintf(" MAXLEN and the limits of entries and bytes will count for each partition and for the present entries, so up to %d times as many may stay. ", n+1)
@@ -164,30 +160,77 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 	return plan, nil
 }
 
-// checkConvertible returns an error if the stream s, with this reply to XINFO GROUPS POLICY, has state that partitions cannot have.
-func (c *Conn) checkConvertible(key, field string, s *StreamInfo, groups resp.Value) error {
-	ttl, err := c.Do("PTTL", key)
-	if err != nil && !Refused(err, "NOPERM") {
-		return err
+// maxLetterStreams is the number of streams that a CONVERT takes along with the first.
+const maxLetterStreams = 31
+
+// checkFamily returns the names of all streams to which the dead letters of key lead, or an error if one of them or key cannot be converted.
+func (c *Conn) checkFamily(key string, n int, field string) (letters []string, err error) {
+	for family, i := []string{key}, 0; i < len(family); i++ {
+		cause, next, err := c.obstacleIn(family[i], n, field)
+		switch {
+		case err != nil:
+			return nil, err
+		case cause != "":
+		case slices.ContainsFunc(next, func(name string) bool { return slices.Contains(family, name) }):
+			cause = "sends dead letters to a stream that has another sender, or in a circle"
+		case len(letters)+len(next) > maxLetterStreams:
+			cause = "leads to too many streams of dead letters"
+		}
+		if cause != "" {
+			subject := textIf(i == 0, "it") + textIf(i > 0, "its stream of dead letters "+Text(family[i]).String())
+			return nil, fmt.Errorf("the stream %v cannot be converted, because %s %s", Text(key), subject, cause)
+		}
+		family = append(family, next...)
+		letters = family[1:]
 	}
-	cause := ""
-	other := slices.IndexFunc(groups.Elems, func(g resp.Value) bool {
-		by := string(Field(g, "ordered").Str)
-		return by != "" && by != field
-	})
+	return letters, nil
+}
+
+// obstacleIn returns why the value at key cannot have n partitions, or else the streams that take its dead letters. It finds
+// nothing in a missing value, and in one that the user may not see.
+func (c *Conn) obstacleIn(key string, n int, field string) (cause string, letters []string, err error) {
+	s, err := c.Stream(key)
+	switch {
+	case Refused(err, "ERR no such key", "NOPERM"):
+		return "", nil, nil
+	case Refused(err, "WRONGTYPE"), s.Partitioning != nil:
+		return "is no ordinary stream", nil, nil
+	case err != nil:
+		return "", nil, err
+	}
+	groups, errGroups := c.Do("XINFO", "GROUPS", key, "POLICY")
+	ttl, errTTL := c.Do("PTTL", key)
+	scheduled, errScheduled := c.Schedules(key, "", int(min(s.Retention.Scheduled, maxSteps)))
+	for _, err := range []error{errGroups, errTTL, errScheduled} {
+		if err != nil && !Refused(err, "NOPERM") {
+			return "", nil, err
+		}
+	}
 	switch {
 	case s.Retention.Fence != 0:
-		cause = "a fence"
+		return "has a fence", nil, nil
 	case s.Retention.Compact != "":
-		cause = "COMPACT"
+		return "has COMPACT", nil, nil
 	case ttl.Int > 0:
-		cause = "a time to live"
-	case other >= 0:
-		cause = fmt.Sprintf("the group %v, which is ordered by another field", Text(Field(groups.Elems[other], "name").Str))
-	default:
-		return nil
+		return "has a time to live", nil, nil
+	case slices.ContainsFunc(scheduled, func(e Scheduled) bool { return e.Name != "" }):
+		return "has a repeating entry", nil, nil
 	}
-	return fmt.Errorf("the stream %v cannot be converted, because it has %s", Text(key), cause)
+	for _, row := range groups.Elems {
+		var g Group
+		g.setLimits(row)
+		by, name := cmp.Or(string(g.Fair), string(Field(row, "ordered").Str), field), Text(Field(row, "name").Str)
+		switch least := min(cmp.Or(g.MaxPending, int64(n)), cmp.Or(g.RateLimit, int64(n))); {
+		case by != field:
+			return fmt.Sprintf("has the group %v, which is ordered or fair by another field", name), nil, nil
+		case least < int64(n):
+			return fmt.Sprintf("has the group %v, whose MAX-PENDING or RATE is below the number of partitions", name), nil, nil
+		}
+		if dead := string(Field(row, "dead-letter").Str); dead != "" && !slices.Contains(letters, dead) {
+			letters = append(letters, dead)
+		}
+	}
+	return "", letters, nil
 }
 
 // PlanScale plans to give a partitioned stream n partitions.
