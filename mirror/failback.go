@@ -137,7 +137,12 @@ func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (er
 			name, fits := h.Name, there.Part == nil
 			if h.IsPartition() {
 				name, _, _ = partition.ParseName(h.Name)
-				fits = there.IsPartition() && slices.Equal(there.Part.Cuts, h.Part.Cuts)
+				fits = isOrigin(&h) || there.IsPartition() && slices.Equal(there.Part.Cuts, h.Part.Cuts)
+			}
+			if fits && h.IsPartition() {
+				if fits, err = rootFits(ctx, here, source, name); err != nil {
+					return err
+				}
 			}
 			if !fits {
 				return fmt.Errorf("%q has delayed entries here, and other partitions in the other cluster; nothing was changed. "+
@@ -146,6 +151,21 @@ func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (er
 		}
 	}
 	return nil
+}
+
+// rootFits reports whether the partitioned stream here can become a copy of the source's without being replaced.
+func rootFits(ctx context.Context, here, source Feed, name []byte) (_ bool, err error) {
+	var p pair
+	if p.here, err = here.head(ctx, name); err == nil {
+		p.there, err = source.head(ctx, name)
+	}
+	if unserved(err) { // a source below level 3 has no partitions
+		return false, nil
+	}
+	if err == nil {
+		err = p.skipEmptyOrigin(ctx, source)
+	}
+	return err == nil && p.here.IsRoot() && p.there.IsRoot() && grewFrom(p.there.Part.Layout, p.here.Part.Layout), err
 }
 
 // confirm checks the scheduled entries of this side, whose ID is self, counts those of the other, and asks the operator.

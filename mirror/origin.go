@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"millrace/admin"
 	"millrace/internal/base/level"
@@ -40,6 +41,14 @@ func (c *copier) convertCopy(ctx context.Context) (done bool, err error) {
 	if err != nil || c.forgotten || c.here.Origin != (streams.Origin{Epoch: c.epoch, Number: origin.Number}) {
 		return false, err
 	}
+	for _, g := range c.here.Groups { // one that the source has destroyed may forbid the CONVERT
+		if c.there.MoreGroups || slices.ContainsFunc(c.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) }) {
+			continue
+		}
+		if err := c.write(ctx, 0, []string{"XGROUP", "DESTROY", c.name, string(g.Name)}); err != nil {
+			return false, err
+		}
+	}
 	// After a failback the copy may have state that forbids it. Then it is set aside, like any stream that is in the way.
 	if err = c.convert(ctx); admin.Refused(err, "ERR CONVERT is not possible") {
 		return false, nil
@@ -68,6 +77,51 @@ func (c *copier) convert(ctx context.Context) (err error) {
 
 func cutOf(l *partition.Layout) streams.ID {
 	return streams.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
+}
+
+// retire removes the origin here, because that of the source has retired. It keeps an origin with delayed entries, which come after a
+// promotion, and only empties it. Its count of entries goes too, because partition 0 of the source has inherited that.
+func (c *copier) retire(ctx context.Context) (kept bool, err error) {
+	l := c.here.Part.Layout
+	h, err := c.Feed.head(ctx, l.OriginName())
+	if err != nil {
+		return false, err
+	}
+	if h.Scheduled == 0 {
+		return false, c.alter(ctx, "RETIRE")
+	}
+	origin := copier{pair: pair{here: h}, Target: c.Target, name: string(h.Name), epoch: c.epoch}
+	if h.Added > 0 {
+		err = origin.write(ctx, 0, []string{"XTRIM", origin.name, "MAXLEN", "0"}, []string{"XSETID", origin.name, h.Last.String(), "ENTRIESADDED", "0"})
+	}
+	var end streams.FeedEnd
+	if err == nil {
+		err = c.source(ctx, &end, "CLOSE", c.name)
+	}
+	if err != nil {
+		return true, err
+	}
+	// The partitions wait for its watermark to reach the cut, and readers stop there.
+	return true, origin.raiseWatermark(ctx, slices.MaxFunc([]streams.ID{cutOf(l), end.Readable}, streams.ID.Compare))
+}
+
+// skipEmptyOrigin lets the origin of the source count as retired if it has no entries, and the same one has retired here. It may stay
+// for years for its delayed entries, which no mirror copies.
+func (p *pair) skipEmptyOrigin(ctx context.Context, source Feed) error {
+	if !p.here.IsRoot() || !p.there.IsRoot() || !p.converted() {
+		return nil
+	}
+	l, ours := *p.there.Part.Layout, p.here.Part.Layout.Origin
+	retired := *l.Origin
+	if retired.Gone = true; ours == nil || *ours != retired {
+		return nil
+	}
+	origin, err := source.head(ctx, l.OriginName())
+	if err == nil && origin.Length == 0 {
+		part := *p.there.Part
+		l.Origin, part.Layout, p.there.Part = &retired, &l, &part
+	}
+	return err
 }
 
 // awaitOrigin returns errWaits if a partition of the stream root would get its first entry before the origin has reached the cut.

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 )
 
 // A mirror follows a CONVERT, a SCALE and the end of the origin. It begins before the CONVERT, or after it.
@@ -23,7 +24,7 @@ func TestMirrorFollowsConvert(t *testing.T) {
 		}
 		copied, _ := Feed(b.feed).head(t.Context(), []byte("s"))
 		a.ok(a.Run("XADD s 1-2 k 1"))
-		a.change("s", "CONVERT k "+strings.Join(saltWords(&partition.Layout{Salts: partition.Place([]byte("s"), nil, 2, a.Slots())}, 2), " "))
+		a.convert("s", 2)
 		a.add("s", 5)
 		a.grow("s", 4)
 		a.add("s", 5)
@@ -45,10 +46,7 @@ func TestMirrorFollowsConvert(t *testing.T) {
 		}
 
 		a.ok(a.Run(fmt.Sprintf("XTRIM %s MAXLEN 0", name)))
-		for range 3 {
-			a.Sleep(time.Minute)
-			a.settle()
-		}
+		a.idle()
 		f.catchUp("s")
 		if a.layout("s").HasOrigin() || b.layout("s").HasOrigin() {
 			t.Fatal("an origin is left")
@@ -56,5 +54,82 @@ func TestMirrorFollowsConvert(t *testing.T) {
 		b.settle()
 		b.everywhere("_MIRROR m promoted")
 		wantKeyOrder(t, b.consume("s", "g"), 10)
+	}
+}
+
+func (c *cluster) convert(name string, n int) {
+	c.t.Helper()
+	c.change(name, "CONVERT k "+strings.Join(saltWords(&partition.Layout{Salts: partition.Place([]byte(name), nil, n, c.Slots())}, n), " "))
+}
+
+// idle lets an empty origin retire.
+func (c *cluster) idle() {
+	for range 3 {
+		c.Sleep(time.Minute)
+		c.settle()
+	}
+}
+
+func TestDestroyedGroupDoesNotForbidTheConvertOfACopy(t *testing.T) {
+	a, b := newCluster(t, 3, 9_000_000), newCluster(t, 2, 1000)
+	b.level = level.Four
+	f := follow(a, b)
+	a.ok(a.Run("XADD s 1-1 k 0"))
+	a.ok(a.Run("XGROUP CREATE s g 0 ORDERED other"))
+	f.catchUp()
+	copied, _ := Feed(b.feed).head(t.Context(), []byte("s"))
+	a.ok(a.Run("XGROUP DESTROY s g"))
+	a.ok(a.Run("XGROUP CREATE s g 0 FAIR k"))
+	a.ok(a.Run("XGROUP CFGSET s g RATE 10/1s MAX-PENDING 5 KEY-PENDING 2"))
+	a.convert("s", 2)
+	f.catchUp("s") // with the limits
+	if origin, _ := Feed(b.feed).head(t.Context(), b.layout("s").OriginName()); origin.Number != copied.Number {
+		t.Error("the stream was copied again")
+	}
+}
+
+// The origin of a has a delayed entry, and that of b retires: before the failback to a, or while a is its mirror.
+func TestOriginStaysForItsDelayedEntries(t *testing.T) {
+	for _, early := range []bool{true, false} {
+		a, b := newCluster(t, 3, 9_000_000), newCluster(t, 2, 9_000_000)
+		a.level, b.level = level.Four, level.Four
+		a.ok(a.Run("XGROUP CREATE s g 0 MKSTREAM"))
+		a.ok(a.Run("XADD s 1-1 k 0"))
+		a.ok(a.Run("XADD s DELAY 1d * k 0"))
+		a.convert("s", 2)
+		a.add("s", 5)
+		follow(a, b).catchUp("s")
+		b.everywhere("_MIRROR m promoted")
+		var f *follower
+		if !early {
+			f = follow(b, a)
+			f.catchUp("s")
+		}
+		b.ok(b.Run(fmt.Sprintf("XTRIM %s MAXLEN 0", b.layout("s").OriginName())))
+		b.idle()
+		b.grow("s", 4)
+		b.add("s", 5)
+		if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err != nil || b.layout("s").HasOrigin() {
+			t.Fatalf("b has an origin, or the failback is refused: %v", err)
+		}
+		if early {
+			f = follow(b, a)
+		}
+		f.catchUp("s")
+		if got := f.verify(); got != "map[s:equal]" {
+			t.Errorf("verify says %s", got)
+		}
+
+		a.everywhere("_MIRROR m promoted")
+		root, _ := Feed(b.feed).head(t.Context(), []byte("s"))
+		back := follow(a, b)
+		back.catchUp("s")
+		if now, _ := Feed(b.feed).head(t.Context(), []byte("s")); now.Number != root.Number || back.verify() != "map[s:equal]" {
+			t.Errorf("b has replaced its stream, or verify says %s", back.verify())
+		}
+		a.Sleep(24 * time.Hour)
+		wantKeyOrder(t, a.consume("s", "g"), 11)
+		a.idle()
+		back.catchUp("s")
 	}
 }

@@ -51,6 +51,8 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 func (c *copier) runPartition(ctx context.Context) error {
 	name, _, _ := partition.ParseName(c.there.Name)
 	switch {
+	case c.here.Number == 0 && isOrigin(&c.there) && c.there.Length == 0: // its root creates it, unless it has retired here
+		return nil
 	case c.here.Number == 0:
 		root, err := c.source.head(ctx, name)
 		if err == nil && root.Number == c.there.Part.Root { // otherwise a FLUSHALL has left the partition behind

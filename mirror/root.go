@@ -26,6 +26,9 @@ import (
 
 // runRoot brings the definition of a partitioned stream up to date. The name is a root here, or it is free here and a root at the source.
 func (c *copier) runRoot(ctx context.Context) error {
+	if err := c.skipEmptyOrigin(ctx, c.source); err != nil {
+		return err
+	}
 	here, there := c.here.Part, c.there.Part
 	switch {
 	case here != nil && here.Busy, there != nil && there.Busy:
@@ -40,7 +43,9 @@ func (c *copier) runRoot(ctx context.Context) error {
 		return cmp.Or(c.adopt(ctx), errBehind)
 	}
 	if c.here.Part.Layout.HasOrigin() && !there.Layout.HasOrigin() {
-		return cmp.Or(c.alter(ctx, "RETIRE"), errBehind)
+		if kept, err := c.retire(ctx); !kept || err != nil {
+			return cmp.Or(err, errBehind)
+		}
 	}
 	if c.here.MoreGroups || c.there.MoreGroups {
 		return errGroups
@@ -219,11 +224,8 @@ func (c *copier) discard(ctx context.Context) error {
 	return c.drop(ctx)
 }
 
-// setAllAside sets the entries of one partition aside, unless it has delayed ones.
+// setAllAside sets the entries of one partition aside. Its delayed ones stay.
 func (c *copier) setAllAside(ctx context.Context, p pair) error {
-	if p.here.Scheduled > 0 {
-		return errDelayed
-	}
 	part := copier{pair: pair{here: p.here}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
 	return part.cut(ctx, streams.ID{}, true)
 }
@@ -234,11 +236,11 @@ func (c *copier) scale(ctx context.Context) error {
 		return errWaits
 	}
 	err := c.eachPartition(ctx, func(p pair) error {
-		if p.here.Scheduled > 0 {
-			return errDelayedScale
-		}
 		if isOrigin(&p.here) { // a SCALE does not cut it
 			return nil
+		}
+		if p.here.Scheduled > 0 {
+			return errDelayedScale
 		}
 		if cut, ok := p.nextCut(); !ok || !p.here.IsCopy(p.there.Number) || p.here.Part.Closed.Less(cut) {
 			return errWaits

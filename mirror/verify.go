@@ -112,7 +112,11 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 // compare returns the verdict about one stream, or else an entry that only the copy has.
 func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus streams.ID, err error) {
 	if p.here.IsRoot() || p.there.IsRoot() {
-		return p.compareRoots(), p.here.First, nil
+		err := p.skipEmptyOrigin(ctx, v.source)
+		return p.compareRoots(), p.here.First, err
+	}
+	if (isOrigin(&p.here) || isOrigin(&p.there)) && min(p.here.Number, p.there.Number)+p.here.Length+p.there.Length == 0 { // it has retired on one side
+		return Equal, streams.ID{}, nil
 	}
 	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number && p.here.Origin.Number != 0 {
 		return Behind, p.here.First, nil
