@@ -16,6 +16,7 @@ import (
 	"millrace/internal/service/tier/keeper"
 	"millrace/internal/state"
 	"millrace/internal/state/script"
+	"millrace/internal/state/streams"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -41,7 +42,7 @@ func (s *space) admit(c *call.Call, featureLevel func() uint8) (_ *call.Call, re
 		}
 		return nil, call.Result{Err: call.ErrNoSpace}
 	case s.lacking(c.Shard):
-		return s.markScripts(c), res
+		return withoutHandovers(s.markScripts(c)), res
 	case s.brake != nil && s.shortFor(c.Shard) && (c.Kind == call.Write || asksRoom(c)):
 		return s.brakeLagging(c, featureLevel())
 	}
@@ -191,6 +192,18 @@ func (s *space) markScripts(c *call.Call) *call.Call {
 	marked := *c
 	marked.Cmds = script.WithRoom(c.Cmds, room)
 	return &marked
+}
+
+// withoutHandovers returns c, or a copy of it in which no partition takes the delayed entries of another. Like its own ones, they wait for room.
+func withoutHandovers(c *call.Call) *call.Call {
+	for i, argv := range c.Cmds {
+		if emptied, ok := streams.WithoutHanded(argv); ok {
+			changed := *c
+			changed.Cmds = slices.Clone(c.Cmds)
+			changed.Cmds[i], c = emptied, &changed
+		}
+	}
+	return c
 }
 
 // asksRoom reports whether c is the read with which a router asks for room before it commits a transaction.

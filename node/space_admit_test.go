@@ -12,6 +12,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/format/intent"
 	"millrace/internal/service/tier/keeper"
 	"millrace/placement"
 )
@@ -176,6 +177,19 @@ func TestShortFollowerSlowsWriters(t *testing.T) {
 		atOnce := len(done) == 1
 		if res := <-done; string(res.Reply) != "+OK\r\n" || slowed && time.Since(start) < delay || !slowed && !atOnce {
 			t.Errorf("%s is short: %q after %v", short, res.Reply, time.Since(start))
+		}
+	}
+}
+
+func TestFullDisksTakeNoHandover(t *testing.T) {
+	s := new(space)
+	d := intent.Delivery{Path: intent.Below(nil, 0), Cmds: [][][]byte{bytes.Fields([]byte("_XTAKE {p0.1}s 7 entries"))}}
+	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{intent.Command(intent.CmdDeliver, 0, 0, d.Append(nil))}}
+	for _, low := range []bool{true, false} {
+		s.low.Store(low)
+		admitted, _ := s.admit(c, func() uint8 { return level.Four })
+		if bytes.Contains(admitted.Cmds[0][3], []byte("entries")) == low {
+			t.Errorf("with low=%t the shard gets %q", low, admitted.Cmds)
 		}
 	}
 }

@@ -41,7 +41,8 @@ var commands = []*keyspace.Command{
 	&xack, &xackadd, &xackdel, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
 	&xreviewed, &xsched, &cleanupCmd,
 	// partitions
-	&xapply, &xchange, &xclose, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xready, &xretake, &xstatus, &xstep, &xsummary, &xsurvey, &xtake,
+	&xapply, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xready, &xretake,
+	&xstatus, &xstep, &xsummary, &xsurvey, &xtake,
 	// cold entries
 	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
 	// mirrors

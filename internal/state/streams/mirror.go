@@ -347,7 +347,8 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	if tx.mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
 		return nil
 	}
-	if c.Name == "_xstep" || c.Name == "_xapply" || c.Name == "_xtake" || c.Name == "_xhanded" { // an intent that has begun must end
+	switch c.Name {
+	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared": // an intent that has begun must end
 		return nil
 	}
 	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // no mirror copies delayed entries, and they may be in its way

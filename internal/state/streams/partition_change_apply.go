@@ -133,7 +133,7 @@ func (tx *Tx) applyCommand(c *change, p int) (resp.Value, error) {
 	h.part.change = c.number
 	tx.dirty(h)
 	if cmd == &xcfgset {
-		return resp.OK, tx.setOptions(h, c.members[0].template.options)
+		return resp.OK, keyspace.FirstError(tx.setOptions(h, c.members[0].template.options), tx.forgetExpiring(h, c.words[key+1:]))
 	}
 	words := slices.Clone(c.words)
 	words[key] = h.Name

@@ -166,10 +166,15 @@ func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bo
 //	| rules, with     | compacts,    | IDMP-DURATION, IDMP-MAXSIZE:    | n, and then for each group: name,  |
 //	| their length    | u8           | uvarints                        | short ID, ordered u8, groupRules   |
 //	+-----------------+--------------+---------------------------------+------------------------------------+
+//
+// From level 4 on, templateExpiring may be added to compacts.
 type streamTemplate struct {
-	options streamOptions
-	groups  []groupTemplate
+	options  streamOptions
+	groups   []groupTemplate
+	expiring bool // see localHead
 }
+
+const templateCompacts, templateExpiring = 1, 2
 
 // streamOptions are the values that XCFGSET sets.
 type streamOptions struct {
@@ -189,6 +194,9 @@ type groupTemplate struct {
 func (t *streamTemplate) append(b []byte) []byte {
 	o := &t.options
 	b = wire.AppendBool(wire.AppendBytes(b, o.rules.append(nil)), o.compacts)
+	if t.expiring {
+		b[len(b)-1] += templateExpiring
+	}
 	b = binary.AppendUvarint(keyspace.AppendUvarints(b, o.idmpSeconds, o.idmpSize), uint64(len(t.groups)))
 	for _, g := range t.groups {
 		b = g.rules.append(wire.AppendBool(g.delivered.appendShort(wire.AppendBytes(b, g.name)), g.ordered))
@@ -201,7 +209,9 @@ func (t *streamTemplate) append(b []byte) []byte {
 
 func readTemplate(r *keyspace.Reader) (t streamTemplate) {
 	rules, ok := parseRules(r.Bytes())
-	t.options = streamOptions{rules, r.Bool(), r.Uvarint(), r.Uvarint()}
+	flags := r.U8()
+	r.Require(flags <= templateCompacts+templateExpiring)
+	t.options, t.expiring = streamOptions{rules, flags&templateCompacts != 0, r.Uvarint(), r.Uvarint()}, flags&templateExpiring != 0
 	n := r.Uvarint()
 	r.Require(ok && t.options.idmpSeconds <= MaxIDMPSeconds && t.options.idmpSize <= MaxIDMPSize && n <= maxPartitionedGroups)
 	for ; n > 0 && !r.Bad; n-- {
@@ -226,7 +236,7 @@ func optionsOf(h *Head) streamOptions {
 
 // templateOf returns the options and groups of the root h.
 func (tx *Tx) templateOf(h *Head) (streamTemplate, error) {
-	t := streamTemplate{options: optionsOf(h)}
+	t := streamTemplate{options: optionsOf(h), expiring: tx.passesOnExpiring(h)}
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
 		copied := groupTemplate{name: g.name, delivered: g.delivered, ordered: g.ordered(), loans: g.loans().told()}
@@ -265,6 +275,10 @@ func (tx *Tx) setOptions(h *Head, o streamOptions) error {
 // applyTemplate gives the new root or partition h the options and groups of t. since returns the last argument of copyGroup for each group.
 func (tx *Tx) applyTemplate(h *Head, t *streamTemplate, since func(group int) uint64) error {
 	err := tx.setOptions(h, t.options)
+	if t.expiring {
+		h.noteExpiring()
+		tx.dirty(h)
+	}
 	for i := range t.groups {
 		err = keyspace.FirstError(err, tx.copyGroup(h, &t.groups[i], since(i)))
 	}

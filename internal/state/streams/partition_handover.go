@@ -25,7 +25,8 @@ import (
 //
 // A part runs exactly once, and so does the command that ends an intent. The entries stay in the old partition until then, so one that
 // is not taken is simply due again: its partition may be full, or be in the middle of a SCALE. A partition promotes nothing while its
-// handover is under way, which keeps the entries of each key in the order of their tickets.
+// handover is under way, which keeps the entries of each key in the order of their tickets. partition_handover_order.go merges them
+// with those of the new partition.
 
 // The bounds of one handover. It has at least one entry.
 const (
@@ -43,7 +44,7 @@ type handover struct {
 // handedEntries are the entries for one partition, in the order of their tickets.
 type handedEntries struct {
 	tickets []byte // short IDs
-	records []byte // each with its length
+	records []byte // for each, the time of its ticket as a uvarint, and its record with its length
 }
 
 // movedTo returns the partition that has the key of a scheduled entry of h. moved is false if that is h itself.
@@ -72,7 +73,7 @@ func (o *handover) add(p int, ticket ID, record []byte) bool {
 		o.to[p] = &handedEntries{}
 	}
 	e := o.to[p]
-	e.tickets, e.records = ticket.appendShort(e.tickets), wire.AppendBytes(e.records, record)
+	e.tickets, e.records = ticket.appendShort(e.tickets), wire.AppendBytes(keyspace.AppendUvarints(e.records, ticket.MS), record)
 	o.entries, o.bytes, o.last = o.entries+1, o.bytes+len(record), ticket
 	return true
 }
@@ -135,9 +136,12 @@ func runXTake(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil || h.part.phase == phaseClosed || tx.Level < level.Four {
 		return resp.Int(0), err
 	}
-	taken, before := int64(0), tx.Spent
-	for r := keyspace.NewReader(argv[3]); len(r.Rest) > 0 && taken < maxHandedEntries && tx.Spent-before < 2*dueUnits; taken++ {
-		ok, err := tx.takeHanded(h, r.Bytes())
+	taken, limit, own := int64(0), tx.Spent+2*dueUnits, ID{}
+	for r := keyspace.NewReader(argv[3]); len(r.Rest) > 0 && taken < maxHandedEntries && tx.Spent < limit; taken++ {
+		ok, err := tx.promoteBefore(h, &own, r.Uvarint(), limit)
+		if ok {
+			ok, err = tx.takeHanded(h, r.Bytes())
+		}
 		if err != nil && !tx.forgive(err) {
 			return resp.Value{}, err
 		}
@@ -146,6 +150,21 @@ func runXTake(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	return resp.Int(taken), nil
+}
+
+// WithoutHanded returns a _DELIVER of a handover without its entries, so that the partition takes none and they come again later. A leader
+// proposes that while its disks are nearly full. ok is false for any other command.
+func WithoutHanded(argv [][]byte) (_ [][]byte, ok bool) {
+	if len(argv) < intent.HeadWords || string(argv[0]) != intent.CmdDeliver {
+		return argv, false
+	}
+	d, err := intent.DecodeDelivery(argv[intent.HeadWords-1])
+	if err != nil || len(d.Cmds) != 1 || len(d.Cmds[0]) != xtake.Arity || string(d.Cmds[0][0]) != "_XTAKE" {
+		return argv, false
+	}
+	d.Cmds[0][3], argv = nil, slices.Clone(argv)
+	argv[intent.HeadWords-1] = d.Append(nil)
+	return argv, true
 }
 
 // takeHanded adds the scheduled entry with a record to h, and reports whether h has taken it.

@@ -221,7 +221,7 @@ func (r *restoration) adoptionOf(p int) ([]byte, bool) { return r.adoptions[p], 
 
 // bareTemplate returns the template without the rules of its groups, because each draft has its own. Only KEY-PENDING stays, which tells a fair group.
 func (r *restoration) bareTemplate() streamTemplate {
-	t := streamTemplate{r.template.options, slices.Clone(r.template.groups)}
+	t := streamTemplate{options: r.template.options, groups: slices.Clone(r.template.groups)}
 	for i := range t.groups {
 		t.groups[i].rules = groupRules{limits: groupLimits{keyPending: t.groups[i].rules.limits.keyPending}}
 	}

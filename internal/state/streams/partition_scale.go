@@ -214,10 +214,15 @@ func (tx *Tx) prepareScale(c *change, p int, child bool) (resp.Value, error) {
 	return resp.OK, nil
 }
 
-// cutParents gives the parents their new layouts. It answers their cuts as short IDs in one word.
+// cutParents gives the parents their new layouts. It answers one word: their cuts as short IDs, and then a byte with the index of
+// each member whose parent passes on localHead.expiring.
 func (tx *Tx) cutParents(c *change, p int) (resp.Value, error) {
 	cuts := make([]ID, len(c.members))
+	var expiring []byte
 	err := tx.eachSibling(c, p, func(h *Head, i int) error {
+		if tx.passesOnExpiring(h) {
+			expiring = append(expiring, byte(i))
+		}
 		l := c.members[i].layout
 		if old := h.part.family.cuts; h.part.stamp.Version >= l.Version || len(old) == maxCuts { // the step is repeated
 			if len(old) > 0 {
@@ -239,7 +244,7 @@ func (tx *Tx) cutParents(c *change, p int) (resp.Value, error) {
 	for _, cut := range cuts {
 		word = cut.appendShort(word)
 	}
-	return resp.Bulk(word), err
+	return resp.Bulk(append(word, expiring...)), err
 }
 
 // startChildren opens the children. word is the reply of cutParents.
@@ -248,7 +253,8 @@ func (tx *Tx) startChildren(c *change, p int, word []byte) (resp.Value, error) {
 	for i := range cuts {
 		cuts[i] = readShortID(&r)
 	}
-	if !r.Done() {
+	expiring := r.Rest
+	if r.Bad || slices.ContainsFunc(expiring, func(i byte) bool { return int(i) >= len(cuts) }) {
 		return command.ErrSyntax, nil
 	}
 	return resp.OK, tx.eachSibling(c, p, func(h *Head, i int) error {
@@ -260,6 +266,8 @@ func (tx *Tx) startChildren(c *change, p int, word []byte) (resp.Value, error) {
 			h.part.scaledMS = tx.NowMS
 		}
 		tx.setPhase(h, phaseReady)
-		return tx.applyTemplate(h, &c.members[i].template, func(int) uint64 { return c.number })
+		t := &c.members[i].template
+		t.expiring = slices.Contains(expiring, byte(i))
+		return tx.applyTemplate(h, t, func(int) uint64 { return c.number })
 	})
 }

@@ -36,7 +36,7 @@ const maxCuts = 8
 //	| n uvarint, and n short IDs | removed uvarint | source, with its length | stray: a short ID      |
 //	+----------------------------+-----------------+-------------------------+------------------------+
 //
-// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed, which comes last.
+// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed and cleared, which follow it.
 type familyHead struct {
 	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
 	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
@@ -47,10 +47,11 @@ type familyHead struct {
 	// entry, or such an entry again after XREPLAY with READD. 0-0: there was none.
 	stray ID
 	// handed is the greatest ticket of the handover that is under way, or 0-0; see partition_handover.go.
-	handed ID
+	handed  ID
+	cleared clearance // see partition_handover_order.go
 }
 
-const familyHasStray, familyHasHanded = 16, 32
+const familyHasStray, familyHasHanded, familyHasClear = 16, 32, 64
 
 func (f *familyHead) append(b []byte) []byte {
 	n := uint64(len(f.cuts))
@@ -59,6 +60,9 @@ func (f *familyHead) append(b []byte) []byte {
 	}
 	if !f.handed.IsZero() {
 		n += familyHasHanded
+	}
+	if f.cleared != (clearance{}) {
+		n += familyHasClear
 	}
 	b = binary.AppendUvarint(b, n)
 	for _, cut := range f.cuts {
@@ -70,13 +74,16 @@ func (f *familyHead) append(b []byte) []byte {
 			b = id.appendShort(b)
 		}
 	}
+	if f.cleared != (clearance{}) {
+		b = f.cleared.append(b)
+	}
 	return b
 }
 
 func readFamily(r *keyspace.Reader) (f familyHead) {
 	n := r.Uvarint()
-	hasStray, hasHanded := n&familyHasStray != 0, n&familyHasHanded != 0
-	n &^= familyHasStray | familyHasHanded
+	hasStray, hasHanded, hasClear := n&familyHasStray != 0, n&familyHasHanded != 0, n&familyHasClear != 0
+	n &^= familyHasStray | familyHasHanded | familyHasClear
 	r.Require(n <= maxCuts)
 	for ; n > 0 && !r.Bad; n-- {
 		f.cuts = append(f.cuts, readShortID(r))
@@ -89,6 +96,10 @@ func readFamily(r *keyspace.Reader) (f familyHead) {
 	if hasHanded {
 		f.handed = readShortID(r)
 		r.Require(!f.handed.IsZero())
+	}
+	if hasClear {
+		f.cleared = readClearance(r)
+		r.Require(f.cleared != clearance{})
 	}
 	return f
 }
@@ -105,6 +116,9 @@ func (f *familyHead) print() (text string) {
 	}
 	if !f.handed.IsZero() {
 		text += fmt.Sprintf(" handed=@%v", f.handed)
+	}
+	if c := f.cleared; c != (clearance{}) {
+		text += fmt.Sprintf(" cleared=[upTo=@%v sinceMS=%d asking=%t]", c.upTo, c.sinceMS, c.asking)
 	}
 	return text
 }

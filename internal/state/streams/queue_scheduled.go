@@ -328,10 +328,15 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	before, first := tx.Spent, MaxID // of the tickets that stay
 	refused := false
 	var moved handover
+	var waitsUntilMS int64 // for the ancestors of a partition
 	if max(h.sched.first.MS, h.sched.stuckUntilMS) <= uint64(tx.NowMS) {
 		h.sched.stuckUntilMS = 0
 		err = tx.eachScheduled(h, ID{}, func(ticket ID, record []byte) (bool, error) {
 			ok, err := ticket.MS <= uint64(tx.NowMS) && tx.Spent-before < most, error(nil)
+			if ok {
+				waitsUntilMS, err = tx.awaitAncestors(h, ticket)
+				ok = waitsUntilMS == 0 && err == nil
+			}
 			if ok {
 				if p, elsewhere, err := tx.movedTo(h, record); elsewhere || err != nil {
 					first = minID(first, ticket)
@@ -358,6 +363,8 @@ func promote(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	}
 	switch {
 	case h.sched.count == 0:
+	case waitsUntilMS != 0: // their answer wakes it
+		nextMS = waitsUntilMS
 	case tx.mayAppend(h) || tx.noSpace || !refused && tx.Level >= level.Three:
 		nextMS = max(int64(max(h.sched.first.MS, h.sched.stuckUntilMS)), tx.NowMS)
 	default:

@@ -104,6 +104,26 @@ func (h *Head) noteExpiring() {
 	}
 }
 
+// passesOnExpiring reports whether the partitions that take over keys of h must take entries with deadlines as h does.
+func (tx *Tx) passesOnExpiring(h *Head) bool {
+	return tx.Level >= level.Four && h.policy != nil && h.policy.local.expiring
+}
+
+// forgetExpiring clears localHead.expiring of the partition h if the options of an XCFGSET name a local limit.
+func (tx *Tx) forgetExpiring(h *Head, options [][]byte) error {
+	for pair := range slices.Chunk(options, 2) {
+		if isLocalOption(pair[0]) && tx.passesOnExpiring(h) {
+			h.policy.local.expiring = false
+			return tx.setPolicy(h, h.policy)
+		}
+	}
+	return nil
+}
+
+func isLocalOption(word []byte) bool {
+	return slices.ContainsFunc(localOptions, func(o policyOption) bool { return command.IsWord(word, o.name) })
+}
+
 // expires reports whether the entry will have a deadline.
 func (s *scheduled) expires() bool { return s.ttlMS != 0 || s.endMS != 0 }
 
@@ -153,8 +173,7 @@ func (tx *Tx) schedulesExpiring(h *Head) (found bool, err error) {
 // OptionsNeedTier reports whether options of XCFGSET, with their values, set a local limit to anything but OFF or DEFAULT.
 func OptionsNeedTier(options [][]byte) bool {
 	for pair := range slices.Chunk(options, 2) {
-		local := slices.ContainsFunc(localOptions, func(o policyOption) bool { return command.IsWord(pair[0], o.name) })
-		if local && len(pair) == 2 && !command.IsWord(pair[1], "OFF") && !command.IsWord(pair[1], "DEFAULT") {
+		if isLocalOption(pair[0]) && len(pair) == 2 && !command.IsWord(pair[1], "OFF") && !command.IsWord(pair[1], "DEFAULT") {
 			return true
 		}
 	}
