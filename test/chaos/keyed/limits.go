@@ -154,6 +154,13 @@ func (g *Limited) EndRate() {
 	g.limits.Rate = 0
 }
 
+// EndMaxPending records that MAX-PENDING OFF is about to be sent.
+func (g *Limited) EndMaxPending() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.limits.MaxPending = 0
+}
+
 // Drained checks a group that has neither pending nor new entries.
 func (g *Limited) Drained() {
 	g.mu.Lock()

@@ -228,18 +228,17 @@ func (g *limitedGroup) record(s *session, words []string, r reply, sent time.Dur
 	return entries
 }
 
-// finish drains and checks the groups, and deletes the streams. It takes RATE off first, because a shard's clock may stand still for an hour.
+// finish drains and checks the groups, and deletes the streams.
 func (l *limitLoad) finish() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*drainPatience)
 	defer cancel()
 	s := l.env.session(14, l.number)
 	defer s.drop()
 	for _, st := range l.streams {
-		st.groups[0].EndRate()
-		if _, err := l.ask(ctx, s, "XGROUP", "CFGSET", st.name, st.groups[0].name, "RATE", "OFF"); err != nil {
-			return err
-		}
 		for _, g := range st.groups {
+			if err := l.lift(ctx, s, g); err != nil {
+				return err
+			}
 			if err := l.drain(ctx, s, g); err != nil {
 				return fmt.Errorf("drain the group %s of %s: %w", g.name, st.name, err)
 			}
@@ -250,6 +249,19 @@ func (l *limitLoad) finish() error {
 		}
 	}
 	return nil
+}
+
+// lift takes RATE off, so that the drain is quick. After a wrong clock it takes MAX-PENDING off too: a shard's clock may stand still
+// for an hour, and an origin returns its part of that limit only after a pause.
+func (l *limitLoad) lift(ctx context.Context, s *session, g *limitedGroup) error {
+	words := []string{"XGROUP", "CFGSET", g.stream, g.name, "RATE", "OFF"}
+	g.EndRate()
+	if !l.env.Faults.Clocks() {
+		words = append(words, "MAX-PENDING", "OFF")
+		g.EndMaxPending()
+	}
+	_, err := l.ask(ctx, s, words...)
+	return err
 }
 
 // drain claims, reads and acknowledges until a group has neither pending nor new entries.
