@@ -17,8 +17,9 @@ func TestLimited(t *testing.T) {
 		}
 		return all
 	}
-	call := func(text string, sentMS, answeredMS time.Duration) step {
-		return func(g *Limited) { g.Delivered(entries(text), sentMS*time.Millisecond, answeredMS*time.Millisecond) }
+	call := func(text string, sentMS, answeredMS int) step {
+		sent, answered := time.Duration(sentMS)*time.Millisecond, time.Duration(answeredMS)*time.Millisecond
+		return func(g *Limited) { g.Delivered(entries(text), sent, answered) }
 	}
 	got := func(text string) step { return call(text, 0, 0) }
 	ack := func(text string) step { return func(g *Limited) { g.Acking(entries(text)) } }
