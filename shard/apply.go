@@ -56,6 +56,8 @@ type applier struct {
 
 	now     format.Position // the state's position; owned by the goroutine that applies
 	running uint64          // the index of the record that runs; likewise
+	// replayEnd is the last index that the log had when Raft started. Records up to it may be of any age.
+	replayEnd uint64
 
 	halted atomic.Bool
 	still  bool // the replica does not run, and its log must not change
@@ -302,9 +304,6 @@ func (a *applier) committed(at format.Position) error {
 	a.messages.committed(at.Index, end)
 	a.now = at
 	a.clock.applied(at.ClockMS)
-	if a.leads() == 0 {
-		a.clock.forgetJumps() // the leader has reported them
-	}
 	a.reached(at)
 	return nil
 }
@@ -344,6 +343,9 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 		}
 	}
 	at.ClockMS = max(at.ClockMS, r.NowMS)
+	if ours == nil && l.Index > a.replayEnd {
+		a.clock.heard(at.ClockMS)
+	}
 	if mutant.ClockInApply {
 		at.ClockMS = a.cfg.Clock()
 	}

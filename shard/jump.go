@@ -1,10 +1,6 @@
 package shard
 
-import (
-	"math"
-
-	"millrace/internal/base/level"
-)
+import "math"
 
 // A shard's clock jumps ahead when somebody sets the clocks of the nodes, or when a node with a faster clock begins to lead. A
 // machine that measures a period, such as that of a RATE, would see it end early. So the leader compares the clock with its
@@ -20,17 +16,23 @@ import (
 const (
 	// minJumpMS is the least jump that is reported. Smaller ones add up until they reach it.
 	minJumpMS = 4
-	// unknownLead is the lead of a clock that has seen no record yet. It makes the first record report no jump.
-	unknownLead = math.MaxInt64 / 2
+	// unknownLead is the lead of a clock that has seen no new record since the process began.
+	unknownLead = math.MaxInt64
 )
 
 // stamp returns the time for a record, and how far the clock has jumped since the record before. Only the proposer calls it.
+//
+// After a start, nothing has measured the time since that record. The jump is then the most by which two voters' clocks can differ.
 func (c *shardClock) stamp() (nowMS, jumpMS int64) {
 	// The stopwatch is read on both sides, so that a goroutine that waits for a processor does not look like a jump.
 	beforeMS := c.watch.now() / 1e6
 	nowMS = c.now()
 	afterMS := c.watch.now() / 1e6
 	lead := c.lead.Load()
+	if lead == unknownLead {
+		c.lead.Store(nowMS - beforeMS)
+		return nowMS, 2 * maxSkewMS
+	}
 	if ms := nowMS - afterMS - lead; ms >= minJumpMS {
 		jumpMS = ms
 	}
@@ -38,23 +40,9 @@ func (c *shardClock) stamp() (nowMS, jumpMS int64) {
 	return nowMS, jumpMS
 }
 
-// forgetJumps makes the next stamp report only the jumps from now on.
-func (c *shardClock) forgetJumps() {
-	beforeMS := c.watch.now() / 1e6
-	c.lead.Store(max(c.own(), c.floor.Load()) - beforeMS)
-}
+// heard notes the time of a new record of another leader. If this replica leads next, it measures its first jump from here. The
+// travel time of the record then counts as a jump, which errs on the safe side.
+func (c *shardClock) heard(ms int64) { c.lead.Store(ms - c.watch.now()/1e6) }
 
 // jumpOf returns how much of the time from beforeMS to a record may not have passed. All replicas compute the same.
-//
-// The first record of a term, which has no calls, comes from another clock than the record before. Nobody has measured the
-// difference, so it counts as the greatest that two voters' clocks can have.
-func jumpOf(r *Record, beforeMS int64) int64 {
-	if r.Level < level.Four {
-		return 0
-	}
-	ms := r.JumpMS
-	if len(r.Calls) == 0 {
-		ms += 2 * maxSkewMS
-	}
-	return max(min(ms, r.NowMS-beforeMS), 0)
-}
+func jumpOf(r *Record, beforeMS int64) int64 { return max(min(r.JumpMS, r.NowMS-beforeMS), 0) }

@@ -14,7 +14,7 @@ func TestStampReportsJumps(t *testing.T) {
 		var nodeMS int64
 		c := newShardClock(func() int64 { return nodeMS }, newStopwatch())
 		for _, step := range []struct{ passedMS, nodeMS, wantMS int64 }{
-			{1000, 50_000, 0},
+			{1000, 50_000, 2 * maxSkewMS},
 			{200, 50_200, 0},
 			{100, 59_300, 9000},
 			{600, 50_900, 0}, // the shard's clock stands still
@@ -29,28 +29,25 @@ func TestStampReportsJumps(t *testing.T) {
 			}
 		}
 		nodeMS += hourMS
-		c.forgetJumps()
-		nodeMS += 70
-		if _, got := c.stamp(); got != 70 {
-			t.Errorf("a new leader reports a jump of %d, want only the 70 since the last record", got)
+		c.heard(nodeMS - 10_000)
+		time.Sleep(time.Second)
+		nodeMS += 1070
+		if _, got := c.stamp(); got != 10_070 {
+			t.Errorf("a new leader whose clock is 10,070 ms ahead of the old one's reports a jump of %d", got)
 		}
 	})
 }
 
 func TestJumpOfARecord(t *testing.T) {
-	oneCall := make([]RecordCall, 1)
 	for _, tc := range []struct {
 		name   string
 		record Record
 		want   int64
 	}{
-		{"none", Record{Level: 4, NowMS: 9000, Calls: oneCall}, 0},
-		{"measured", Record{Level: 4, NowMS: 9000, JumpMS: 500, Calls: oneCall}, 500},
-		{"at most the advance", Record{Level: 4, NowMS: 1200, JumpMS: 500, Calls: oneCall}, 200},
-		{"behind the shard's clock", Record{Level: 4, NowMS: 900, JumpMS: 500, Calls: oneCall}, 0},
-		{"a new term", Record{Level: 4, NowMS: 1700}, 700},
-		{"a new term after a long time", Record{Level: 4, NowMS: hourMS, JumpMS: 500}, 4500},
-		{"a new term at level 3", Record{Level: 3, NowMS: 1700}, 0},
+		{"none", Record{NowMS: 9000}, 0},
+		{"measured", Record{NowMS: 9000, JumpMS: 500}, 500},
+		{"at most the advance", Record{NowMS: 1200, JumpMS: 500}, 200},
+		{"behind the shard's clock", Record{NowMS: 900, JumpMS: 500}, 0},
 	} {
 		if got := jumpOf(&tc.record, 1000); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)

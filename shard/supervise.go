@@ -134,6 +134,9 @@ func (s *supervisor) start() (*instance, error) {
 	// Raft applies the records since the last snapshot once more, which takes a while. What the state
 	// already has is committed, and its configuration is needed from the start.
 	applied := s.applier.now.Index
+	if s.applier.replayEnd, err = inst.log.LastIndex(); err != nil {
+		return nil, fmt.Errorf("shard %d: %w", s.cfg.ID, err)
+	}
 	inst.log.replayed(m.Index+1, func(l *raft.Log) {
 		s.epochs.add(l)
 		if l.Index <= applied {
