@@ -43,6 +43,21 @@ func TestPlainValues(t *testing.T) {
 	}
 }
 
+func TestPlainRates(t *testing.T) {
+	for typed, want := range map[string]string{
+		"100/s": "100/1s", "100/sec": "100/1s", "100/Second": "100/1s", "100 / 1s": "100/1s", " 100/ s ": "100/1s",
+		"100/min": "100/1m", "100/h": "100/1h", "1,000/1.5 days": "1000/36h", "5/250ms": "5/250ms", "off": "off",
+		"1,5/s": "", "100/": "", "/s": "", "-1/s": "", "100/0s": "", "100/ms": "", "100/month": "", "100/s/s": "", "100/3600": "",
+	} {
+		for _, line := range []string{"XGROUP CFGSET s g RATE", "XGROUP CREATE s g 0 MKSTREAM RATE"} {
+			record, refusal := recordOf(statetest.Argv(append(strings.Fields(line), typed)...))
+			if got := string(record[len(record)-1]); (refusal != nil) != (want == "") || refusal == nil && got != want {
+				t.Errorf("%s %q becomes %q, %v", line, typed, got, refusal)
+			}
+		}
+	}
+}
+
 var policyTexts = map[string]string{ // a refusal begins with "-"
 	"log:*  TRIM-MAXAGE 30D ;it's\n TRIM-MAXLEN\n5\n FULL-BYTES 4M\n": "log:*  TRIM-MAXAGE 30D ;it's\n TRIM-MAXLEN\n5\n FULL-BYTES 4M\n",
 

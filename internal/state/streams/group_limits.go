@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/input"
 	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -113,11 +113,10 @@ func (p *groupRules) setRate(value []byte) bool {
 	return isInt && isDuration && n > 0 && p.limits.valid()
 }
 
-// plainRate returns the value of RATE with a plain duration.
+// plainRate returns the value of RATE with a plain number and a plain duration.
 func plainRate(value string) (string, error) {
-	count, period, _ := strings.Cut(value, "/")
-	period, err := plainDuration(period)
-	return count + "/" + period, err
+	n, periodMS, err := input.Frequency(value)
+	return fmt.Sprintf("%d/%s", n, inUnits(periodMS, durationUnits)), err
 }
 
 // rateText returns the value of RATE, or "" if it is off.

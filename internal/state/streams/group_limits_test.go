@@ -60,7 +60,7 @@ func TestRateIsReachedAndNeverExceeded(t *testing.T) {
 	for _, c := range []struct{ n, periodMS, count int }{{1, 1000, 1}, {5, 60_000, 1}, {100, 1000, 3}, {3000, 1000, 20}} {
 		const periods = 6
 		r := statetest.NewRig(t)
-		r.Do(fmt.Sprintf("XGROUP CREATE s g 0 MKSTREAM RATE %d/%d", c.n, c.periodMS))
+		r.Do(fmt.Sprintf("XGROUP CREATE s g 0 MKSTREAM RATE %d/%dms", c.n, c.periodMS))
 		fillOrdered(r, 1, periods*c.n+1, oneKey)
 		var times []int64
 		for len(times) <= periods*c.n {
@@ -134,7 +134,7 @@ func TestLimitsAgainstModel(t *testing.T) {
 		fillOrdered(r, 1, 1000, oneKey)
 		r.Do("XREADGROUP GROUP g c0 COUNT 3 STREAMS s >")
 		r.Do("XNACK s g FAIL IDS 1 1-0")
-		set := fmt.Sprintf("XGROUP CFGSET s g MAX-PENDING %d RATE %d/%d %s", maxPending, rate, periodMS, options)
+		set := fmt.Sprintf("XGROUP CFGSET s g MAX-PENDING %d RATE %d/%dms %s", maxPending, rate, periodMS, options)
 		r.Do(set)
 		var times []int64
 		last := 3 // the greatest entry so far
@@ -223,6 +223,8 @@ func TestScriptsKnowNoLimitsAtLevelThree(t *testing.T) {
 		"XGROUP CREATE s h 0 FAIR k":                unknown,
 		"XGROUP CREATE s h 0 RATE 1/6M":             unknown,
 		"XGROUP CREATE s h 0 ORDERED rate":          "OK",
+		"XGROUP CFGSET s g FAIR k":                  "ERR syntax error",
+		"XGROUP CFGSET s g ORDERED k":               "ERR syntax error",
 		"XGROUP CFGSET s g MAX-PENDING 1":           "ERR syntax error",
 		"XGROUP CFGSET s none RATE 1/6M PAUSED YES": "ERR syntax error",
 		"XGROUP CFGSET s g PAUSED 7 KEY-PENDING 1":  "ERR PAUSED must be YES or NO",

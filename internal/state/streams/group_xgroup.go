@@ -146,11 +146,12 @@ func resolveGroupCreate(argv [][]byte) ([][]byte, *resp.Value) {
 	return argv, nil
 }
 
-// withoutLevel4Options returns argv with "?" in place of FAIR and the names of limits. It looks at every step-th word from an index on.
-func withoutLevel4Options(argv [][]byte, from, step int) [][]byte {
+// withoutLevel4Options returns argv with "?" in place of the names of limits, and of some more options. It looks at every step-th
+// word from an index on.
+func withoutLevel4Options(argv [][]byte, from, step int, more ...string) [][]byte {
 	argv = slices.Clone(argv)
 	for i := from; i < len(argv); i += step {
-		if isLimitOption(argv[i]) || command.IsWord(argv[i], "FAIR") {
+		if isLimitOption(argv[i]) || slices.ContainsFunc(more, func(name string) bool { return command.IsWord(argv[i], name) }) {
 			argv[i] = []byte("?")
 		}
 	}
@@ -243,7 +244,7 @@ var xgroupCreate = keyspace.Command{
 	},
 	Work:     keyspace.Work{Fixed: 50},
 	Run:      withTx(runXGroupCreate),
-	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 5, 1) }, // a field may have any name
+	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 5, 1, "FAIR") }, // a field may have any name
 }
 
 // xgroupCreateMax is the greatest number of words of XGROUP CREATE in Redis. Redis counts them after it

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -33,12 +34,12 @@ var xgroupCfgSet = keyspace.Command{
 			if refusal != nil {
 				return refusal
 			}
-			return parseGroupOptions(argv, &groupRules{})
+			return cmp.Or(refuseCreateOptions(argv), parseGroupOptions(argv, &groupRules{}))
 		},
 	},
 	Work:     keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*tablePages*pageSlots},
 	Run:      withTx(runXGroupCfgSet),
-	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2) },
+	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2, createOptions...) },
 }
 
 // The bounds of the options.
@@ -150,6 +151,22 @@ func (p *groupRules) setPaused(value []byte) bool {
 
 func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
 	return plainOptions(argv, 4, len(argv))
+}
+
+// createOptions are the options of a group that only XGROUP CREATE takes.
+var createOptions = []string{"FAIR", "ORDERED"}
+
+// refuseCreateOptions returns the refusal of an XGROUP CFGSET that names one of createOptions, or nil. It is a part of Check only,
+// so a record still gets the syntax error of the releases.
+func refuseCreateOptions(argv [][]byte) *resp.Value {
+	for option := range slices.Chunk(argv[4:], 2) {
+		for _, name := range createOptions {
+			if command.IsWord(option[0], name) {
+				return new(resp.Err("ERR " + name + " can only be given when a group is created, in XGROUP CREATE"))
+			}
+		}
+	}
+	return nil
 }
 
 // parseGroupOptions reads the options of an XGROUP CFGSET into p, which is empty.
