@@ -129,6 +129,8 @@ var (
 	ShardCrowded = kind("shard-crowded", Notice, "Replicas of a shard share a locality, although another one has a node. "+
 		"The text names a place that has a majority of a shard or of the cluster map, if the nodes allow a spread without one.",
 		"a replica moves by itself, unless the shard is pinned, moves are paused, or the other place has no room")
+	LeadersAway = kind("leaders-away", Notice, "Shards are led outside the leader-locality, so the clients in that place wait longer.",
+		"a leader returns by itself once the place has a healthy replica of its shard; start or undrain the nodes there, or bring a replica with millrace shard move")
 	UpgradeOpen = kind("upgrade-open", Notice, "All nodes have a new version, and its features are still switched off.",
 		"run millrace cluster upgrade finalize once you do not want to go back")
 	SlotHot = kind("slot-hot", Notice, "One stream, one {tag} or one numbered database keeps a shard busy, so that a split would not help.",

@@ -19,6 +19,8 @@ type Status struct {
 	Nodes     []NodeStatus   `json:"nodes"`
 	Shards    []ShardStatus  `json:"shards"`            // the meta group is shard 0
 	Archive   *ArchiveStatus `json:"archive,omitempty"` // nil unless an archive has reported to this node since its start
+	// LeaderLocality is the setting of that name; empty if it is off.
+	LeaderLocality string `json:"leader_locality,omitempty"`
 }
 
 // ArchiveStatus tells how far `millrace backup archive` has come.

@@ -37,6 +37,24 @@ func shardWaits(m *placement.Map, shard uint32, st *placement.ShardStatus) strin
 	return why
 }
 
+// ledOutside reports whether a data shard has a leader, and that node is outside the leader-locality.
+func ledOutside(m *placement.Map, shard uint32, leader string) bool {
+	return shard != placement.MetaShard && m.Node(leader) != nil && !atHome(m, leader)
+}
+
+// awayProblems adds one notice for all shards that are led outside the leader-locality.
+func awayProblems(shards []admin.ShardStatus, m *placement.Map, to *admin.Problems) {
+	away := 0
+	for i := range shards {
+		if ledOutside(m, shards[i].ID, shards[i].Leader) {
+			away++
+		}
+	}
+	if away > 0 {
+		to.Add(admin.LeadersAway, admin.OfCluster, "%d of %d shards are led outside %s", away, len(m.Shards), locality.OfLeaders(m.Settings))
+	}
+}
+
 // crowdProblems adds that the replicas of a shard could be in more places. It names the place whose loss would stop
 // the shard, and need not. The voters of the meta group are reported only if there is one. The problem is always a notice,
 // because the controller may never spread the shard, and a rolling restart must go on.

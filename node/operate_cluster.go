@@ -37,6 +37,9 @@ type Cluster struct {
 type clusterReport struct {
 	Cluster
 	LeaderLocality string `json:"leader_locality,omitempty"`
+	// LeaderAway names a shard whose leader cannot come to the LeaderLocality now. It is no part of WaitsFor, because other
+	// changes must not wait for a place that is down.
+	LeaderAway string `json:"leader_away,omitempty"`
 }
 
 // LacksNodes returns why the shards cannot get their replicas, or "" if the cluster has enough nodes for them.
@@ -94,6 +97,8 @@ func (o *operator) cluster(ctx context.Context) (*clusterReport, error) {
 			c.WaitsFor = s.Name() + " has no leader that answers"
 		} else if why != "" {
 			c.WaitsFor = s.Name() + " " + why
+		} else if c.LeaderAway == "" && ledOutside(m, s.ID, st.Leader) {
+			c.LeaderAway = fmt.Sprintf("%s is led outside %s, because no replica there can lead", s.Name(), c.LeaderLocality)
 		}
 	}
 	if c.WaitsFor == "" && c.Nodes < m.RequiredCopies() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/locality"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -18,7 +19,7 @@ import (
 // status is Node.Status.
 func (h *health) status(ctx context.Context) admin.Status {
 	t := h.members.maps.Table()
-	st := admin.Status{NodeID: h.members.id, ClusterID: t.ClusterID(), Version: Version}
+	st := admin.Status{NodeID: h.members.id, ClusterID: t.ClusterID(), Version: Version, LeaderLocality: locality.OfLeaders(t.Map().Settings)}
 	var logs logReports
 	var asking sync.WaitGroup
 	asking.Go(func() { logs = h.logs.reports(ctx, t) })
@@ -47,6 +48,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 		loadProblems(s, t.Map(), &problems)
 		intentProblems(s, &problems)
 	}
+	awayProblems(st.Shards, t.Map(), &problems)
 	h.mapProblems(t, st.Nodes, &problems)
 	h.mirrors.problems(ctx, &problems)
 	h.tier.otherProblems(ctx, &problems)

@@ -50,7 +50,7 @@ func clusterSetCommand() *cobra.Command {
   moves on|paused           while moves are paused, new replicas wait for their copies
   tier-grace 1h             how long an object of tiered storage stays in the bucket after its last use; at least 1s`
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas, and its leader in the leader-locality; exit code 10 if there are too few nodes until --timeout")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas, and its leader in the leader-locality; exit code 10 if nodes for that are missing until --timeout")
 	return cmd
 }
 
@@ -58,6 +58,7 @@ func clusterSetCommand() *cobra.Command {
 type clusterReport struct {
 	node.Cluster
 	LeaderLocality string `json:"leader_locality,omitempty"`
+	LeaderAway     string `json:"leader_away,omitempty"`
 }
 
 // awaitCluster runs an action of MILLRACE CLUSTER, waits until the cluster is as it should be if wait
@@ -65,6 +66,7 @@ type clusterReport struct {
 func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bool, words ...string) error {
 	var c clusterReport
 	setsReplicas := len(words) > 1 && strings.EqualFold(words[1], "replicas")
+	setsLeaders := len(words) > 1 && strings.EqualFold(words[1], "leader-locality")
 	err := o.wait(ctx, func() (string, error) {
 		c = clusterReport{}
 		err := o.do(ctx, &c, append([]string{"CLUSTER"}, words...)...)
@@ -74,6 +76,8 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 			return "", err
 		case setsReplicas: // also in a small cluster that is healthy with fewer copies
 			return cmp.Or(c.LacksNodes(), c.WaitsFor), err
+		case setsLeaders:
+			return cmp.Or(c.WaitsFor, c.LeaderAway), err
 		}
 		return c.WaitsFor, err
 	})
@@ -94,8 +98,8 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 		if c.LeaderLocality != "" {
 			fmt.Fprintf(t, "leader-locality\t%s\n", c.LeaderLocality)
 		}
-		if c.WaitsFor != "" {
-			fmt.Fprintf(t, "waits\t%s\n", c.WaitsFor)
+		if waits := cmp.Or(c.WaitsFor, c.LeaderAway); waits != "" {
+			fmt.Fprintf(t, "waits\t%s\n", waits)
 		}
 		return t.Flush()
 	})

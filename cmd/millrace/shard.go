@@ -17,7 +17,7 @@ import (
 func shardCommand() *cobra.Command {
 	return group("shard", "List the shards with their load, move one, or split one while clients use it", shardListCommand(),
 		shardTransferCommand(), shardMoveCommand(),
-		shardActionCommand("pin SHARD", "Keep the replicas and the leader of a shard where they are", "PIN"),
+		shardActionCommand("pin SHARD", "Keep the replicas and the leader of a shard where they are; the leader still follows leader-locality", "PIN"),
 		shardActionCommand("unpin SHARD", "Let a shard move again when the nodes are uneven", "UNPIN"),
 		shardSplitCommand(),
 		shardActionCommand("unsplit SHARD", "Take back a split that still waits for replicas", "UNSPLIT"))

@@ -270,6 +270,9 @@ func printStatus(w io.Writer, st admin.Status) {
 	for _, p := range st.Problems {
 		fmt.Fprintf(w, "  %s %s: %v\n", p.Severity, p.Code, p)
 	}
+	if st.LeaderLocality != "" {
+		fmt.Fprintf(w, "the leader-locality is %s\n", st.LeaderLocality)
+	}
 	if st.Archive != nil {
 		fmt.Fprintf(w, "the archive is %v behind\n", st.Archive.Lag())
 	}

@@ -263,6 +263,18 @@ func TestLeaderLocality(t *testing.T) {
 	awaitLeads(0, 0, 2)
 	run(0, "shard pin 1")
 	eventually(t, "the transfer of a pinned shard is refused", func() bool { return strings.Contains(run(3, transfer), "outside the leader-locality") })
+
+	// No node in the place may lead. The status says so, and only a wait for the leaders fails.
+	c.Kill(c.Nodes[2])
+	awaitLeads(2, 0, 0)
+	if out := run(10, "cluster set leader-locality region=eu --wait --timeout 500ms"); !strings.Contains(out, "no replica there can lead") {
+		t.Errorf("the wait does not name its cause:\n%s", out)
+	}
+	run(0, "cluster set moves on --wait")
+	out := run(10, "status")
+	if !strings.Contains(out, "notice leaders-away: 2 of 2 shards are led outside region=eu") || !strings.Contains(out, "the leader-locality is region=eu") {
+		t.Errorf("the status lacks the leaders or the setting:\n%s", out)
+	}
 }
 
 // leadsOf returns how many data shards each node leads.
