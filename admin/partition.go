@@ -128,8 +128,13 @@ func PlanPartitioned(key string, n int, field string) Plan {
 }
 
 // lostByConvert names the commands that work on an ordinary stream only.
-const lostByConvert = "From then on it refuses XADD with an ID, IFLAST or FENCE; XSETID, XFENCE, XACKADD, XIDMPRECORD and XSCHED SET; " +
-	"ENTRIESREAD and LASTID; RENAME, COPY, DUMP, WATCH and EXPIRE; stream commands in scripts; and reads, XGROUP and DEL in a transaction."
+const lostByConvert = `From then on it refuses:
+  - XADD with an ID, IFLAST or FENCE
+  - XSETID, XFENCE, XACKADD, XIDMPRECORD and XSCHED SET
+  - the options ENTRIESREAD and LASTID
+  - RENAME, COPY, DUMP, WATCH and EXPIRE
+  - stream commands in scripts
+  - reads, XGROUP and DEL in a transaction`
 
 // PlanConvert plans to give an ordinary stream n partitions, among which the value of a field chooses. It finds the usual
 // refusals. It looks for a repeating entry among the next 10,000 scheduled ones, and not for other senders of dead letters.
@@ -147,16 +152,19 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	plan.Effect = fmt.Sprintf("Gives the stream %s by %v, for good. It keeps %s and %s. Entries stay in order only for each %[2]v.",
-		Counted(int64(n), "partition"), Text(field), Counted(s.Entries, "entry"), Counted(s.Groups, "group"))
 	var letters []string
 	for _, name := range family {
 		letters = append(letters, Text(name).String())
 	}
-	plan.Effect += textIf(letters != nil, " Its dead letters in "+strings.Join(letters, ", ")+" are converted too.")
-	plan.Effect += fmt.Sprintf(" MAXLEN and the limits of entries and bytes will count for each partition and for the present entries, so up to %d times as many may stay. ", n+1)
-	plan.Effect += "XADD with MAXLEN will not remove the present entries: they stay until XTRIM or TRIM-MAXAGE removes them. "
-	plan.Effect += lostByConvert
+	plan.Effect = joined("\n",
+		fmt.Sprintf("Gives the stream %s by %v, for good. It keeps %s and %s.",
+			Counted(int64(n), "partition"), Text(field), Counted(s.Entries, "entry"), Counted(s.Groups, "group")),
+		textIf(letters != nil, "Its dead letters in "+strings.Join(letters, ", ")+" are converted too."),
+		lostByConvert,
+		fmt.Sprintf("Entries stay in order only for each %v.", Text(field)),
+		"MAXLEN and the limits of entries and bytes will count for each partition and for the",
+		fmt.Sprintf("present entries, so up to %d times as many may stay.", n+1),
+		"The present entries stay until XTRIM or TRIM-MAXAGE removes them; XADD MAXLEN will not.")
 	return plan, nil
 }
 
@@ -220,10 +228,10 @@ func (c *Conn) obstacleIn(key string, n int, field string) (cause string, letter
 		var g Group
 		g.setLimits(row)
 		by, name := cmp.Or(string(g.Fair), string(Field(row, "ordered").Str), field), Text(Field(row, "name").Str)
-		switch least := min(cmp.Or(g.MaxPending, int64(n)), cmp.Or(g.RateLimit, int64(n))); {
+		switch {
 		case by != field:
 			return fmt.Sprintf("has the group %v, which is ordered or fair by another field", name), nil, nil
-		case least < int64(n):
+		case !g.hasSharesFor(n):
 			return fmt.Sprintf("has the group %v, whose MAX-PENDING or RATE is below the number of partitions", name), nil, nil
 		}
 		if dead := string(Field(row, "dead-letter").Str); dead != "" && !slices.Contains(letters, dead) {
@@ -231,6 +239,27 @@ func (c *Conn) obstacleIn(key string, n int, field string) (cause string, letter
 		}
 	}
 	return "", letters, nil
+}
+
+// hasSharesFor reports whether each of n partitions would get a share of the limits of g.
+func (g *Group) hasSharesFor(n int) bool {
+	return min(cmp.Or(g.MaxPending, int64(n)), cmp.Or(g.RateLimit, int64(n))) >= int64(n)
+}
+
+// checkShares returns an error if a group of the stream has a limit that is too low for n partitions.
+func (c *Conn) checkShares(key string, n int) error {
+	groups, err := c.Do("XINFO", "GROUPS", key, "POLICY")
+	if Refused(err, "NOPERM") {
+		return nil
+	}
+	for _, row := range groups.Elems {
+		var g Group
+		g.setLimits(row)
+		if !g.hasSharesFor(n) {
+			return fmt.Errorf("the MAX-PENDING or RATE of the group %v is too low for %d partitions, because each needs a share", nameOf(row), n)
+		}
+	}
+	return err
 }
 
 // PlanScale plans to give a partitioned stream n partitions.
@@ -250,8 +279,9 @@ func (c *Conn) PlanScale(key string, n int) (Plan, error) {
 		plan.Effect = "Changes nothing: the stream has " + Counted(int64(n), "partition") + " already."
 	default:
 		plan.Effect = fmt.Sprintf("Grows the stream from %d to %d partitions, for good. A group reads a new partition once it has caught up in the old one.", now, n)
+		err = c.checkShares(key, n)
 	}
-	return plan, nil
+	return plan, err
 }
 
 // Ordered returns p, a plan of PlanCreate, for a group that is ordered by a field. If field is empty, it returns p.
@@ -270,11 +300,20 @@ func (g *Group) OrderFacts() []Fact {
 	f.add(g.Fair != "", "fair by", g.Fair.String())
 	f.add(g.Ordered != "" || g.Fair != "", "parked", strconv.FormatInt(g.Parked, 10))
 	f.add(g.KeyPending > 0, "key pending", Number(g.KeyPending))
-	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending))
-	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS))
-	f.add(g.HeldBy != "", "held back by", g.HeldBy)
+	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending)+g.shares(g.MaxPending))
+	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS)+g.shares(g.RateLimit))
+	f.add(g.HeldBy != "", "held back by", g.HeldBy+textIf(g.Partitions > 1, ", in at least one partition"))
 	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
 	return f
+}
+
+// shares returns a remark on how the partitions divide a limit of g, or "". They have less while an origin borrows a part.
+func (g *Group) shares(limit int64) string {
+	n := int64(g.Partitions)
+	if n < 2 {
+		return ""
+	}
+	return fmt.Sprintf(" (up to %s%s in each of %d partitions)", Number(limit/n), textIf(limit%n != 0, " or "+Number(limit/n+1)), n)
 }
 
 // RetentionFacts is Retention.Facts, with a line more if limits apply to each partition.

@@ -27,6 +27,9 @@ func groupCommand() *cobra.Command {
 		if fair != "" {
 			p.Words, p.Effect = append(p.Words, "FAIR", admin.ParseText(fair)), p.Effect+" The values of "+fair+" are served in turn."
 		}
+		if field := cmp.Or(fair, ordered); field != "" && err == nil {
+			warnOfGroupField(in, in.args[0], admin.ParseText(field))
+		}
 		return p.Ordered(admin.ParseText(ordered)), err
 	})
 	create.Flags().StringVar(&from, "from", "end", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m")

@@ -1,10 +1,11 @@
 package main
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,40 +32,70 @@ func planLimits(in *invocation) (admin.Plan, error) {
 	if err != nil {
 		return admin.Plan{}, err
 	}
-	words, effects := []string{"XGROUP", "CFGSET", in.args[0], in.args[1]}, []string{}
+	g, err := in.Group(in.args[0], in.args[1])
+	if err != nil {
+		return admin.Plan{}, planError(in, err)
+	}
+	if v["key-pending"] != "" && g.Fair == "" {
+		return admin.Plan{}, usageError("--key-pending needs a group that was created with --fair")
+	}
+	words, effects, divided := []string{"XGROUP", "CFGSET", in.args[0], in.args[1]}, []string{}, false
 	for _, o := range limitOptions {
 		if v[o.Name] == "" {
 			continue
 		}
-		word, effect, err := readLimit(o.Name, strings.TrimSpace(v[o.Name]))
+		l, err := readLimit(o.Name, strings.TrimSpace(v[o.Name]))
 		if err != nil {
 			return admin.Plan{}, usageError("--%s: %v", o.Name, err)
 		}
-		words, effects = append(words, strings.ToUpper(o.Name), word), append(effects, effect)
+		if l.total > 0 && l.total < int64(g.Partitions) {
+			return admin.Plan{}, fmt.Errorf("--%s: %s is too low for %d partitions, because each needs a share", o.Name, l.word, g.Partitions)
+		}
+		words, effects, divided = append(words, strings.ToUpper(o.Name), l.word), append(effects, l.effect), divided || l.total > 0
 	}
-	g, err := in.Group(in.args[0], in.args[1])
-	if err == nil && v["key-pending"] != "" && g.Fair == "" {
-		return admin.Plan{}, usageError("--key-pending needs a group that was created with --fair")
+	if divided && g.Partitions > 1 {
+		effects = append(effects, fmt.Sprintf("Each of %d partitions gets an equal share, and cannot use that of an idle one.", g.Partitions))
 	}
-	return admin.Plan{Words: words, Effect: strings.Join(effects, " ")}, planError(in, err)
+	return admin.Plan{Words: words, Effect: strings.Join(effects, " ")}, nil
 }
 
-// readLimit returns the value of a flag of limitOptions as a word of the command, and a sentence about its effect.
-func readLimit(name, value string) (word, effect string, err error) {
+// The bounds of XGROUP CFGSET. The plan checks them, so that a dry run does not promise a change that the node refuses.
+const (
+	maxGroupLimit                = 1_000_000_000
+	minRatePeriod, maxRatePeriod = 100 * time.Millisecond, 7 * 24 * time.Hour
+)
+
+// groupLimit is the value of a flag of limitOptions.
+type groupLimit struct {
+	word   string // in the command
+	effect string // a sentence
+	total  int64  // the number that partitions divide; zero if there is none
+}
+
+func readLimit(name, value string) (groupLimit, error) {
 	if strings.EqualFold(value, "off") {
-		return "OFF", "The group has no " + strings.ToUpper(name) + ".", nil
+		return groupLimit{"OFF", "The group has no " + strings.ToUpper(name) + ".", 0}, nil
 	}
-	count, period, isRate := strings.Cut(value, "/")
-	n, err := strconv.ParseInt(strings.ReplaceAll(count, ",", ""), 10, 64)
-	switch word = strconv.FormatInt(n, 10); {
-	case err != nil || n < 1 || isRate != (name == "rate"):
-		return "", "", fmt.Errorf("%q is neither off nor like %s", value, cmp.Or(map[string]string{"rate": "100/1s"}[name], "100"))
+	n, err := input.Whole(value)
+	var periodMS int64
+	if name == "rate" && (err != nil || n != 0) { // a bare 0 gets the advice below
+		n, periodMS, err = input.Frequency(value)
+	}
+	word, period := strconv.FormatInt(n, 10), time.Duration(periodMS)*time.Millisecond
+	switch {
+	case err != nil:
+		return groupLimit{}, err
+	case n == 0:
+		return groupLimit{}, errors.New("0 is not allowed: use off for no limit, or millrace group pause to stop deliveries")
+	case n > maxGroupLimit:
+		return groupLimit{}, fmt.Errorf("%s is more than %s", admin.Number(n), admin.Number(maxGroupLimit))
 	case name == "max-pending":
-		return word, "No new entry is delivered while consumers have " + admin.Counted(n, "entry") + ".", nil
+		return groupLimit{word, "No new entry is delivered while consumers have " + admin.Counted(n, "entry") + ".", n}, nil
 	case name == "key-pending":
-		return word, "Each key has at most " + admin.Counted(n, "pending entry") + ".", nil
+		return groupLimit{word, "Each key has at most " + admin.Counted(n, "pending entry") + ".", 0}, nil
+	case periodMS < minRatePeriod.Milliseconds() || periodMS > maxRatePeriod.Milliseconds():
+		return groupLimit{}, fmt.Errorf("the time in %.40q is not between %s and %s", value, input.FormatDuration(minRatePeriod), input.FormatDuration(maxRatePeriod))
 	}
-	d, err := input.Duration(period)
-	period = input.FormatDuration(d)
-	return word + "/" + period, "The group makes at most " + admin.Counted(n, "delivery") + " in " + period + ".", err
+	text := input.FormatDuration(period)
+	return groupLimit{word + "/" + text, "The group makes at most " + admin.Counted(n, "delivery") + " in " + text + ".", n}, nil
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +36,7 @@ func addPartitionFlags(cmd *cobra.Command, partitions *int, field *string) {
 
 func streamConvertCommand() *cobra.Command {
 	var o operator
-	partitions, field := 0, ""
+	partitions, field, force := 0, "", false
 	cmd := o.change("convert STREAM", "Give an ordinary stream partitions while it is in use; this cannot be undone", true, func(in *invocation) (admin.Plan, error) {
 		if field == "" || !in.cmd.Flags().Changed("partitions") {
 			return admin.Plan{}, usageError("--partitions and --by are required")
@@ -42,8 +44,15 @@ func streamConvertCommand() *cobra.Command {
 		if err := admin.CheckPartitions(partitions); err != nil {
 			return admin.Plan{}, usageError("--partitions: %v", err)
 		}
-		return in.PlanConvert(in.args[0], partitions, admin.ParseText(field))
+		p, err := in.PlanConvert(in.args[0], partitions, admin.ParseText(field))
+		if err != nil || in.Partitioned(in.args[0]) {
+			return p, err
+		}
+		warning, err := checkPartitionField(in.Conn, in.args[0], admin.ParseText(field), force)
+		p.Effect = strings.TrimSpace(warning + "\n" + p.Effect)
+		return p, err
 	})
+	cmd.Flags().BoolVar(&force, "force", false, "go on although none of the newest entries has the field of --by; otherwise that is exit code 3")
 	cmd.Example = "  millrace stream convert orders --partitions 12 --by customer --dry-run"
 	addPartitionFlags(cmd, &partitions, &field)
 	return cmd
@@ -51,13 +60,19 @@ func streamConvertCommand() *cobra.Command {
 
 func streamScaleCommand() *cobra.Command {
 	var o operator
-	cmd := o.change("scale STREAM PARTITIONS", "Give a partitioned stream a multiple of its partitions; this cannot be undone", true, func(in *invocation) (admin.Plan, error) {
-		n, _ := strconv.Atoi(in.args[1]) // the check refuses the result of a failure
+	flag := ""
+	cmd := o.change("scale STREAM [PARTITIONS]", "Give a partitioned stream a multiple of its partitions; this cannot be undone", true, func(in *invocation) (admin.Plan, error) {
+		typed := cmp.Or(optional(in.args, 1), flag)
+		if typed == "" || flag != "" && flag != typed {
+			return admin.Plan{}, usageError("name one number of partitions, after the stream or in --partitions")
+		}
+		n, _ := strconv.Atoi(typed) // the check refuses the result of a failure
 		if err := admin.CheckPartitions(n); err != nil {
-			return admin.Plan{}, usageError("%.40q: %v", in.args[1], err)
+			return admin.Plan{}, usageError("%.40q: %v", typed, err)
 		}
 		return in.PlanScale(in.args[0], n)
 	})
+	cmd.Flags().StringVar(&flag, "partitions", "", "`number` of partitions, in place of the argument")
 	cmd.Example = "  millrace stream scale orders 24"
 	return cmd
 }

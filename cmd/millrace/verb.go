@@ -90,8 +90,9 @@ func (o *operator) dryRunFlag(cmd *cobra.Command) *cobra.Command {
 // carryOut calls do, unless this is a dry run or the person says no, and shows the outcome.
 func (o *operator) carryOut(in *invocation, p admin.Plan, destroys bool, do func() (reply string, err error)) (err error) {
 	result := outcome{Command: admin.Line(p.Words), Effect: p.Effect, Done: !o.dryRun}
+	effect := strings.ReplaceAll(p.Effect, "\n", "\n\t") // further lines stay in its column
 	if o.dryRun {
-		return o.printFacts(in.out, result, nil, "command", result.Command, "effect", p.Effect)
+		return o.printFacts(in.out, result, nil, "command", result.Command, "effect", effect)
 	}
 	if destroys {
 		if err := o.confirm(in.cmd, fmt.Sprintf("%.200s at %s\n%s", result.Command, in.Addr(), p.Effect)); err != nil {
@@ -104,7 +105,7 @@ func (o *operator) carryOut(in *invocation, p admin.Plan, destroys bool, do func
 	if result.Reply, err = do(); err != nil {
 		return err
 	}
-	return o.printFacts(in.out, result, nil, "effect", p.Effect, "reply", unlessEmpty(admin.Text(admin.ParseText(result.Reply))))
+	return o.printFacts(in.out, result, nil, "effect", effect, "reply", unlessEmpty(admin.Text(admin.ParseText(result.Reply))))
 }
 
 // listFlags adds the flags that choose rows of the census.
