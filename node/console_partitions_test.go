@@ -40,7 +40,7 @@ func TestConsoleLimits(t *testing.T) {
 	ask("XADD jobs * k a")
 	ask("XADD jobs * k a")
 	ask("XREADGROUP GROUP g c STREAMS jobs >")
-	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m</dd>", "<dd>max-pending</dd>")
+	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m (up to 300 in each of 2 partitions)</dd>", "<dd>max-pending, in at least one partition</dd>")
 	if !await(t.Context(), func() bool { return strings.Contains(ask("MILLRACE GROUPS"), `"held_by":"max-pending"`) }) {
 		t.Errorf("the census has %s", ask("MILLRACE GROUPS"))
 	}
