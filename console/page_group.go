@@ -28,6 +28,9 @@ func groupPage(v *view) error {
 	}
 	if g.WaitingPartitions > 0 {
 		s.warn("The group waits in " + admin.Counted(int64(g.WaitingPartitions), "new partition") + ", until it has caught up in the older ones.")
+		if g.Ordered != "" || g.Fair != "" {
+			s.warn("An ordered or fair group must also acknowledge their entries first. Look at its oldest pending entry.")
+		}
 	}
 	if g.HeldBy == "parked" {
 		s.warn("The group has parked as many entries as it may, so it takes no new ones of any key.")
