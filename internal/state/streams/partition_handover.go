@@ -121,6 +121,7 @@ func (tx *Tx) partitionOfStream(name, word []byte) (*Head, error) {
 }
 
 // _XTAKE partition number records: adds the first of some scheduled entries, as far as the partition takes them now, and answers how many.
+// It answers -1 if it has added only earlier entries of its own.
 var xtake = keyspace.Command{
 	Command: command.Command{
 		Name: "_xtake", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
@@ -136,7 +137,7 @@ func runXTake(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil || h.part.phase == phaseClosed || tx.Level < level.Four {
 		return resp.Int(0), err
 	}
-	taken, limit, own := int64(0), tx.Spent+2*dueUnits, ID{}
+	taken, limit, own, added := int64(0), tx.Spent+2*dueUnits, ID{}, h.Added
 	for r := keyspace.NewReader(argv[3]); len(r.Rest) > 0 && taken < maxHandedEntries && tx.Spent < limit; taken++ {
 		ok, err := tx.promoteBefore(h, &own, r.Uvarint(), limit)
 		if ok {
@@ -148,6 +149,9 @@ func runXTake(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if !ok {
 			break
 		}
+	}
+	if taken == 0 && h.Added != added {
+		taken = -1
 	}
 	return resp.Int(taken), nil
 }
@@ -200,12 +204,13 @@ func runXHanded(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.OK, err
 	}
 	parts := len(argv[3:]) / 2
-	nextMS := tx.NowMS
+	progress := false
 	for i, reply := range partReplies(argv[3+parts : 3+2*parts]) {
 		taken := reply.Int
 		if replyLost(reply) { // it has run, and a full partition is the exception
 			taken = maxHandedEntries
 		}
+		progress = progress || taken != 0
 		r := keyspace.NewReader(argv[3+i])
 		for taken = min(taken, maxHandedEntries); taken > 0 && len(r.Rest) > 0 && !r.Bad; taken-- {
 			ticket, s, err := tx.scheduledAt(h, readShortID(&r))
@@ -216,10 +221,11 @@ func runXHanded(tx *Tx, argv [][]byte) (resp.Value, error) {
 				return resp.Value{}, err
 			}
 		}
-		if len(r.Rest) > 0 {
-			nextMS = tx.NowMS + promotePauseMS
-			h.sched.stuckUntilMS = uint64(nextMS)
-		}
+	}
+	nextMS := tx.NowMS
+	if !progress {
+		nextMS += promotePauseMS
+		h.sched.stuckUntilMS = uint64(nextMS)
 	}
 	h.part.family.handed = ID{}
 	tx.dirty(h)

@@ -29,7 +29,7 @@ import (
 const (
 	// maxClearWaitMS is how long a due entry waits for ancestors that make no progress. Then it is promoted out of order.
 	maxClearWaitMS = 10_000
-	// askPauseMS is the time after an answer without progress at which a partition asks again.
+	// askPauseMS is the time after an answer without progress at which a partition asks again. It doubles up to promotePauseMS.
 	askPauseMS = 100
 )
 
@@ -169,7 +169,7 @@ func runXCleared(tx *Tx, argv [][]byte) (resp.Value, error) {
 	c.asking = false
 	tx.dirty(h)
 	if !c.upTo.Less(least) {
-		return resp.OK, tx.wake(h, tx.NowMS+askPauseMS)
+		return resp.OK, tx.wake(h, tx.NowMS+min(max(tx.NowMS-int64(c.sinceMS), askPauseMS), promotePauseMS))
 	}
 	*c = clearance{upTo: least}
 	if goOn { // otherwise the search might never reach the end of a busy ancestor

@@ -113,3 +113,31 @@ func TestNewPartitionsTakeExpiringEntries(t *testing.T) {
 		}
 	}
 }
+
+// The partition has so many earlier entries of its own that one _XTAKE does not come to the origin's.
+func TestHandoverPausesOnlyWithoutProgress(t *testing.T) {
+	r, key := newChangeRig(t), keyIn(1, 2)
+	for i := range 600 {
+		r.plain(fmt.Sprintf("XADD s AT %d * k %s", 5000+i, key))
+	}
+	r.change("XPART CONVERT s 2 BY k")
+	for i := range 4000 {
+		r.on("s", 1, fmt.Sprintf("XADD @s AT %d * k %s", 5000+max(i-2500, 0)/3, key))
+	}
+	r.Sleep(time.Minute)
+	for range 5 {
+		r.settle(0)
+	}
+	r.expect(1, "XLEN @s", "4600")
+}
+
+func TestFullPartitionSeldomAsksItsAncestors(t *testing.T) {
+	r, key := newChangeRig(t), keyIn(1, 2)
+	r.plain("XADD s AT 2000 * k " + key + " n 1")
+	r.change("XPART CONVERT s 2 BY k")
+	r.on("s", 1, "XADD @s AT 2001 * k "+key+" n 2")
+	r.on("s", 1, "XADD @s * k "+key+" n "+strings.Repeat("x", 2000))
+	r.change("XCFGSET s FULL-BYTES 1024")
+	r.wantQuiet(130) // the origin tries once a second too
+	r.expect(1, "XLEN @s", "1")
+}
