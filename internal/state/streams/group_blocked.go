@@ -165,7 +165,7 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 		return 0, err
 	case refusal != nil || g == nil:
 		return math.MaxInt32, nil
-	case g.withholds():
+	case g.withholdsAll(h):
 		return 0, nil
 	}
 	retries := 0

@@ -273,7 +273,7 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
 	c, err := tx.attend(r.h, r.g, a.Consumer)
 	tokens := tx.rateLeft(r.h, r.g)
-	if err != nil || r.g.withholds() || tokens <= 0 {
+	if err != nil || r.g.withholdsAll(r.h) || tokens <= 0 {
 		return nil, err
 	}
 	take := newReadTake(r.h.Name, a, limit)
@@ -295,7 +295,7 @@ func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (
 		err = tx.deliverClaimed(r, c, a.MinIdleMS, take)
 	}
 	room := r.g.pendingLeft(r.h)
-	if err != nil || r.cut || room <= 0 {
+	if err != nil || r.cut || room <= 0 || r.g.waits() {
 		return err
 	}
 	take.left = min(take.left, room)
@@ -401,7 +401,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		switch {
 		case !r.fresh:
 			return true, nil
-		case r.g.withholds(), tx.rateLeft(r.h, r.g) <= 0:
+		case r.g.withholdsAll(r.h), tx.rateLeft(r.h, r.g) <= 0:
 			continue
 		case r.hasFresh():
 			return true, nil

@@ -27,7 +27,7 @@ import (
 //  3. The root takes the place of the old value, with the layout, options and groups of a definition. It stays closed.
 //  4. ADOPT: each draft takes the name of its partition, and stays closed. That fails only if a client has deleted a draft or
 //     taken a name since INSPECT. Then DROP removes the stream, and the reply says that the old value is gone.
-//  5. OPEN: the partitions open.
+//  5. OPEN: the partitions open. If there is an origin, this step is its first LEND too (partition_loan.go).
 //
 // After a SCALE, a group in a new partition waits until the same group in the parent has delivered the older entries
 // (partition_wait.go). The definition says which groups wait. At OPEN, each parent checks anew for every earlier SCALE whether its
@@ -377,8 +377,11 @@ func (tx *Tx) afterRestoreStep(c *change, step changeStep, roots []*Head, replie
 		c.reply = resp.Err("ERR a partition is missing, so the stream was not created, and any old value was removed")
 		return tx.beginStep(c, stepDrop, nil)
 	case step == stepOpen:
-		tx.endChange(roots...)
-		return c.reply, nil
+		return c.reply, tx.afterLend(c, roots[0], replies)
+	}
+	var err error
+	if c.words, err = tx.borrowAll(roots[0]); err != nil {
+		return resp.Value{}, err
 	}
 	return tx.beginStep(c, stepOpen, nil)
 }
@@ -395,10 +398,17 @@ func (tx *Tx) applyRestoreStep(c *change, step changeStep, p int, word []byte) (
 	case step == stepAdopt:
 		return tx.adoptDraft(c, p, word)
 	}
-	if h, err := tx.partitionAt(c.layout(), p); h == nil {
+	h, err := tx.partitionAt(c.layout(), p)
+	if h == nil {
 		return errDraftLacking, err
 	}
-	return resp.OK, tx.eachSibling(c, p, func(h *Head, _ int) error {
+	excesses := resp.Null()
+	if !h.isOrigin() {
+		if excesses, err = tx.lend(h, c.words); err != nil {
+			return resp.Value{}, err
+		}
+	}
+	return excesses, tx.eachSibling(c, p, func(h *Head, _ int) error {
 		groups, err := tx.listGroups(h)
 		for _, g := range groups {
 			g.wait.owedSince = h.part.change

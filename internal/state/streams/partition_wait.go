@@ -166,8 +166,12 @@ func (w groupWait) print() string {
 // waits reports whether g is a group of a child that its parent has not released yet.
 func (g *group) waits() bool { return g.wait.since != 0 && !mutant.ChildEarly }
 
-// withholds reports whether XREADGROUP is to find no entries for now.
+// withholds reports whether XREADGROUP is to find no new entries for now.
 func (g *group) withholds() bool { return g.paused() || g.waits() }
+
+// withholdsAll reports whether it is to find no retries in h either. A group that waits still retries while it is above its share of
+// MAX-PENDING, because after XGROUP SETID the origin may need these places to reach its cut.
+func (g *group) withholdsAll(h *Head) bool { return g.paused() || g.waits() && g.pendingLeft(h) >= 0 }
 
 // setOwed sets the number of cuts whose children wait for g.
 func (tx *Tx) setOwed(h *Head, g *group, owed uint64) {
@@ -207,11 +211,13 @@ type debtor struct {
 type debtors struct {
 	list []debtor
 	seen map[debtor]bool
+	// putOff has the origins whose duty has met a busy root, and has set the time of its next try.
+	putOff map[*Head]bool
 }
 
 func (tx *Tx) noteDebtor(h *Head, g *group) {
 	if tx.debtors == nil {
-		tx.debtors = &debtors{seen: make(map[debtor]bool)}
+		tx.debtors = &debtors{seen: make(map[debtor]bool), putOff: make(map[*Head]bool)}
 	}
 	if all, d := tx.debtors, (debtor{h, g}); !all.seen[d] {
 		all.list, all.seen[d] = append(all.list, d), true
@@ -241,7 +247,7 @@ func (tx *Tx) watchCuts() (err error) {
 			f.removed = h.Added - h.Length
 			err = tx.wake(h, tx.NowMS+removalPauseMS)
 		}
-		if err == nil && d.g == nil && h.isOrigin() && !h.Gone {
+		if err == nil && d.g == nil && h.isOrigin() && !h.Gone && !tx.debtors.putOff[h] {
 			err = tx.watchLoans(h)
 		}
 		if err != nil {
