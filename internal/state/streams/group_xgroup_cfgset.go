@@ -156,8 +156,7 @@ func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
 // createOptions are the options of a group that only XGROUP CREATE takes.
 var createOptions = []string{"FAIR", "ORDERED"}
 
-// refuseCreateOptions returns the refusal of an XGROUP CFGSET that names one of createOptions, or nil. It is a part of Check only,
-// so a record still gets the syntax error of the releases.
+// refuseCreateOptions returns the refusal of an XGROUP CFGSET that names one of createOptions, or nil.
 func refuseCreateOptions(argv [][]byte) *resp.Value {
 	for option := range slices.Chunk(argv[4:], 2) {
 		for _, name := range createOptions {
@@ -217,6 +216,9 @@ func setGroupOptions(words [][]byte, p *groupRules) *resp.Value {
 func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	var given groupRules
 	refusal := parseGroupOptions(argv, &given)
+	if refusal != nil {
+		refusal = tx.Reworded(cmp.Or(refuseCreateOptions(argv), refusal), refusal)
+	}
 	if err := tx.Step(filter.CompileCost(given.filter)); err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
