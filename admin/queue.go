@@ -20,7 +20,7 @@ type Queue struct {
 	Shard uint32 `json:"shard"`
 	Depth int64  `json:"depth"` // elements
 	// Added and Taken count elements since the row was made, which happens again after a change of leader.
-	// Taken covers all ways to remove an element.
+	// Taken leaves out occasional deletions with LREM or LTRIM. An element whose lease returns counts only once in each.
 	Added int64 `json:"added"`
 	Taken int64 `json:"taken"`
 	// InRate and OutRate are those elements a second, between the last two samples, or Unknown before the second sample.

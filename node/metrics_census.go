@@ -104,7 +104,7 @@ func limitMetrics(s scrape, g *admin.Group) {
 func jobQueueMetrics(s scrape, q *admin.Queue) {
 	s.gauge("queue_depth", float64(q.Depth), "Elements in a list or a sorted set. An emptied one keeps its series for ten minutes, and while workers wait for it.")
 	s.counter("queue_added_total", float64(q.Added), "Elements that a queue has got since this node began to count it.")
-	s.counter("queue_taken_total", float64(q.Taken), "Elements that have left a queue since then, by a pop or in any other way.")
+	s.counter("queue_taken_total", float64(q.Taken), "Elements that have left a queue since then, except for occasional deletions from a list. One whose lease returns counts once.")
 	s.gauge("queue_waiting_workers", float64(q.Waiting), "Clients that are blocked in a pop on a queue.")
 	if q.Leases != admin.Unknown {
 		s.gauge("queue_leases", float64(q.Leases), "Elements that blocking pops have taken from a queue, and whose replies are not confirmed yet.")

@@ -91,9 +91,9 @@ func (l *ledger) changeQueue(name admin.Text, k *changes.Key) {
 	l.queuesGone = l.queuesGone || k.Gone
 	switch {
 	case old != nil:
-		q.continueFrom(old, int64(k.Arrived))
+		q.continueFrom(old, k.Flow)
 	case l.last != nil && k.Was != k.Kind:
-		q.continueFrom(&queueRow{in: meter{based: true}, out: meter{based: true}}, int64(k.Arrived))
+		q.continueFrom(&queueRow{in: meter{based: true}, out: meter{based: true}}, k.Flow)
 	}
 	if k.Gone && k.Expires {
 		l.dropQueue(name)

@@ -23,6 +23,8 @@ type queueRow struct {
 	key          admin.Text // its stored name
 	depth        int64
 	added, taken int64
+	returned     int64 // waiting elements that came back from a lease, and so are in taken already
+	removals     removals
 	in, out      meter
 	trend        []float32
 	trendSeconds int
@@ -45,10 +47,47 @@ func newQueueRow(name admin.Text, k *changes.Key) *queueRow {
 
 // continueFrom counts the elements that have come and gone since the last row of q. Those that no push has brought, as
 // after a RENAME, show in the depth.
-func (q *queueRow) continueFrom(old *queueRow, arrived int64) {
-	arrived = max(arrived, q.depth-old.depth)
-	q.added, q.taken = old.added+arrived, old.taken+old.depth+arrived-q.depth
+// An element that returns from a lease is neither added nor taken a second time.
+func (q *queueRow) continueFrom(old *queueRow, flow changes.Flow) {
+	arrived := max(int64(flow.Arrived), q.depth-old.depth)
+	taken := old.depth + arrived - q.depth
+	q.removals = old.removals.with(flow.Removals, q.used)
+	if !q.removals.areWork() {
+		taken = max(taken-int64(flow.Removed), 0)
+	}
+	returned := old.returned + int64(flow.Returned)
+	again := min(returned, taken)
+	q.added, q.taken = old.added+max(arrived-int64(flow.Returned), 0), old.taken+taken-again
+	q.returned = min(returned-again, q.depth)
 	q.in, q.out, q.trend, q.trendSeconds, q.waited = old.in, old.out, old.trend, old.trendSeconds, old.waited
+}
+
+// Operators delete jobs with LREM and LTRIM, and some workers take them that way. But only workers keep doing it. So a
+// series of these commands counts as taking once it has workRemovals of them, or has lasted for workSpan.
+const (
+	workRemovals = 10
+	workSpan     = 5 * time.Minute
+	// removalPause ends a series. After so long, the alert MillraceQueueStuck takes any worker for dead.
+	removalPause = 15 * time.Minute
+)
+
+// removals is the last series of LREMs and LTRIMs on a list.
+type removals struct{ count, firstMS, lastMS int64 }
+
+// with returns the series after n more commands.
+func (r removals) with(n uint32, now time.Time) removals {
+	switch ms := now.UnixMilli(); {
+	case n == 0:
+		return r
+	case ms-r.lastMS > removalPause.Milliseconds():
+		return removals{int64(n), ms, ms}
+	default:
+		return removals{r.count + int64(n), r.firstMS, ms}
+	}
+}
+
+func (r removals) areWork() bool {
+	return r.count >= workRemovals || r.lastMS-r.firstMS >= workSpan.Milliseconds()
 }
 
 func (q *queueRow) listed() bool { return len(q.key) <= maxName }

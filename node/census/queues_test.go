@@ -2,14 +2,17 @@ package census
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"millrace/admin"
+	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/changes"
+	"millrace/internal/service/fanout"
 )
 
 func TestLifeOfAQueue(t *testing.T) {
@@ -184,5 +187,63 @@ func TestLongNameIsLeftOut(t *testing.T) {
 		if l, _ := Queues.Part(t.Context(), tables, admin.Query{Match: test.match, Count: 1}, test.visible); l.LeftOut != test.want || l.Total != 0 {
 			t.Errorf("%s: %+v", test.match, l)
 		}
+	}
+}
+
+// Operators delete jobs with the same commands with which some workers take them.
+func TestDeletedJobIsNotTaken(t *testing.T) {
+	const lrem, ltrim = "LREM jobs -1 j", "LTRIM jobs 0 -2"
+	for name, test := range map[string]struct {
+		lines []string
+		pause time.Duration
+		taken int64
+	}{
+		"a few deletions":     {[]string{lrem, ltrim, "LTRIM jobs 0 9"}, time.Minute, 0},
+		"rare deletions":      {[]string{lrem, lrem}, 16 * time.Minute, 0},
+		"one beside a worker": {[]string{lrem, "RPOP jobs"}, 0, 1},
+		"a fast worker":       {slices.Repeat([]string{lrem, ltrim}, 6), 0, 12},
+		"a slow worker":       {[]string{lrem, lrem, lrem}, 12 * time.Minute, 2},
+		"the last jobs":       {[]string{"LREM jobs 0 j"}, 0, 20},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.do("LPUSH jobs%s", strings.Repeat(" j", 20))
+			c := r.running(1 << 20)
+			for _, line := range test.lines {
+				r.wait(test.pause)
+				r.do("%s", line)
+			}
+			if r.wait(interval); r.queue(c, "jobs").Taken != test.taken {
+				t.Errorf("%s: %+v", name, r.queue(c, "jobs"))
+			}
+		})
+	}
+}
+
+// A job whose lease returns again and again was added once and taken once.
+func TestReturnedJobCountsOnce(t *testing.T) {
+	for push, pop := range map[string]string{"LPUSH jobs a b": "BRPOP", "ZADD jobs 1 a 2 b": "BZPOPMIN"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			c := r.running(1 << 20)
+			r.do("%s", push)
+			for range 3 {
+				r.do("_POP 0123456789abcdef %s jobs 0", pop)
+				r.wait(time.Minute)
+				r.locked(func() {
+					shard, _ := r.shardOf([]byte("jobs"))
+					r.Do([]fanout.Call{{Shard: shard, Kind: call.Write, Cmds: [][][]byte{{[]byte("_RETURN")}}, Proto: 3}})
+				})
+				r.wait(interval)
+			}
+			if q := r.queue(c, "jobs"); q.Depth != 2 || q.Added != 2 || q.Taken != 1 {
+				t.Errorf("%s: %+v", pop, q)
+			}
+			r.do("%s jobs 0", pop)
+			r.do("%s jobs 0", pop)
+			if r.wait(interval); r.queue(c, "jobs").Taken != 2 {
+				t.Errorf("%s at last: %+v", pop, r.queue(c, "jobs"))
+			}
+		})
 	}
 }

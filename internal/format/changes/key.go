@@ -27,12 +27,23 @@ type Key struct {
 	Gone    bool // the key was removed; the other figures are its last ones
 	Expires bool
 	Length  uint64
-	// Arrived counts the elements that were added to a list or a sorted set since the last Take.
-	Arrived uint64
+	Flow    Flow // since the last Take
 
 	// The other figures are those of streams; see admin.Stream and admin.Cold.
 	Bytes, Added, LastMS, Groups, Scheduled uint64
 	ColdEntries, ColdBytes, ColdSegments    uint64
+}
+
+// Flow counts the changes of a list or a sorted set that its length does not tell.
+type Flow struct {
+	Arrived  uint32 // elements that were added
+	Returned uint32 // those of them that came back from a lease
+	Removals uint32 // LREMs and LTRIMs that shortened a list, but did not empty it
+	Removed  uint32 // their elements
+}
+
+func (f Flow) plus(g Flow) Flow {
+	return Flow{f.Arrived + g.Arrived, f.Returned + g.Returned, f.Removals + g.Removals, f.Removed + g.Removed}
 }
 
 // Workers are the blocked pops on a key, which may not exist.

@@ -122,7 +122,7 @@ func (f *Feed) add(b *Batch) {
 			f.bytes += keyBytes + len(n.name)
 			f.lost = f.bytes > maxBytes
 		}
-		n.Was, n.Arrived = k.Was, n.Arrived+k.Arrived
+		n.Was, n.Flow = k.Was, n.Flow.plus(k.Flow)
 		*k = n.Key
 	}
 	if f.bytes > maxBytes/2 {

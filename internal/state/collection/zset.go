@@ -328,7 +328,7 @@ func putMember(tx *keyspace.Tx, m *meta, member []byte, score float64, was float
 		m.loose++
 	} else {
 		m.added++
-		m.Arrived++
+		m.Flow.Arrived++
 		m.Length++
 	}
 	m.grew(len(member))

@@ -38,13 +38,21 @@ func (s *Store) noteChange(k *Key, gone bool) {
 		return
 	}
 	out := s.Changes.Note(k.Name)
-	out.Gone, out.Arrived, k.Arrived = gone, uint64(k.Arrived), 0
+	out.Gone, out.Flow, k.Flow = gone, k.Flow, changes.Flow{}
 	k.describe(c, out)
 	if !k.unnoted {
 		out.Was = out.Kind
 	}
 	k.unnoted = false
 	s.Changes.Cancel()
+}
+
+// NoteReturned tells the census that n elements, which the last command has added to a key, came back from a lease.
+// It uses only the cache, so that it costs the call nothing.
+func (s *Store) NoteReturned(name []byte, n int) {
+	if k := s.cached[string(name)]; k != nil {
+		k.Flow.Returned += uint32(n)
+	}
 }
 
 // Counted reports whether the census may show the key with this stored metadata. It is cheaper than DecodeKey.

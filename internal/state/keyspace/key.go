@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"millrace/internal/format/changes"
 	"millrace/kv"
 )
 
@@ -29,8 +30,8 @@ type Key struct {
 	// Prefix begins the keys of all records of the value, and contains Number (layout.go). It is nil before [Tx.Register].
 	Prefix []byte
 
-	// Arrived counts the elements that a list or a sorted set has got since the census was last told. It is not stored.
-	Arrived uint32
+	// Flow counts the changes of a list or a sorted set since the census was last told. It is not stored.
+	Flow changes.Flow
 
 	Type Type
 	// Partitioned says that the key is one of several that clients see as one, so commands on it need a check of their route.

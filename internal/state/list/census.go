@@ -20,6 +20,14 @@ func (m *meta) OldestMS(tx *keyspace.Tx) (sinceMS int64, size int, err error) {
 	return min(left.pushedMS, right.pushedMS), len(left.value) + len(right.value), err
 }
 
+// noteRemoval tells the census that LREM or LTRIM is about to remove n elements.
+func (m *meta) noteRemoval(n uint64) {
+	if 0 < n && n < m.Length {
+		m.Flow.Removals++
+		m.Flow.Removed += uint32(n)
+	}
+}
+
 // pushTime returns element.pushedMS for a new element.
 func pushTime(tx *keyspace.Tx) int64 {
 	if tx.Level < level.Four {

@@ -164,7 +164,7 @@ func (l access) insert(s shift, value []byte) error {
 		l.endAt(s.toward, &outermost)
 	}
 	l.Length++
-	l.Arrived++
+	l.Flow.Arrived++
 	return l.changed()
 }
 
@@ -282,6 +282,7 @@ func (l access) remove(r *removal) error {
 			l.endAt(End(end), e)
 		}
 	}
+	l.noteRemoval(uint64(len(r.positions)))
 	return keyspace.FirstError(l.drop(r.positions...), l.changed())
 }
 
@@ -320,6 +321,7 @@ func runLTrim(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
+		l.noteRemoval(uint64(length - count))
 		return resp.OK, keyspace.FirstError(l.trim(Left, &left), l.trim(Right, &right), l.changed())
 	})
 }

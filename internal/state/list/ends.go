@@ -151,7 +151,7 @@ func (l access) push(end End, elements ...[]byte) error {
 		}
 		l.endAt(end, &e)
 		l.Length++
-		l.Arrived++
+		l.Flow.Arrived++
 	}
 	l.tx.TouchKey(&l.Key)
 	return l.changed()

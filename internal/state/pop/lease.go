@@ -281,8 +281,13 @@ func putBack(tx *keyspace.Tx, e *popped) error {
 			return err
 		}
 		event := keyspace.PopReturned
-		if reply.IsErr() {
+		switch {
+		case reply.IsErr():
 			event = keyspace.PopDropped
+		case e.origin == fromZSet:
+			tx.Store.NoteReturned(e.key, int(reply.Int))
+		default:
+			tx.Store.NoteReturned(e.key, len(part))
 		}
 		for range part {
 			tx.CountJob(event)
