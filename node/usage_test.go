@@ -2,6 +2,7 @@ package node
 
 import (
 	"crypto/rand"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -86,18 +87,24 @@ func TestScriptsAreCountedSinceTheYoungestStart(t *testing.T) {
 	}
 }
 
-// A worker names all its queues in each pop, and the busy one need not be the first.
+// A worker names all its queues in each pop, and the busy one need not be the first. Only that one is hot.
 func TestHotKeysOfAPopWithSeveralKeys(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
 	pipe := client.Pipeline()
 	pipe.RPush(t.Context(), "{q}busy", slices.Repeat([]any{"job"}, 200)...)
+	pipe.Do(t.Context(), "XGROUP", "CREATE", "{q}quiet", "g", "0", "MKSTREAM")
+	pipe.Do(t.Context(), "XGROUP", "CREATE", "{q}group", "g", "0", "MKSTREAM")
+	pipe.Do(t.Context(), "XADD", "{q}read", "*", "f", "v")
+	pipe.Eval(t.Context(), "for i = 1, 200 do redis.call('XADD', KEYS[1], '*', 'f', 'v') end return 1", []string{"{q}group"})
 	for range 200 {
 		pipe.Do(t.Context(), "BRPOP", "{q}idle", "{q}busy", "1")
+		pipe.Do(t.Context(), "XREAD", "STREAMS", "{q}quiet", "{q}read", "0", "0")
+		pipe.Do(t.Context(), "XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", "{q}quiet", "{q}group", ">", ">")
 	}
 	if _, err := pipe.Exec(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if rates := b.n.services.hotKeys.counts.Rates(); rates["{q}busy"] == 0 || rates["{q}busy"] < rates["{q}idle"] {
+	if rates := b.n.services.hotKeys.counts.Rates(); !slices.Equal(slices.Sorted(maps.Keys(rates)), []string{"{q}busy", "{q}group", "{q}read"}) {
 		t.Errorf("calls a second: %v", rates)
 	}
 }

@@ -64,6 +64,9 @@ func (s *State) writing(b kv.Batch, nowMS int64) (*call, error) {
 	tx.Reset(&s.streams, nil)
 	tx.begin(s, b, nowMS)
 	tx.state, tx.Batch, tx.Level = s, b, max(tx.Level, s.store.Sys.Level)
+	if s.proposed { // otherwise each replica would count the call
+		tx.KeySampler = s.keys
+	}
 	return tx, nil
 }
 

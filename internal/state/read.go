@@ -104,6 +104,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *call {
 	n.tx.Reset(nil, &n.streams)
 	n.tx.begin(s, v, nowMS)
 	n.tx.Seen, n.tx.Draws, n.tx.Changes = n.seen, &s.draws, s.changed
+	n.tx.KeySampler = s.keys
 	return &n.tx
 }
 

@@ -35,9 +35,10 @@ type State struct {
 	lookups *keyspace.Lookups // of reads; nil: not counted
 	changes *atomic.Uint64    // see CountChanges; nil: not counted
 
-	countKey    func(key []byte, calls int) // see CountKeys; nil: not counted
-	useDatabase func(database.Number)       // see OnDatabase; may be nil
-	changed     *changes.Log                // see LogChanges; nil: not logged
+	keys        *keyspace.KeySampler  // see CountKeys; nil: not counted
+	proposed    bool                  // see SetProposed
+	useDatabase func(database.Number) // see OnDatabase; may be nil
+	changed     *changes.Log          // see LogChanges; nil: not logged
 
 	halvings uint8 // see SetMemoryHalvings
 

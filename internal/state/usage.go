@@ -17,14 +17,14 @@ import (
 // maxSampled bounds the commands of a sampled EXEC whose keys are counted.
 const maxSampled = 16
 
-// maxSampledKeys bounds the keys of a sampled pop that are counted. Celery names four for each queue.
-const maxSampledKeys = 64
-
 // CountScripts makes s count the work of scripts in o. It must be called before s is used.
 func (s *State) CountScripts(o script.Observer) { s.scripts.Observe(o) }
 
 // SetProposed says whether this replica has proposed the record whose calls are applied next.
-func (s *State) SetProposed(yes bool) { s.scripts.SetProposed(yes) }
+func (s *State) SetProposed(yes bool) {
+	s.proposed = yes
+	s.scripts.SetProposed(yes)
+}
 
 // OnDatabase makes s call use for each numbered database that has keys in stored, and later for each write to one.
 // It must be called before s is used.
@@ -40,12 +40,14 @@ func (s *State) OnDatabase(stored kv.Reader, use func(database.Number)) {
 }
 
 // CountKeys makes s pass the keys of sampled calls to count, which must not keep them. It must be called before s is used.
-func (s *State) CountKeys(count func(key []byte, calls int)) { s.countKey = count }
+func (s *State) CountKeys(count func(key []byte, calls int)) {
+	s.keys = &keyspace.KeySampler{Count: count}
+}
 
-// Sampled counts the first key of each command of a call that stands for so many calls. A pop or a blocking read counts
-// for each of its keys, because it is not known yet which one will serve it. Sampled may run beside the owner of s.
+// Sampled counts the first key of each command of a call that stands for so many calls. A pop or a stream read with several
+// keys is counted when it runs instead; see keyspace.Tx.Served. Sampled may run beside the owner of s.
 func (s *State) Sampled(cmds [][][]byte, calls int) {
-	if s.countKey == nil {
+	if s.keys == nil {
 		return
 	}
 	for _, argv := range cmds[:min(len(cmds), maxSampled)] {
@@ -53,17 +55,19 @@ func (s *State) Sampled(cmds [][][]byte, calls int) {
 		if first == nil || !fromClient(argv) {
 			continue
 		}
-		argv = partition.Inner(argv)
-		c, _ := Lookup(argv)
-		if choosesKey := c.Is(command.Blocking) || slices.Contains(pop.Commands, c); !choosesKey {
-			s.countKey(first, calls)
-			continue
-		}
-		keys := c.KeyIndexes(argv)
-		for _, at := range keys[:min(len(keys), maxSampledKeys)] {
-			s.countKey(argv[at], calls)
+		if !choosesKey(partition.Inner(argv)) {
+			s.keys.Count(first, calls)
 		}
 	}
+}
+
+// choosesKey reports whether a valid command is a pop or a stream read that any of several keys may serve.
+func choosesKey(argv [][]byte) bool {
+	c, _ := Lookup(argv)
+	if slices.Contains(pop.Commands, c) {
+		return pop.Sources(c, argv) > 1
+	}
+	return c.Is(command.Blocking) && len(c.KeyIndexes(argv)) > 1
 }
 
 // fromClient reports whether a valid command is a client's, unlike those of the census, for example. Scripts and

@@ -56,3 +56,26 @@ func (tx *Tx) CountJob(e JobEvent) {
 		tx.Store.JobEvents.counts[e].Add(1)
 	}
 }
+
+// KeySampler counts the keys that serve pops and stream reads with several keys, for the list of hot keys.
+type KeySampler struct {
+	// Count takes a sample that stands for so many calls. It must not keep key.
+	Count func(key []byte, calls int)
+
+	served atomic.Uint64
+}
+
+// sampleEvery is the number of served keys of which one is counted.
+const sampleEvery = 16
+
+// Served says that key has given elements or entries to a pop or a stream read that names so many keys. A command with one key
+// is left out, because the shard has sampled it before it ran.
+func (tx *Tx) Served(key []byte, named int) {
+	s := tx.KeySampler
+	if s == nil || named < 2 {
+		return
+	}
+	if n := s.served.Add(1); n*0x9E3779B97F4A7C15>>32%sampleEvery == 0 { // the factor keeps keys that take turns from being missed
+		s.Count(key, sampleEvery)
+	}
+}

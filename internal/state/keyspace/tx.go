@@ -46,6 +46,8 @@ type Tx struct {
 	Draws   *atomic.Uint64  // counts the random choices of all reads, so that they differ; nil in a write
 	Drawn   uint64          // random choices of the call
 
+	KeySampler *KeySampler // for [Tx.Served]; nil: keys are not counted
+
 	Budget  int // units that the call may spend; see budget.go
 	Spent   int // units that it has spent
 	Walked  int // elements that it has walked over; see [Tx.Walk]

@@ -228,6 +228,7 @@ func firstSource(tx *keyspace.Tx, p *Args) (k *keyspace.Key, mistyped bool, err 
 // takeFrom pops or moves the elements that p asks for from k.
 func takeFrom(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *resp.Value, err error) {
 	e = popped{origin: p.origin(), key: k.Name}
+	tx.Served(k.Name, len(p.Sources))
 	switch {
 	case p.count > 0:
 		return takeMany(tx, k, p)

@@ -114,6 +114,15 @@ func Unwrap(encoded []byte) (reply []byte, confirmation Confirmation) {
 	return pair[n:], bytes.Clone(v.Str) // a confirmation must not keep a large reply in memory
 }
 
+// Sources returns the number of keys from which a command of this package may pop.
+func Sources(c *keyspace.Command, argv [][]byte) int {
+	if c == &popCmd {
+		argv = argv[wrapperArgs:]
+	}
+	p, _ := Parse(argv)
+	return len(p.Sources)
+}
+
 func findKeys(argv [][]byte) []int {
 	p, refusal := Parse(argv[wrapperArgs:])
 	if refusal != nil {

@@ -176,6 +176,7 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		tx.keepList(&list)
+		tx.Served(a.Keys[i], len(a.Keys))
 		reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), list.reply())
 	}
 	if reply == nil {

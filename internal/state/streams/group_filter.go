@@ -128,6 +128,7 @@ func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRea
 			return resp.Value{}, err
 		}
 		if len(take.entries) > 0 {
+			tx.Served(a.Keys[i], len(a.Keys))
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(take.entries...))
 		}
 	}

@@ -182,6 +182,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
+			tx.Served(a.Keys[i], len(a.Keys))
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(entries...))
 		}
 	}
