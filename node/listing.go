@@ -19,21 +19,27 @@ const (
 
 // listings runs MILLRACE STREAMS, GROUPS and QUEUES, and reports figures that are too old.
 type listings struct {
-	census                   *census.Census
-	members                  *members
-	gatherer                 *gatherer
-	readable, readableQueues readableFunc
+	census   *census.Census
+	members  *members
+	gatherer *gatherer
+	router   *router.Router
 }
 
-// readableFunc returns a function that reports whether a user may read a key.
-type readableFunc = func(user string) func(key []byte) bool
+// The commands that a user needs to see a list or a sorted set.
+const listRead, sortedRead = "lrange 0 -1", "zrange 0 -1"
 
-// queueReads are the commands of which a user needs one to see a queue.
-var queueReads = []string{"lrange 0 -1", "zrange 0 -1"}
-
-// readableBy returns the test for the keys that a user may read with one of some commands.
-func readableBy(r *router.Router, reads ...string) readableFunc {
-	return func(user string) func(key []byte) bool { return r.ReadableWith(user, reads...) }
+// visibleTo returns the test for the keys whose figures a user may see. Each type needs the right to read that type.
+func visibleTo(r *router.Router, user string) func(typ string, key []byte) bool {
+	stream, list, sorted := r.Readable(user), r.ReadableWith(user, listRead), r.ReadableWith(user, sortedRead)
+	return func(typ string, key []byte) bool {
+		switch typ {
+		case admin.ListQueue:
+			return list(key)
+		case admin.SortedQueue:
+			return sorted(key)
+		}
+		return stream(key)
+	}
 }
 
 // shards returns the shards that a listing covers.
@@ -73,14 +79,14 @@ func (l *listings) showQueues(ctx context.Context, argv []string) resp.Value {
 }
 
 // listingPart returns a node's part of a listing. The first word is the user.
-func listingPart[T any](l *listings, kind census.Kind[T], readable readableFunc) runFunc {
+func listingPart[T any](l *listings, kind census.Kind[T]) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
 		q, err := kind.Parse(argv[1:])
 		if err != nil {
 			return operated(nil, err)
 		}
 		l.census.Refresh(ctx)
-		return operated(kind.Part(ctx, l.census.Tables(), q, readable(argv[0])))
+		return operated(kind.Part(ctx, l.census.Tables(), q, visibleTo(l.router, argv[0])))
 	}
 }
 

@@ -33,7 +33,9 @@ func TestQueues(t *testing.T) {
 	listed := func(want string) {
 		t.Helper()
 		var got []string
-		matches := await(t.Context(), func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		matches := await(ctx, func() bool {
 			l, err := conn.Queues(admin.Query{Count: 10})
 			got = nil
 			for _, q := range l.Rows {
@@ -68,6 +70,20 @@ func TestQueues(t *testing.T) {
 	}
 	if _, err := conn.QueueHistory("private", 60); !admin.Refused(err, "NOPERM") {
 		t.Errorf("the history of a hidden queue: %v", err)
+	}
+
+	hasHistory := func(key string) bool {
+		h, err := conn.QueueHistory(key, 60)
+		return err == nil && len(h.Nodes[b.n.members.id]["depth"]) > 0
+	}
+	hasHistory("open:later") // begins its trend
+	b.n.services.recorder.trends.Add(b.n.services.listings.census.Tables())
+	for read, want := range map[string]string{"lrange": "2 open list 2 0", "zrange": "2 open:later zset 1 0"} {
+		asker(t, client)("ACL SETUSER reader -lrange -zrange +" + read)
+		listed(want)
+		if list, sorted := hasHistory("open"), hasHistory("open:later"); list != (read == "lrange") || sorted == list {
+			t.Errorf("with %s: the history of a list %t, of a sorted set %t", read, list, sorted)
+		}
 	}
 }
 

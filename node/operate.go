@@ -104,10 +104,10 @@ func (s *services) operations() subcommands {
 // parts returns the requests that a node answers about itself; see gather.
 func (s *services) parts() subcommands {
 	return subcommands{
-		"streams":      {min: 1, max: 10, run: listingPart(s.listings, census.Streams, s.listings.readable)},
-		"groups":       {min: 1, max: 10, run: listingPart(s.listings, census.Groups, s.listings.readable)},
-		"queues":       {min: 1, max: 12, run: listingPart(s.listings, census.Queues, s.listings.readableQueues)},
-		"queuehistory": {min: 1, max: maxSeries + 2, run: s.recorder.part},
+		"streams":      {min: 1, max: 10, run: listingPart(s.listings, census.Streams)},
+		"groups":       {min: 1, max: 10, run: listingPart(s.listings, census.Groups)},
+		"queues":       {min: 1, max: 12, run: listingPart(s.listings, census.Queues)},
+		"queuehistory": {min: 2, max: maxSeries + 3, run: s.recorder.queuePart},
 		"overdue":      {run: s.listings.overduePart},
 		"history":      {min: 1, max: maxSeries + 2, run: s.recorder.part},
 		"events":       {max: 4, run: s.events.part},

@@ -189,14 +189,14 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	if q.hasLast { // nodes of the release before read no unit
 		argv[len(argv)-1] = strconv.Itoa(q.seconds)
 	}
-	step, request := history.Step(q.seconds), "history"
+	step, request := history.Step(q.seconds), []string{"history"}
 	if q.subject != nil && q.subject.OfQueue {
-		request = "queuehistory" // so that a node of the release before counts as missing, and does not refuse the series
+		request = []string{"queuehistory", router.UserOf(ctx)} // so that a node of the release before counts as missing, and does not refuse the series
 	}
 	if q.subject != nil {
 		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
 		argv[len(q.names)+1] = string(key)
-		if q.subject.OfQueue && !r.router.ReadableWith(router.UserOf(ctx), queueReads...)(key) {
+		if q.subject.OfQueue && !r.router.ReadableWith(router.UserOf(ctx), listRead, sortedRead)(key) {
 			return resp.Err("NOPERM This user may not read that key with LRANGE or ZRANGE.")
 		}
 		if !q.subject.OfQueue && !r.router.Readable(router.UserOf(ctx))(key) {
@@ -204,7 +204,7 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 		}
 		step = int(census.TrendStep.Seconds())
 	}
-	return gather(ctx, r.gatherer, append([]string{request}, argv...), func(parts map[string]map[string]points.Series, missing []string) any {
+	return gather(ctx, r.gatherer, append(request, argv...), func(parts map[string]map[string]points.Series, missing []string) any {
 		nodes := points.Convert[[]float32](parts)
 		return admin.History{StepSeconds: step, Uncounted: takeUncounted(nodes), Nodes: nodes, Missing: missing}
 	})
@@ -238,14 +238,24 @@ func takeUncounted(nodes map[string]map[string][]float32) []bool {
 	return uncounted
 }
 
+// part answers this node's series. The node that asks has checked the user's rights.
 func (r *recorder) part(_ context.Context, argv []string) resp.Value {
+	return r.visiblePart(argv, func(string, []byte) bool { return true })
+}
+
+// queuePart is part for a queue. The first word is the user, because only this node knows the type of the key.
+func (r *recorder) queuePart(_ context.Context, argv []string) resp.Value {
+	return r.visiblePart(argv[1:], visibleTo(r.router, argv[0]))
+}
+
+func (r *recorder) visiblePart(argv []string, visible func(typ string, key []byte) bool) resp.Value {
 	q, err := parseHistory(argv)
 	if err != nil {
 		return operated(nil, err)
 	}
 	part := make(map[string]points.Series)
 	if q.subject != nil {
-		trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds)
+		trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds, visible)
 		for _, name := range q.names {
 			part[name] = trend[name]
 		}

@@ -46,7 +46,7 @@ func (n *Node) newServices() *services {
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()
 	s.scripts = &scriptUsage{counts: replicas.counts.scripts, gatherer: g}
-	s.hotKeys = &hotKeys{counts: replicas.counts.keys, shards: shards, gatherer: g, readable: readableBy(n.router, anyReads...)}
+	s.hotKeys = &hotKeys{counts: replicas.counts.keys, shards: shards, gatherer: g, router: n.router}
 	s.databases = &databaseSizes{members: ms, replicas: replicas, shards: shards, disks: n.disks, gatherer: g}
 	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
@@ -55,7 +55,7 @@ func (n *Node) newServices() *services {
 		Changes: replicas.changeLog, Waiting: replicas.waitingPops, Stamped: func() bool { return ms.level() >= level.Four },
 		Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes)),
 	})
-	s.listings = &listings{census: counted, members: ms, gatherer: g, readable: n.router.Readable, readableQueues: readableBy(n.router, queueReads...)}
+	s.listings = &listings{census: counted, members: ms, gatherer: g, router: n.router}
 	s.recorder = &recorder{series: newSeries(), trends: census.NewTrends(int(cfg.MemoryBytes / trendShare)), router: n.router, disks: n.disks, members: ms, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
 	s.tier = &tierOperator{log: n.log, tier: n.tier, members: ms, shards: shards, gatherer: g, census: counted, readable: n.router.Readable, checking: make(chan struct{}, 1)}
 	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, logs: n.logs, certs: &n.certs, mirrors: s.mirrors, backups: s.backups, tier: s.tier, listings: s.listings}

@@ -20,14 +20,14 @@ const hotKeyRows = 50
 
 // anyReads are the ordinary reads of all types. The counts do not know the type of a key, so a user sees a hot key if it
 // may read that name as any type.
-var anyReads = append([]string{"xrange - +", "get", "hgetall", "hscan 0", "smembers", "sscan 0"}, queueReads...)
+var anyReads = []string{"xrange - +", "get", "hgetall", "hscan 0", "smembers", "sscan 0", listRead, sortedRead}
 
 // hotKeys runs MILLRACE HOTKEYS.
 type hotKeys struct {
 	counts   *usage.Keys
 	shards   *shardClient
 	gatherer *gatherer
-	readable func(user string) func(key []byte) bool
+	router   *router.Router
 }
 
 // keyRate is a row of a node's part.
@@ -54,7 +54,7 @@ func (h *hotKeys) show(ctx context.Context, _ []string) resp.Value {
 
 // part answers the keys of this node that the user in argv[0] may read.
 func (h *hotKeys) part(_ context.Context, argv []string) resp.Value {
-	rates, readable := h.counts.Rates(), h.readable(argv[0])
+	rates, readable := h.counts.Rates(), h.router.ReadableWith(argv[0], anyReads...)
 	maps.DeleteFunc(rates, func(stored string, _ float64) bool {
 		root, _, isPartition := partition.ParseName([]byte(stored))
 		return !readable([]byte(stored)) && (!isPartition || !readable(root))

@@ -26,10 +26,17 @@ type Kind[T any] struct {
 	sorts   map[string]func(*T) float64
 	names   func(*T) []*admin.Text // of the streams in a row
 	// conceal, if set, takes the facts about other streams that visible refuses out of row.
-	conceal func(row *T, visible func(name []byte) bool)
+	conceal func(row *T, visible visibleFunc)
+	// typ, if set, returns the type of the key of a row. Otherwise that is a stream.
+	typ func(*T) string
 	// db is set if the names of the rows lack their database. It returns that of a row.
 	db func(*T) database.Number
 }
+
+// visibleFunc reports whether a user may see a key, by its type as TYPE names it and its stored name.
+type visibleFunc = func(typ string, name []byte) bool
+
+const streamType = "stream"
 
 // Streams lists streams.
 var Streams = Kind[admin.Stream]{
@@ -85,8 +92,8 @@ var Groups = Kind[admin.Group]{
 		"dead":      func(g *admin.Group) float64 { return float64(g.DeadLetters) },
 		"depth":     func(g *admin.Group) float64 { return float64(g.DeadDepth) },
 	},
-	conceal: func(g *admin.Group, visible func([]byte) bool) {
-		if g.DeadStream != "" && !visible([]byte(g.DeadStream)) {
+	conceal: func(g *admin.Group, visible visibleFunc) {
+		if g.DeadStream != "" && !visible(streamType, []byte(g.DeadStream)) {
 			g.DeadStream, g.DeadDepth, g.DeadShared = "", admin.UnknownDepth, false
 		}
 	},
@@ -108,6 +115,7 @@ var Queues = Kind[admin.Queue]{
 	leftOut: func(t *Table) int64 { return t.Queues - t.rows.queues },
 	key:     func(q *admin.Queue) GroupKey { return GroupKey{q.Name, admin.Text(strconv.Itoa(q.DB))} },
 	names:   func(*admin.Queue) []*admin.Text { return nil },
+	typ:     func(q *admin.Queue) string { return q.Type },
 	db:      func(q *admin.Queue) database.Number { return database.Number(q.DB) },
 	sorts: map[string]func(*admin.Queue) float64{
 		"depth":   func(q *admin.Queue) float64 { return float64(q.Depth) },
@@ -235,7 +243,7 @@ func (k Kind[T]) first(tables map[uint32]*Table, q admin.Query, keep func(*T) bo
 }
 
 // seenWith returns k with concealed rows. Rows are concealed before they are sorted, because their order would tell a hidden number.
-func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
+func (k Kind[T]) seenWith(visible visibleFunc) Kind[T] {
 	if k.conceal == nil {
 		return k
 	}
@@ -253,8 +261,8 @@ func (k Kind[T]) seenWith(visible func(name []byte) bool) Kind[T] {
 	return seen
 }
 
-// Part returns this node's part of a listing, of the keys whose stored names visible accepts.
-func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (l admin.Listing[T], err error) {
+// Part returns this node's part of a listing, of the keys that visible accepts.
+func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible visibleFunc) (l admin.Listing[T], err error) {
 	pattern, name := []byte(q.Match), []byte(nil)
 	literal := pattern[:strings.IndexAny(q.Match+"*", `*?[\`)]
 	rows, total := k.seenWith(visible).first(tables, q, func(row *T) bool {
@@ -262,9 +270,13 @@ func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Que
 		if k.db != nil {
 			db = k.db(row)
 		}
+		typ := streamType
+		if k.typ != nil {
+			typ = k.typ(row)
+		}
 		name = append(name[:0], k.key(row).Stream...)
 		inDB := q.DB == "" || q.DB == strconv.Itoa(int(db))
-		if !inDB || ctx.Err() != nil || !visible(db.Key(name)) { // before the pattern, so that the time tells nothing about hidden names
+		if !inDB || ctx.Err() != nil || !visible(typ, db.Key(name)) { // before the pattern, so that the time tells nothing about hidden names
 			return false
 		}
 		if len(name) > maxName { // too long to match, so only the beginning of the pattern is compared

@@ -50,6 +50,7 @@ type trend struct {
 	first  int                // the step of the first point
 	needed int                // the last step with a number above zero, or with a question
 	asked  time.Time          // zero if nobody has
+	typ    string             // of the key at these points
 }
 
 // NewTrends returns Trends that take bytes of memory at most, but have room for one.
@@ -70,7 +71,10 @@ func (t *Trends) Add(tables map[uint32]*Table) {
 		t.offerQueues(table)
 	}
 	for subject, tr := range t.of {
-		p, _ := pointOf(tables, subject)
+		p, typ := pointOf(tables, subject)
+		if typ != "" && typ != tr.typ { // the points of a list are not for those who may read only the sorted set that has replaced it
+			tr.typ, tr.first = typ, t.steps
+		}
 		if tr.points[t.steps%trendLength] = p; slices.ContainsFunc(p[:], func(v float32) bool { return v > 0 }) {
 			tr.needed = t.steps
 		}
@@ -118,44 +122,48 @@ func known[N int64 | float64](v N) float32 {
 	return float32(v)
 }
 
-// pointOf returns the present numbers of a subject, and reports whether tables have it.
-func pointOf(tables map[uint32]*Table, subject Subject) (_ point, found bool) {
+// pointOf returns the present numbers of a subject, and the type of its key, which is empty if tables lack it.
+func pointOf(tables map[uint32]*Table, subject Subject) (_ point, typ string) {
 	unknown := point{points.Unknown(), points.Unknown(), points.Unknown(), points.Unknown()}
 	for _, table := range tables {
 		if row := table.queues[subject.Stream]; row != nil && subject.OfQueue {
 			q := table.queue(row)
-			return point{known(q.InRate), known(q.OutRate), known(q.Depth), known(q.OldestMS) / 1e3}, true
+			return point{known(q.InRate), known(q.OutRate), known(q.Depth), known(q.OldestMS) / 1e3}, q.Type
 		}
 		s := table.streams[subject.Stream]
 		g := s.group(subject.Group)
 		switch {
 		case s == nil || !s.listed() || subject.OfQueue || subject.OfGroup && g == nil:
 		case s.Uncounted > 0:
-			return unknown, true
+			return unknown, streamType
 		case subject.OfGroup:
-			return point{known(s.added.perSecond()), known(g.passed.perSecond()), known(s.lagOf(&g.Group)), known(g.Pending)}, true
+			return point{known(s.added.perSecond()), known(g.passed.perSecond()), known(s.lagOf(&g.Group)), known(g.Pending)}, streamType
 		default:
-			return point{known(s.added.perSecond()), 0, known(s.Lag), known(s.Pending)}, true
+			return point{known(s.added.perSecond()), 0, known(s.Lag), known(s.Pending)}, streamType
 		}
 	}
-	return unknown, false
+	return unknown, ""
 }
 
 // Last returns the points of the last seconds by series, the oldest first. If tables have a subject without a trend, it gets
-// one now, if necessary in the place of the trend that was asked for longest ago.
-func (t *Trends) Last(tables map[uint32]*Table, s Subject, seconds int) map[string][]float32 {
+// one now, if necessary in the place of the trend that was asked for longest ago. Last returns nil for a key that visible refuses.
+func (t *Trends) Last(tables map[uint32]*Table, s Subject, seconds int, visible visibleFunc) map[string][]float32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	tr := t.of[s]
 	if tr == nil {
-		if _, counted := pointOf(tables, s); !counted {
+		_, typ := pointOf(tables, s)
+		if typ == "" {
 			return nil
 		}
 		if len(t.of) == t.most {
 			delete(t.of, slices.MinFunc(slices.Collect(maps.Keys(t.of)), func(a, b Subject) int { return t.of[a].asked.Compare(t.of[b].asked) }))
 		}
-		tr = &trend{first: t.steps}
+		tr = &trend{first: t.steps, typ: typ}
 		t.of[s] = tr
+	}
+	if !visible(tr.typ, []byte(s.Stream)) {
+		return nil
 	}
 	tr.asked, tr.needed = time.Now(), t.steps
 	n := min(max(seconds/int(TrendStep.Seconds()), 1), trendLength, t.steps-tr.first)
