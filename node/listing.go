@@ -86,7 +86,7 @@ func listingPart[T any](l *listings, kind census.Kind[T]) runFunc {
 			return operated(nil, err)
 		}
 		l.census.Refresh(ctx)
-		return operated(kind.Part(ctx, l.census.Tables(), q, visibleTo(l.router, argv[0])))
+		return operated(kind.PartByType(ctx, l.census.Tables(), q, visibleTo(l.router, argv[0])))
 	}
 }
 

@@ -255,7 +255,7 @@ func (r *recorder) visiblePart(argv []string, visible func(typ string, key []byt
 	}
 	part := make(map[string]points.Series)
 	if q.subject != nil {
-		trend := r.trends.Last(r.census.Tables(), *q.subject, q.seconds, visible)
+		trend := r.trends.LastVisible(r.census.Tables(), *q.subject, q.seconds, visible)
 		for _, name := range q.names {
 			part[name] = trend[name]
 		}

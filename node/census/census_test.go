@@ -12,7 +12,7 @@ import (
 	"millrace/admin"
 )
 
-func all(string, []byte) bool { return true }
+func all([]byte) bool { return true }
 
 func TestListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestListing(t *testing.T) {
 				}
 				continue
 			}
-			part, _ := Streams.Part(t.Context(), tables, q, func(_ string, name []byte) bool { return string(name) != "s29" })
+			part, _ := Streams.Part(t.Context(), tables, q, func(name []byte) bool { return string(name) != "s29" })
 			l := Streams.Merge(map[string]admin.Listing[admin.Stream]{"a": part}, q, []uint32{1, 2})
 			var got []string
 			for _, s := range l.Rows {
@@ -71,7 +71,7 @@ func rowOf(stream admin.Stream, g admin.Group) *streamRow {
 func TestHiddenDepthIsNotSorted(t *testing.T) {
 	tables := tableOf([]admin.Group{{Stream: "a", DeadStream: "hidden", DeadDepth: 9}, {Stream: "b", DeadStream: "open", DeadDepth: 1}})
 	q := admin.Query{Match: "*", Sort: "depth", Desc: true, Count: 2}
-	l, err := Groups.Part(t.Context(), tables, q, func(_ string, name []byte) bool { return string(name) != "hidden" })
+	l, err := Groups.Part(t.Context(), tables, q, func(name []byte) bool { return string(name) != "hidden" })
 	if err != nil || l.Rows[0].Stream != "b" || l.Rows[1].DeadDepth != admin.UnknownDepth || l.Rows[1].DeadStream != "" {
 		t.Errorf("%+v, %v", l.Rows, err)
 	}

@@ -261,8 +261,13 @@ func (k Kind[T]) seenWith(visible visibleFunc) Kind[T] {
 	return seen
 }
 
-// Part returns this node's part of a listing, of the keys that visible accepts.
-func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible visibleFunc) (l admin.Listing[T], err error) {
+// Part returns this node's part of a listing, of the keys whose stored names visible accepts.
+func (k Kind[T]) Part(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible func(name []byte) bool) (admin.Listing[T], error) {
+	return k.PartByType(ctx, tables, q, func(_ string, name []byte) bool { return visible(name) })
+}
+
+// PartByType is Part for a user whose rights depend on the type of a key.
+func (k Kind[T]) PartByType(ctx context.Context, tables map[uint32]*Table, q admin.Query, visible visibleFunc) (l admin.Listing[T], err error) {
 	pattern, name := []byte(q.Match), []byte(nil)
 	literal := pattern[:strings.IndexAny(q.Match+"*", `*?[\`)]
 	rows, total := k.seenWith(visible).first(tables, q, func(row *T) bool {

@@ -129,7 +129,7 @@ func TestQueuesOfAllDatabases(t *testing.T) {
 	tables := r.walked(1 << 20).Tables()
 	for _, test := range []struct{ match, db, want string }{{"*", "", "0/jobs 1/jobs 12/jobs "}, {"j*", "12", "12/jobs "}, {"*", "0", "0/jobs "}, {"*db*", "", ""}} {
 		q := admin.Query{Match: test.match, DB: test.db, Count: 10}
-		part, _ := Queues.Part(t.Context(), tables, q, func(_ string, key []byte) bool { return string(key) != "{millrace-db-12}secret" })
+		part, _ := Queues.PartByType(t.Context(), tables, q, func(_ string, key []byte) bool { return string(key) != "{millrace-db-12}secret" })
 		got := ""
 		for _, row := range Queues.Merge(map[string]admin.Listing[admin.Queue]{"a": part}, q, nil).Rows {
 			got += fmt.Sprintf("%d/%s ", row.DB, row.Name)
@@ -178,10 +178,10 @@ func TestDeletedListsGiveWay(t *testing.T) {
 func TestLongNameIsLeftOut(t *testing.T) {
 	r := newRig(t)
 	r.do("LPUSH long%s j", strings.Repeat("g", maxName))
-	tables, none := r.walked(1<<20).Tables(), func(string, []byte) bool { return false }
+	tables, none := r.walked(1<<20).Tables(), func([]byte) bool { return false }
 	for _, test := range []struct {
 		match   string
-		visible func(string, []byte) bool
+		visible func([]byte) bool
 		want    int64
 	}{{"*", all, 1}, {"lo*", all, 1}, {"celery", all, 0}, {"*", none, 0}} {
 		if l, _ := Queues.Part(t.Context(), tables, admin.Query{Match: test.match, Count: 1}, test.visible); l.LeftOut != test.want || l.Total != 0 {

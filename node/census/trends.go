@@ -146,8 +146,13 @@ func pointOf(tables map[uint32]*Table, subject Subject) (_ point, typ string) {
 }
 
 // Last returns the points of the last seconds by series, the oldest first. If tables have a subject without a trend, it gets
-// one now, if necessary in the place of the trend that was asked for longest ago. Last returns nil for a key that visible refuses.
-func (t *Trends) Last(tables map[uint32]*Table, s Subject, seconds int, visible visibleFunc) map[string][]float32 {
+// one now, if necessary in the place of the trend that was asked for longest ago.
+func (t *Trends) Last(tables map[uint32]*Table, s Subject, seconds int) map[string][]float32 {
+	return t.LastVisible(tables, s, seconds, func(string, []byte) bool { return true })
+}
+
+// LastVisible is Last, but returns nil for a key that visible refuses.
+func (t *Trends) LastVisible(tables map[uint32]*Table, s Subject, seconds int, visible visibleFunc) map[string][]float32 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	tr := t.of[s]

@@ -26,7 +26,7 @@ func TestTrendOfAGroup(t *testing.T) {
 			{Stream: "s"}:                "map[added:[10 20 0 0 0 0 NaN] lag:[0 150 50 300 20 300 NaN] pending:[0 0 0 0 0 0 NaN] read:[0 0 0 0 0 0 NaN]]",
 			{Stream: "other"}:            "map[]",
 		} {
-			if got := fmt.Sprint(trends.Last(tables, subject, 300, all)); got != want {
+			if got := fmt.Sprint(trends.Last(tables, subject, 300)); got != want {
 				t.Errorf("%+v: %s", subject, got)
 			}
 		}
@@ -43,13 +43,13 @@ func TestTrendsHaveABound(t *testing.T) {
 	}
 	trends, tables, watched := NewTrends(10*TrendBytes), tableOf(groups), Subject{Stream: "s7", Group: "g", OfGroup: true}
 	trends.Add(tables)
-	trends.Last(tables, watched, 10, all) // a group gets a trend although there is no room, because the streams came first
+	trends.Last(tables, watched, 10) // a group gets a trend although there is no room, because the streams came first
 	for range 2 * trendLength {
 		trends.Add(tables)
 	}
-	trends.Last(tables, Subject{Stream: "s8", Group: "g", OfGroup: true}, 10, all)
-	trends.Last(tables, Subject{Stream: "missing"}, 10, all)
-	if lags := trends.Last(tables, watched, 86400, all)["lag"]; len(trends.of) != 10 || len(lags) != trendLength || lags[0] != 8 {
+	trends.Last(tables, Subject{Stream: "s8", Group: "g", OfGroup: true}, 10)
+	trends.Last(tables, Subject{Stream: "missing"}, 10)
+	if lags := trends.Last(tables, watched, 86400)["lag"]; len(trends.of) != 10 || len(lags) != trendLength || lags[0] != 8 {
 		t.Errorf("%d trends, and the lags %v", len(trends.of), lags)
 	}
 	for range trendLength + 2 {
