@@ -76,6 +76,7 @@ nav:
       - reference/parameters.md
       - reference/values.md
       - reference/formats.md
+      - reference/compatibility.md
       - reference/export.md
       - reference/command-line.md
       - reference/cli.md
