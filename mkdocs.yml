@@ -43,6 +43,7 @@ nav:
       - how-to/retention.md
       - how-to/tiering.md
       - how-to/migration.md
+      - how-to/production.md
       - how-to/cluster.md
       - how-to/systemd.md
       - how-to/containers.md
