@@ -35,6 +35,7 @@ type options struct {
 	logRecords int    // the records that a shard's log keeps
 	smallDisk  int64  // bytes of the last node's disk; 0: it has a disk like the others
 	tier       bool   // the nodes have a bucket, and some streams are tiered
+	untimed    bool   // broken bounds of time are logged and counted, but are no violations
 	mutant     string // the letter of a bug that the servers have; empty: none
 	// The outer process sets these and hands bin and scratch to the inner one.
 	bin     string   // the server's binary
@@ -128,6 +129,7 @@ func parse() (options, error) {
 	fs.IntVar(&o.logRecords, "log-records", 400, "records that a shard's log keeps; few, so that a replica that was away needs a snapshot")
 	fs.Int64Var(&o.smallDisk, "small-disk", 1<<30, "size in bytes of the last node's disk, which is in memory and is filled now and then; 0: it has a disk like the others")
 	fs.BoolVar(&o.tier, "tier", true, "give the nodes a bucket that has faults too, and move the old entries of some streams there")
+	fs.BoolVar(&o.untimed, "untimed", false, "for a machine that is busy with other work: log broken bounds of time (L1 to L3, G9), but do not fail for them")
 	fs.StringVar(&o.mutant, "mutant", "", "the letter or digit of a bug of internal/base/mutant that the servers are to have")
 	fs.Func("only", "deal only these faults, NAME[,NAME…]: "+strings.Join(fault.Names(), ", "), func(s string) error {
 		o.only = strings.Split(s, ",")

@@ -20,6 +20,9 @@ func (c *chaos) write() (err error) {
 		kept, n := c.problems.All()
 		counts := c.world.Counts()
 		counts["most memory of a node, MiB"] = int(c.memory.Load())
+		if c.untimed {
+			counts["bounds of time that were broken"] = int(c.late.Load())
+		}
 		for sight, n := range c.verdicts.Keyed.Counts() {
 			counts[string(sight)] = n
 		}
@@ -54,8 +57,15 @@ func (c *chaos) write() (err error) {
 // again returns the command that repeats the run.
 func (c *chaos) again() string {
 	text := fmt.Sprintf("make chaos SEED=%d DURATION=%v NODES=%d SHARDS=%d", c.seed, c.duration, c.nodes, c.shards)
+	var args []string
 	if len(c.only) > 0 {
-		text += fmt.Sprintf(` ARGS='-only "%s"'`, strings.Join(c.only, ","))
+		args = append(args, fmt.Sprintf(`-only "%s"`, strings.Join(c.only, ",")))
+	}
+	if c.untimed {
+		args = append(args, "-untimed")
+	}
+	if len(args) > 0 {
+		text += fmt.Sprintf(" ARGS='%s'", strings.Join(args, " "))
 	}
 	return text
 }

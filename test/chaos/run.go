@@ -22,7 +22,7 @@ import (
 	"millrace/test/cluster"
 )
 
-// overtime bounds how much longer than its duration a run may take. At the bound the run
+// overtime bounds how much longer than its eras a run may take. At the bound the run
 // writes its report as far as it is known, and the process ends.
 const overtime = 15 * time.Minute
 
@@ -55,9 +55,10 @@ type chaos struct {
 	began    time.Time
 	eras     int
 	ended    string   // why the run ended early; empty: it did not
-	missing  []string // kinds of faults that this run cannot inject
+	missing  []string // the faults and checks that this run leaves out
 	lag      lagging
 	memory   atomic.Int64 // the most memory that any node had resident, in MiB
+	late     atomic.Int64 // broken bounds of time, with -untimed
 	present  atomic.Pointer[workload.Era]
 	once     sync.Once // guards write
 }
@@ -65,10 +66,20 @@ type chaos struct {
 func newRun(o options) *chaos {
 	c := &chaos{options: o, problems: check.NewProblems(), began: time.Now()}
 	c.problems.Notify = func(p check.Problem) { log.Printf("VIOLATION of %s: %s", p.Invariant, p.Text) }
+	if o.untimed {
+		c.problems.Late = c.noteLate
+		c.missing = append(c.missing, "the bounds of time, because of -untimed")
+	}
 	c.timeline = measure.NewTimeline(c.problems.Now)
 	c.shardWrit = measure.NewShards(o.shards, c.problems.Now)
 	c.verdicts.Dir = o.out
 	return c
+}
+
+// noteLate records a broken bound of time in a run that does not fail for it.
+func (c *chaos) noteLate(p check.Problem) {
+	c.late.Add(1)
+	log.Printf("LATE by %s: %s", p.Invariant, p.Text)
 }
 
 // errBroken reports that the run found a broken promise.
@@ -81,7 +92,7 @@ func (c *chaos) run(ctx context.Context) error {
 		return err
 	}
 	log.Printf("seed %d: %v, %d nodes, %d shards, network %s; report in %s", c.seed, c.duration, c.nodes, c.shards, c.network, c.out)
-	defer time.AfterFunc(c.duration+c.replay*3/2+overtime, func() {
+	defer time.AfterFunc(c.longest(), func() {
 		c.ended = "the run took too long"
 		_ = c.write() // the process ends, with a report or without one
 		os.Exit(exitBroken)
@@ -111,6 +122,16 @@ func (c *chaos) run(ctx context.Context) error {
 		c.ended = err.Error()
 	}
 	return c.conclude(err)
+}
+
+// longest returns the time after which the run gives up. The comparisons between eras take a
+// tenth of the duration on an idle machine, and several times as long on a busy one.
+func (c *chaos) longest() time.Duration {
+	between := c.duration / 4
+	if c.untimed {
+		between = c.duration
+	}
+	return c.duration + c.replay*3/2 + between + overtime
 }
 
 // conclude adds the promises about availability to the violations, writes the report, and

@@ -24,6 +24,9 @@ type Problems struct {
 	// Notify, if set, is called for each problem that is kept. It is set before the first
 	// Add.
 	Notify func(Problem)
+	// Late, if set, gets each broken bound of time, which then is no violation. It is set
+	// before the first Add.
+	Late func(Problem)
 
 	mu      sync.Mutex // guards the fields below
 	kept    []Problem
@@ -39,7 +42,21 @@ func (p *Problems) Now() time.Duration { return time.Since(p.began) }
 
 // Add adds a violation of an invariant.
 func (p *Problems) Add(invariant, format string, args ...any) {
-	p.add(Problem{p.Now(), invariant, fmt.Sprintf(format, args...)})
+	added := Problem{p.Now(), invariant, fmt.Sprintf(format, args...)}
+	if p.Late != nil && boundsTime(invariant) {
+		p.Late(added)
+		return
+	}
+	p.add(added)
+}
+
+// boundsTime reports whether a lack of processor time is enough to break an invariant.
+func boundsTime(invariant string) bool {
+	switch invariant {
+	case "L1", "L2", "L3", "G9":
+		return true
+	}
+	return false
 }
 
 func (p *Problems) add(added Problem) {
