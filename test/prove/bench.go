@@ -19,8 +19,7 @@ type benchmark struct {
 		Key  string `json:"key"`
 		Name string `json:"name"`
 	} `json:"systems"`
-	Rows  []benchRow `json:"rows"`
-	Goals []goal     `json:"goals"`
+	Rows []benchRow `json:"rows"`
 
 	Picture template.URL `json:"-"` // the SVG as a data URL; empty if Redis, its unit, was not measured
 }
@@ -34,16 +33,6 @@ type benchRow struct {
 		Value float64 `json:"value"`
 	} `json:"medians"`
 	Failed map[string]string `json:"failed,omitempty"`
-}
-
-// goal is a bound that the project has set itself for a figure of a row.
-type goal struct {
-	Row     string  `json:"row"`
-	Measure string  `json:"measure"`
-	Now     float64 `json:"now"`
-	Must    float64 `json:"must"`
-	AtMost  bool    `json:"at_most"`
-	Met     bool    `json:"met"`
 }
 
 func planBench(o *options, h *host) plan {
@@ -82,8 +71,7 @@ func (r *result) readBench(out string) error {
 		return errors.New("no row was measured")
 	}
 	r.Bench = b
-	r.Summary = fmt.Sprintf("Goals: %d met, %d missed. Rows: %d. Turns of each system in a row: %d, of %g s.",
-		len(b.Goals)-b.missed(), b.missed(), len(b.Rows), b.Rounds, float64(b.DurationMS)/1000)
+	r.Summary = fmt.Sprintf("Rows: %d. Turns of each system in a row: %d, of %g s.", len(b.Rows), b.Rounds, float64(b.DurationMS)/1000)
 	for _, row := range b.Rows {
 		for _, s := range b.Systems {
 			text := fmt.Sprintf("Row %s failed on %s: %s", row.Key, s.Name, row.Failed[s.Key])
@@ -103,27 +91,6 @@ func (r *result) readBench(out string) error {
 	// As an image, the picture keeps its style sheet to itself.
 	b.Picture = template.URL("data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString(svg))
 	return err
-}
-
-// missed returns the number of goals that were missed. b may be nil.
-func (b *benchmark) missed() (n int) {
-	if b == nil {
-		return 0
-	}
-	for _, g := range b.Goals {
-		if !g.Met {
-			n++
-		}
-	}
-	return n
-}
-
-// Title returns the title of the row with a key.
-func (b *benchmark) Title(key string) string {
-	if i := slices.IndexFunc(b.Rows, func(row benchRow) bool { return row.Key == key }); i >= 0 {
-		return b.Rows[i].Title
-	}
-	return key
 }
 
 func readJSON(path string, v any) error {

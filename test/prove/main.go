@@ -20,7 +20,7 @@ import (
 
 // Exit codes.
 const (
-	exitPassed     = 0 // also if goals of the benchmark were missed, because they depend on the machine
+	exitPassed     = 0
 	exitFailed     = 1
 	exitUsage      = 2
 	exitIncomplete = 3 // nothing failed, but a chosen part did not run in full

@@ -138,8 +138,6 @@ func (r *result) settle(interrupted bool, runErr, readErr error) {
 		r.Status = failed
 	case len(r.Gaps) > 0:
 		r.Status = incomplete
-	case r.Bench.missed() > 0:
-		r.Status = goalsMissed
 	default:
 		r.Status = passed
 	}

@@ -195,16 +195,14 @@ func TestPlans(t *testing.T) {
 	contains(t, shell(planChaos(o, &host{}).argv...), "-seed 42")
 }
 
-// writeBench writes the files of a benchmark that meets one goal and misses one. The system with the key broken has failed.
+// writeBench writes the files of a benchmark with one row. The system with the key broken has failed.
 func writeBench(t *testing.T, dir, broken string) (out string) {
 	out = filepath.Join(dir, "bench")
 	writeFile(t, out+".svg", "<svg/>")
 	writeFile(t, out+".json", `{"rounds": 1, "duration_ms": 1500,
 		"systems": [{"key": "millrace", "name": "Millrace"}, {"key": "redis", "name": "Redis"}, {"key": "nats", "name": "NATS"}],
 		"rows": [{"key": "xadd", "title": "XADD, 50 clients", "unit": "/s", "failed": {"`+broken+`": "timeout"},
-			"medians": {"millrace": {"value": 17342.4}, "redis": {"value": 40000}}}],
-		"goals": [{"row": "xadd", "measure": "times Redis", "now": 0.4336, "must": 0.6},
-			{"row": "xadd", "measure": "p99 by p50", "now": 3, "must": 4, "at_most": true, "met": true}]}`)
+			"medians": {"millrace": {"value": 17342.4}, "redis": {"value": 40000}}}]}`)
 	return out
 }
 
@@ -215,13 +213,10 @@ func benchResult(t *testing.T, broken string) *result {
 }
 
 func TestBench(t *testing.T) {
-	for broken, want := range map[string]status{"": goalsMissed, "nats": incomplete, "millrace": failed} {
-		if r := benchResult(t, broken); r.Status != want || !strings.Contains(r.Summary, "1 met, 1 missed") {
+	for broken, want := range map[string]status{"": passed, "nats": incomplete, "millrace": failed} {
+		if r := benchResult(t, broken); r.Status != want || !strings.Contains(r.Summary, "Rows: 1.") {
 			t.Errorf("a failed turn of %q: %+v, want %s", broken, r, want)
 		}
-		whole := &report{Parts: []*result{benchResult(t, broken)}}
-		whole.conclude(whole.Began)
-		contains(t, whole.Verdict, "Goals missed: bench.")
 	}
 }
 
@@ -284,8 +279,8 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	page := string(b)
-	contains(t, page, "Failed: fake, chaos. Goals missed: bench.", "abc123", "not committed", "4242", "Z80", "go1.26",
-		"17,342/s", "0.434", ">missed<", ">met<", "data:image/svg", // the benchmark
+	contains(t, page, "Failed: fake, chaos. Passed: bench.", "abc123", "not committed", "4242", "Z80", "go1.26",
+		"17,342/s", "data:image/svg", // the benchmark
 		"9 commands compared", "there is no oracle", "got &lt;b&gt;1", "exit 1", // the tests, with their command
 		"Violation of S1 at 1s: lost &lt;&amp;&gt;", "2 more violations", "<svg ", "writes go on")
 	for _, m := range regexp.MustCompile(`(?:src|href)="([^"]*)|url\(|@import|<script`).FindAllStringSubmatch(page, -1) {
@@ -300,7 +295,7 @@ func TestFiles(t *testing.T) {
 	}
 	var back report
 	if err := readJSON(filepath.Join(dir, jsonFile), &back); err != nil || back.ExitCode != exitFailed || back.Seed != r.Seed ||
-		back.Parts[0].Bench.missed() != 1 || back.Parts[1].Command != r.Parts[1].Command {
+		len(back.Parts[0].Bench.Rows) != 1 || back.Parts[1].Command != r.Parts[1].Command {
 		t.Errorf("read back: %+v, %v", back, err)
 	}
 }

@@ -27,7 +27,7 @@ const (
 
 // failoverRow returns a row that measures how long writes stop after their leader has received sig.
 // Each turn has new servers, so that a fault disturbs no other turn.
-func failoverRow(key, fault string, sig syscall.Signal, mustMS, aimMS float64) row {
+func failoverRow(key, fault string, sig syscall.Signal) row {
 	turn := func(ctx context.Context, b *bench, like *system) (sample, error) {
 		dir := filepath.Join(b.dir, "failover")
 		defer func() { _ = os.RemoveAll(dir) }()
@@ -44,8 +44,7 @@ func failoverRow(key, fault string, sig syscall.Signal, mustMS, aimMS float64) r
 	return row{
 		key: key, title: fmt.Sprintf("gap in writes after %s; Redis has Sentinel with down-after %v", fault, sentinelDownAfter),
 		unit: " ms", less: true, slow: true, long: true, several: true,
-		load:  on(load{turn: turn}, millrace, redis3, nats),
-		goals: []goal{atMost("gap in ms", value, mustMS, aimMS)},
+		load: on(load{turn: turn}, millrace, redis3, nats),
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/xml"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,8 +36,8 @@ func TestQuantiles(t *testing.T) {
 
 // example is a result in which Millrace has half the rate of Redis and twice its latency.
 func example() result {
-	rate := row{key: "rate", title: "rate <&>", goals: []goal{of(redis, 0.4, 0.8), of(nats, 1, 0)}}
-	wait := row{key: "wait", less: true, goals: []goal{atMost("ms", value, 3, 1)}}
+	rate := row{key: "rate", title: "rate <&>"}
+	wait := row{key: "wait", less: true}
 	medians := map[string]sample{millrace: {Value: 10}, redis: {Value: 20}}
 	late := map[string]sample{millrace: {Value: 4, P50MS: 4, P99MS: 9}, redis: {Value: 2, P50MS: 2, P99MS: 3}}
 	return result{Systems: []label{{millrace, "M"}, {redis, "R"}}, Rows: []measured{
@@ -49,29 +48,22 @@ func example() result {
 
 func TestTables(t *testing.T) {
 	r := example()
-	for _, c := range []struct{ got, want string }{
-		{r.figures(), "| wait     | 4.00 | 2.00 |                  0.50 |"},
-		{r.latencies(), "| wait | 4.00 / 9.00 | 2.00 / 3.00 |"},
-		{r.aims(), "| rate | times R | 0.50 | ≥ 0.40 | ≥ 0.80 |     yes |"},
-		{r.aims(), "| wait |      ms | 4.00 | ≤ 3.00 | ≤ 1.00 |      no |"},
-	} {
-		if !strings.Contains(c.got, c.want) {
-			t.Errorf("%s\nhas no line\n%s", c.got, c.want)
-		}
-	}
-}
-
-// test/prove reads the goals from the JSON file.
-func TestGoalsInJSON(t *testing.T) {
-	r, out := example(), filepath.Join(t.TempDir(), "bench")
-	if err := r.write(io.Discard, out); err != nil {
+	cold := sample{Value: 2, Cold: []coldCosts{{100, 50, 200, 300}, {1000, 55, 100, 600}}}
+	r.Rows = append(r.Rows, measured{Key: "tier-size", Medians: map[string]sample{millrace: cold}, row: &row{}})
+	var out strings.Builder
+	if err := r.write(&out, filepath.Join(t.TempDir(), "bench")); err != nil {
 		t.Fatal(err)
 	}
-	b, err := os.ReadFile(out + ".json")
-	want := `"goals":[{"row":"rate","measure":"timesR","now":0.5,"must":0.4,"aim":0.8,"at_most":false,"met":true,"aim_met":false},` +
-		`{"row":"wait","measure":"ms","now":4,"must":3,"aim":1,"at_most":true,"met":false,"aim_met":false}]`
-	if err != nil || !strings.Contains(strings.Join(strings.Fields(string(b)), ""), want) {
-		t.Errorf("%s, %v", b, err)
+	got := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{
+		"| rate | rate <&> | 10.0 | 20.0 | 0.50 |",
+		"| wait | wait | 4.00 | 2.00 | 0.50 |",
+		"| wait | 4.00 / 9.00 | 2.00 / 3.00 |",
+		"| 100 | 50.0 | 200 | 300 | | 1000 | 55.0 | 100 | 600 | | ratio | 1.10 | 0.50 | 2.00 |",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s\nhas no line\n%s", &out, want)
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 )
 
 // longRow returns the row of a long load.
-func longRow(key, title string, l longLoad, goals ...goal) row {
+func longRow(key, title string, l longLoad) row {
 	turn := load{turn: func(ctx context.Context, b *bench, like *system) (sample, error) {
 		dir := filepath.Join(b.dir, "long")
 		defer func() { _ = os.RemoveAll(dir) }()
@@ -41,7 +41,7 @@ func longRow(key, title string, l longLoad, goals ...goal) row {
 		}
 		return l.turn(ctx, b, s, key, dir)
 	}}
-	r := row{key: key, title: title, unit: " MiB/s", once: true, slow: true, long: true, load: everywhere(turn, turn), goals: goals}
+	r := row{key: key, title: title, unit: " MiB/s", once: true, slow: true, long: true, load: everywhere(turn, turn)}
 	if l.single {
 		r.load = on(turn, millrace, redis)
 	}
@@ -149,12 +149,6 @@ type price struct {
 	CPUUS   float64 `json:"copy_cpu_us"`  // processor time for an entry
 	Written float64 `json:"copy_written"` // bytes written for a byte of payload
 }
-
-// The figures of a long row, for goals.
-func copyCPU(s sample) float64      { return s.Long.Whole.CPUUS }
-func copyWritten(s sample) float64  { return s.Long.Whole.Written }
-func rateDrift(s sample) float64    { return quotient(s.Long.Whole.MiBps, s.Long.First.MiBps) }
-func writtenDrift(s sample) float64 { return quotient(s.Long.Whole.Written, s.Long.First.Written) }
 
 // quotient returns a/b, or 0 if b is 0, because JSON has no infinity.
 func quotient(a, b float64) float64 {

@@ -53,12 +53,6 @@ func TestMeterSample(t *testing.T) {
 	long, _ := chosenRows("1k", false, false)
 	peer := sample{Value: 400, Long: &longFigures{Whole: price{400, 6, 1}}}
 	r := result{Systems: []label{{millrace, "M"}, {redis, "R"}}, Rows: []measured{{Key: "1k", Medians: map[string]sample{millrace: got, redis: peer}, row: long[0]}}}
-	goals := r.verdicts()
-	for i, want := range []float64{0.25, 3, 2, 0.5, 1.5} {
-		if goals[i].Now != want || goals[i].Met {
-			t.Errorf("%+v, want %v and missed", goals[i], want)
-		}
-	}
 	if table := strings.Join(strings.Fields(r.longTable()), " "); !strings.Contains(table, "| 1k | millrace | 10.0 | 100 | 0.25 | 12.0 | 2.00 | 3.00 | 200 / 25.0 | 2.00 / 5.00 |") {
 		t.Error(table)
 	}

@@ -18,7 +18,7 @@ import (
 	"millrace/admin"
 )
 
-// clusterSizes are the numbers of nodes, and of shards, of row nodes. Its goals are about the first two.
+// clusterSizes are the numbers of nodes, and of shards, of row nodes. Its result compares the first two.
 var clusterSizes = []int{3, 6, 9}
 
 const (
@@ -40,9 +40,6 @@ type clusterFigures struct {
 	EntrySpread float64 `json:"entry_spread"` // of the entries of a shard
 	CPUSpread   float64 `json:"cpu_spread"`   // of the processor time of a node
 }
-
-func entrySpread(s sample) float64 { return s.Clusters[1].EntrySpread }
-func cpuSpread(s sample) float64   { return s.Clusters[1].CPUSpread }
 
 // nodesTurn measures one partitioned stream on a new cluster of each size. Each client has depth XADDs in flight.
 func nodesTurn(depth int) func(context.Context, *bench, *system) (sample, error) {

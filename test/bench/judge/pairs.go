@@ -35,8 +35,6 @@ func paired(feature, plain turnFunc) turnFunc {
 	}
 }
 
-func byPlain(s sample) float64 { return s.ByPlain }
-
 // pairTable shows the paired rows. It is empty if there is none.
 func (r *result) pairTable() string {
 	t := [][]string{{"row", "result", "plain load", "times the plain load"}}

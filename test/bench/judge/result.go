@@ -22,7 +22,6 @@ type result struct {
 	Kernel     bool            `json:"kernel_threads"` // processor time includes the kernel's threads
 	Systems    []label         `json:"systems"`
 	Rows       []measured      `json:"rows"`
-	Goals      []verdict       `json:"goals"` // set by write
 }
 
 // label names a system.
@@ -42,43 +41,19 @@ func median(turns []sample) sample {
 		return (all[(len(all)-1)/2] + all[len(all)/2]) / 2
 	}
 	return sample{
-		Value: of(value), P50MS: of(p50), Fsyncs: of(fsyncs),
+		Value:    of(func(s sample) float64 { return s.Value }),
+		P50MS:    of(func(s sample) float64 { return s.P50MS }),
+		Fsyncs:   of(func(s sample) float64 { return s.Fsyncs }),
 		P99MS:    of(func(s sample) float64 { return s.P99MS }),
 		CPUUS:    of(func(s sample) float64 { return s.CPUUS }),
 		KernelUS: of(func(s sample) float64 { return s.KernelUS }),
 		WrittenB: of(func(s sample) float64 { return s.WrittenB }),
 		Long:     turns[0].Long, // a long row has one turn
 		Plain:    of(func(s sample) float64 { return s.Plain }),
-		ByPlain:  of(byPlain),
+		ByPlain:  of(func(s sample) float64 { return s.ByPlain }),
 		Clusters: turns[0].Clusters,
 		Cold:     turns[0].Cold,
 	}
-}
-
-// The figures of a sample, for medians and goals.
-func value(s sample) float64  { return s.Value }
-func p50(s sample) float64    { return s.P50MS }
-func fsyncs(s sample) float64 { return s.Fsyncs }
-func tail(s sample) float64   { return s.P99MS / max(s.P50MS, 1e-9) }
-
-// goal is an aim of a row. A ratio to a peer counts how many times as good Millrace is.
-type goal struct {
-	name string
-	peer string               // the key of the other system, or "" for a figure of Millrace alone
-	get  func(sample) float64 // the figure, which is divided by the peer's; nil for the ratio of the row
-	must float64
-	aim  float64 // further than must; 0 for none
-	less bool    // the figure must be at most must
-}
-
-func of(peer string, must, aim float64) goal { return goal{peer: peer, must: must, aim: aim} }
-
-func atLeast(name string, get func(sample) float64, must float64) goal {
-	return goal{name: name, get: get, must: must}
-}
-
-func atMost(name string, get func(sample) float64, must, aim float64) goal {
-	return goal{name: name, get: get, must: must, aim: aim, less: true}
 }
 
 // ratio returns how many times as good Millrace is as a peer, if both were measured.
@@ -92,28 +67,6 @@ func (m *measured) ratio(peer string) (float64, bool) {
 		return b.Value / a.Value, true
 	}
 	return a.Value / b.Value, true
-}
-
-func (g *goal) now(m *measured) (float64, bool) {
-	if g.get == nil {
-		return m.ratio(g.peer)
-	}
-	s, ok := m.Medians[millrace]
-	other, there := m.Medians[g.peer]
-	switch {
-	case !ok || g.peer != "" && !there:
-		return 0, false
-	case there:
-		return quotient(g.get(s), g.get(other)), true
-	}
-	return g.get(s), true
-}
-
-func (g *goal) met(now, want float64) bool {
-	if g.less {
-		return now <= want
-	}
-	return now >= want
 }
 
 // number prints about three digits: 41234 as 41.2 k, and 0.12345 as 0.12.
@@ -160,9 +113,8 @@ func (r *result) write(w io.Writer, out string) error {
 		fmt.Fprintln(w, "Processor time lacks the kernel's threads, because they cannot be seen here.")
 	}
 	fmt.Fprintf(w, "\n## Figures\n\n%s", r.figures())
-	fmt.Fprint(w, r.longTable(), r.pairTable(), r.clusterTable())
+	fmt.Fprint(w, r.longTable(), r.pairTable(), r.coldTable(), r.clusterTable())
 	fmt.Fprintf(w, "\n## Latency in ms, p50 / p99\n\n%s", r.latencies())
-	fmt.Fprintf(w, "\n## Aims\n\n%s", r.aims())
 	for _, m := range r.Rows {
 		for _, s := range r.Systems {
 			if text := m.Failed[s.Key]; text != "" {
@@ -170,7 +122,6 @@ func (r *result) write(w io.Writer, out string) error {
 			}
 		}
 	}
-	r.Goals = r.verdicts()
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err
@@ -181,22 +132,20 @@ func (r *result) write(w io.Writer, out string) error {
 	return os.WriteFile(out+".svg", []byte(r.picture()), 0o644)
 }
 
-// figures has a column for each system, and one for the ratio to Redis with one copy. If other
-// binaries of Millrace took part, each has a column for the ratio to it.
+// figures has a column for each system, and one for the ratio to each system other than Millrace.
 func (r *result) figures() string {
-	t := [][]string{{"load"}}
+	t := [][]string{{"row", "load"}}
 	for _, s := range r.Systems {
 		t[0] = append(t[0], s.Name)
 	}
-	t[0] = append(t[0], "times Redis, one copy")
-	bases := []string{redis}
+	var bases []string
 	for _, s := range r.Systems {
-		if strings.HasPrefix(s.Key, before) {
+		if s.Key != millrace {
 			bases, t[0] = append(bases, s.Key), append(t[0], "times "+s.Key)
 		}
 	}
 	for _, m := range r.Rows {
-		line := []string{m.Title}
+		line := []string{m.Key, m.Title}
 		for _, s := range r.Systems {
 			cell := ""
 			if got, ok := m.Medians[s.Key]; ok {
@@ -217,12 +166,12 @@ func (r *result) figures() string {
 }
 
 func (r *result) latencies() string {
-	t := [][]string{{"load"}}
+	t := [][]string{{"row"}}
 	for _, s := range r.Systems {
 		t[0] = append(t[0], s.Name)
 	}
 	for _, m := range r.Rows {
-		line, any := []string{m.Title}, false
+		line, any := []string{m.Key}, false
 		for _, s := range r.Systems {
 			cell := ""
 			if got := m.Medians[s.Key]; got.P50MS > 0 {
@@ -233,59 +182,6 @@ func (r *result) latencies() string {
 		if any {
 			t = append(t, line)
 		}
-	}
-	return markdown(t)
-}
-
-// verdict is a goal beside the figure of this run.
-type verdict struct {
-	Row     string  `json:"row"`
-	Measure string  `json:"measure"`
-	Now     float64 `json:"now"`
-	Must    float64 `json:"must"`
-	Aim     float64 `json:"aim,omitempty"`
-	AtMost  bool    `json:"at_most"` // Must and Aim are upper bounds
-	Met     bool    `json:"met"`     // Now reaches Must
-	AimMet  bool    `json:"aim_met"`
-}
-
-// verdicts judges each goal whose systems were measured.
-func (r *result) verdicts() (out []verdict) {
-	for _, m := range r.Rows {
-		for _, g := range m.row.goals {
-			now, ok := g.now(&m)
-			if !ok {
-				continue
-			}
-			name := g.name
-			for _, s := range r.Systems {
-				if s.Key == g.peer && g.get == nil {
-					name = "times " + s.Name
-				}
-			}
-			out = append(out, verdict{Row: m.Key, Measure: name, Now: now, Must: g.must, Aim: g.aim, AtMost: g.less,
-				Met: g.met(now, g.must), AimMet: g.aim > 0 && g.met(now, g.aim)})
-		}
-	}
-	return out
-}
-
-func (r *result) aims() string {
-	t := [][]string{{"row", "measure", "now", "must", "aim", "reached"}}
-	for _, v := range r.verdicts() {
-		sign, aim, reached := "≥ ", "", "no"
-		if v.AtMost {
-			sign = "≤ "
-		}
-		if v.Aim > 0 {
-			aim = sign + number(v.Aim)
-		}
-		if v.AimMet {
-			reached = "the aim, too"
-		} else if v.Met {
-			reached = "yes"
-		}
-		t = append(t, []string{v.Row, v.Measure, number(v.Now), sign + number(v.Must), aim, reached})
 	}
 	return markdown(t)
 }

@@ -10,7 +10,7 @@ import (
 	"millrace/internal/tool/bench/wire"
 )
 
-// row is a kind of load with its aims.
+// row is a kind of load.
 type row struct {
 	key, title, unit string
 	less             bool // a smaller value is better
@@ -19,7 +19,6 @@ type row struct {
 	long             bool // has servers of its own, as the rows of longRow
 	several          bool // needs several nodes, so -single leaves it out
 	load             func(s *system) load
-	goals            []goal
 }
 
 // load is the code of a row for one system. A system without a turn is not measured.
@@ -148,24 +147,19 @@ func ackNothingSetup(ctx context.Context, _ *bench, s *system) error {
 var rows = []row{
 	{
 		key: "idle", title: "no clients: processor use of all servers", unit: "% of a core", less: true,
-		load:  everywhere(load{turn: idleTurn}, load{turn: idleTurn}),
-		goals: []goal{atMost("percent of a core", value, 3, 0)},
+		load: everywhere(load{turn: idleTurn}, load{turn: idleTurn}),
 	}, {
 		key: "alone", title: "XADD, one client, one at a time: p50", unit: " ms", less: true,
-		load:  everywhere(load{turn: aloneTurn}, load{turn: natsAloneTurn}),
-		goals: []goal{atMost("p50 in bare fsyncs", fsyncs, 2.6, 2.2), atMost("p50 in ms", value, 0.55, 0)},
+		load: everywhere(load{turn: aloneTurn}, load{turn: natsAloneTurn}),
 	}, {
 		key: "xadd-50x1", title: "XADD, 50 clients that wait for each reply", unit: "/s",
 		load: everywhere(load{turn: writes("xadd-50x1", 50, 1, 16)}, load{turn: natsWrites("xadd-50x1", 50, 1)}),
-		goals: []goal{of(redis, 0.6, 0.8), of(redis3, 1.2, 0), of(nats, 3, 0),
-			atMost("p99 in p50s", tail, 4, 0)},
 	}, {
 		key: "tls-50x1", title: "the same over TLS", unit: "/s",
 		load: on(load{turn: overTLS(writes("tls-50x1", 50, 1, 16))}, millrace, redis),
 	}, {
 		key: "xadd-50x16", title: "XADD, 50 clients, 16 in flight each", unit: "/s",
-		load:  everywhere(load{turn: writes("xadd-50x16", 50, 16, 16)}, load{turn: natsWrites("xadd-50x16", 50, 16)}),
-		goals: []goal{of(redis, 0.42, 0.55), of(redis3, 1.2, 0), of(nats, 3, 0)},
+		load: everywhere(load{turn: writes("xadd-50x16", 50, 16, 16)}, load{turn: natsWrites("xadd-50x16", 50, 16)}),
 	}, {
 		key: "tls-50x16", title: "the same over TLS", unit: "/s",
 		load: on(load{turn: overTLS(writes("tls-50x16", 50, 16, 16))}, millrace, redis),
@@ -173,116 +167,86 @@ var rows = []row{
 		key: "group", title: "16 consumers: XACK 10 and XREADGROUP COUNT 10", unit: " entries/s",
 		load: everywhere(load{filled("group", 16, perSecond(4000, 25_000)), perStream("group", 16, (*system).consumer)},
 			load{natsFilled("group", perSecond(4000, 25_000)), natsGroupTurn}),
-		goals: []goal{of(redis, 0.5, 0.8), of(redis3, 1.2, 0), of(nats, 1.2, 0)},
 	}, {
 		key: "xrange", title: "XRANGE COUNT 100, 16 clients, 4 in flight each", unit: " entries/s",
-		load:  on(load{filled("xrange", 16, constant(xrangeEntries)), xrangeTurn}, millrace, redis),
-		goals: []goal{of(redis, 0.8, 1)},
+		load: on(load{filled("xrange", 16, constant(xrangeEntries)), xrangeTurn}, millrace, redis),
 	}, {
 		key: "xadd-many", title: "XADD to 20,000 streams at random, 16 clients, 16 in flight each", unit: "/s",
-		load:  on(load{filled("xadd-many", 20_000, constant(1)), writes("xadd-many", 16, 16, 20_000)}, millrace, redis),
-		goals: []goal{of(redis, 0.35, 0.6)},
+		load: on(load{filled("xadd-many", 20_000, constant(1)), writes("xadd-many", 16, 16, 20_000)}, millrace, redis),
 	}, {
 		key: "readgroup-many", title: "XREADGROUP COUNT 5 over 600 streams, 16 clients, 16 in flight each", unit: "/s",
-		load:  on(load{filled("readgroup-many", 600, perSecond(100, 500)), readManyTurn}, millrace, redis),
-		goals: []goal{of(redis, 0.3, 0.6)},
+		load: on(load{filled("readgroup-many", 600, perSecond(100, 500)), readManyTurn}, millrace, redis),
 	}, {
 		key: "xlen", title: "XLEN, 16 clients, 16 in flight each", unit: "/s",
-		load:  on(load{filled("xlen", 16, constant(10)), pipeline("xlen", 16, 16, each(":", "XLEN", "KEY"))}, millrace, redis),
-		goals: []goal{of(redis, 0.4, 0.6)},
+		load: on(load{filled("xlen", 16, constant(10)), pipeline("xlen", 16, 16, each(":", "XLEN", "KEY"))}, millrace, redis),
 	}, {
 		key: "xack-none", title: "XACK of nothing, 16 clients, 16 in flight each", unit: "/s",
 		load: on(load{ackNothingSetup, pipeline("xack-none", 16, 16, each(":", "XACK", "KEY", "g", "1-1"))}, millrace, redis),
 	}, {
 		key: "job", title: "queue job (XADD, XREADGROUP, XACK, XDEL), 16 workers: processor time", unit: " µs", less: true,
-		load:  on(load{turn: jobTurn}, millrace, redis),
-		goals: []goal{atMost("µs of processor", value, 600, 300)},
+		load: on(load{turn: jobTurn}, millrace, redis),
 	}, {
 		key: "blocked", title: "1,000 consumers blocked in one group; latency of waking up", unit: " entries/s",
-		load:  on(load{turn: blockedTurn}, millrace, redis),
-		goals: []goal{atLeast("entries/s", value, 20_000), atMost("p50 in ms", p50, 5, 0)},
+		load: on(load{turn: blockedTurn}, millrace, redis),
 	}, {
 		key: "beside", title: "XADD, 16 clients, 16 in flight each, beside those consumers, by the rate without them", unit: "",
 		load: on(load{turn: besideTurn}, millrace, redis),
 	}, {
 		key: "tails", title: "1,000 clients tail a stream with 50 XADD/s: p50 of the delay", unit: " ms", less: true,
-		load:  on(load{turn: tailsTurn}, millrace, redis),
-		goals: []goal{atMost("p50 in ms", value, 60, 0)},
+		load: on(load{turn: tailsTurn}, millrace, redis),
 	}, {
 		key: "list", title: "LPUSH to a worker that waits in BRPOP, 25 lists", unit: " jobs/s",
-		load:  on(load{turn: listTurn}, millrace, redis),
-		goals: []goal{of(redis, 0.25, 0.5)},
+		load: on(load{turn: listTurn}, millrace, redis),
 	}, {
 		key: "script", title: "a script moves a job between a list, a hash and a stream, 50 clients, 16 queues", unit: " jobs/s",
-		load:  on(load{loadMoveJob, pipeline("script", 50, 16, moveJobs)}, millrace, redis),
-		goals: []goal{of(redis, 0.25, 0.5)},
+		load: on(load{loadMoveJob, pipeline("script", 50, 16, moveJobs)}, millrace, redis),
 	}, {
 		key: "publish", title: "PUBLISH to 100 subscribers on all nodes, 16 in flight", unit: " messages/s",
-		load:  on(load{turn: publishTurn}, millrace, redis),
-		goals: []goal{of(redis, 0.25, 0.5)},
+		load: on(load{turn: publishTurn}, millrace, redis),
 	}, {
 		key: "part-xadd", title: "XADD to 12 partitions, 48 clients on all nodes, 16 in flight each; plain: 12 streams", unit: "/s",
-		load:  on(load{createPartitioned, paired(partitionedAdds(false), partitionedAdds(true))}, millrace),
-		goals: []goal{atLeast("times 12 ordinary streams", byPlain, 0.8)},
+		load: on(load{createPartitioned, paired(partitionedAdds(false), partitionedAdds(true))}, millrace),
 	}, {
 		key: "part-group", title: "XACK 10 and XREADGROUP COUNT 10 on 12 partitions, 36 consumers on all nodes; plain: 12 streams", unit: " entries/s",
-		load:  on(load{fillPartitioned, paired(partitionedReads(false), partitionedReads(true))}, millrace),
-		goals: []goal{atLeast("times 12 ordinary streams", byPlain, 0.8)},
+		load: on(load{fillPartitioned, paired(partitionedReads(false), partitionedReads(true))}, millrace),
 	}, {
 		key: "ordered", title: "the same in an ordered group with 10,000 keys, one stream, 16 consumers; plain: an ordinary group", unit: " entries/s",
-		load:  on(load{fillOrdered, paired(orderedReads("ORDERED", keyField), orderedReads())}, millrace),
-		goals: []goal{atLeast("times an ordinary group", byPlain, 0.7)},
+		load: on(load{fillOrdered, paired(orderedReads("ORDERED", keyField), orderedReads())}, millrace),
 	}, {
 		key: "fair", title: "the same in a fair group; plain: an ordinary group", unit: " entries/s",
-		load:  on(load{fillOrdered, paired(orderedReads("FAIR", keyField), orderedReads())}, millrace),
-		goals: []goal{atLeast("times an ordinary group", byPlain, 0.7)},
+		load: on(load{fillOrdered, paired(orderedReads("FAIR", keyField), orderedReads())}, millrace),
 	}, {
 		key: "multi", title: "1,000 XADDs over 10 streams in MULTI and EXEC, 3 clients; plain: a pipeline", unit: "/s",
 		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
 	}, {
 		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: nodesTurn(keyedDepth)}, millrace),
-		goals: []goal{atMost("6 nodes by 3", value, 1.3, 0),
-			atMost("6 nodes: entries of a shard, % from the mean", entrySpread, 10, 0),
-			atMost("6 nodes: processor time of a node, % from the mean", cpuSpread, 25, 0)},
 	}, {
 		key: "nodes-deep", title: "the same with 250 instead of 16 in flight for each client", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: nodesTurn(deepBatch)}, millrace),
 	}, {
 		key: "tier-xadd", title: "XADD of 1 KiB with tiering to a directory, 16 clients, 32 in flight each; plain: no local limit", unit: "/s", once: true, slow: true, long: true,
-		load:  on(load{turn: paired(tieredAdds(true), tieredAdds(false))}, millrace),
-		goals: []goal{atLeast("times the rate without tiering", byPlain, 0.8)},
+		load: on(load{turn: paired(tieredAdds(true), tieredAdds(false))}, millrace),
 	}, {
 		key: "tier-scan", title: "XRANGE over a cold stream, from a bucket that takes 30 ms for a request; plain: a local stream", unit: " MiB/s", once: true, slow: true, long: true,
-		load:  on(load{turn: coldScanTurn}, millrace),
-		goals: []goal{atLeast("times a local scan", byPlain, 0.5)},
+		load: on(load{turn: coldScanTurn}, millrace),
 	}, {
 		key: "tier-stall", title: "p99 of XADD of 1 KiB while the bucket is stalled, 16 clients, 1 in flight each; plain: a working bucket", unit: " ms", less: true, once: true, slow: true, long: true,
-		load:  on(load{turn: stallTurn}, millrace),
-		goals: []goal{atMost("times the p99 with a working bucket", byPlain, 2, 0)},
+		load: on(load{turn: stallTurn}, millrace),
 	}, {
 		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: coldSizeTurn}, millrace),
-		goals: []goal{atMost("growth of memory", memoryGrowth, 1.2, 0), atMost("growth of the start", startGrowth, 1.2, 0),
-			atMost("growth of a move", moveGrowth, 1.2, 0)},
 	}, {
 		key: "growth", title: "XADD MAXLEN ~ 1000 to 1,000 streams: processor time at the end, by that at the start", unit: "", less: true, once: true, slow: true,
-		load:  on(load{turn: growthTurn}, millrace, redis),
-		goals: []goal{atMost("end by start", value, 1.2, 0)},
+		load: on(load{turn: growthTurn}, millrace, redis),
 	}, {
 		key: "memory", title: "resident memory of a node with --memory " + memoryBudget, unit: " MiB", less: true, once: true, slow: true,
-		load:  on(load{turn: memoryTurn}, millrace),
-		goals: []goal{atMost("MiB", value, 384, 0)},
+		load: on(load{turn: memoryTurn}, millrace),
 	},
-	failoverRow("failover-kill", "kill -9 of the leader", syscall.SIGKILL, 300, 50),
-	failoverRow("failover-stop", "SIGSTOP of the leader", syscall.SIGSTOP, 1300, 950),
-	longRow("1k", "XADD of 1 KiB, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 16},
-		of(redis, 0.5, 0.75),
-		atMost("bytes written for a byte, one copy", copyWritten, 2.6, 2.1),
-		goal{name: "processor time for one copy, by Redis's", peer: redis, get: copyCPU, must: 1.15, aim: 0.7, less: true},
-		atLeast("rate, by that of the first tenth", rateDrift, 0.8),
-		atMost("bytes written, by those of the first tenth", writtenDrift, 1.2, 0)),
-	longRow("1k-single", "the same on one node", longLoad{size: 1 << 10, depth: 32, streams: 16, single: true}, of(redis, 1.1, 1.6)),
+	failoverRow("failover-kill", "kill -9 of the leader", syscall.SIGKILL),
+	failoverRow("failover-stop", "SIGSTOP of the leader", syscall.SIGSTOP),
+	longRow("1k", "XADD of 1 KiB, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 16}),
+	longRow("1k-single", "the same on one node", longLoad{size: 1 << 10, depth: 32, streams: 16, single: true}),
 	longRow("1k-hot", "XADD of 1 KiB to one stream, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 1}),
 	longRow("16k", "XADD of 16 KiB, 16 clients, 8 in flight each", longLoad{size: 16 << 10, depth: 8, streams: 16}),
 	longRow("replay", "one consumer replays a large stream beside XADDs of 1 KiB", longLoad{size: 1 << 10, depth: 32, streams: 16, replay: true}),

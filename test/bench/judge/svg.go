@@ -29,7 +29,6 @@ text { font: 13px system-ui, "DejaVu Sans", sans-serif; fill: #24292f }
 .bar { fill: #a8b3bf }
 .millrace { fill: #0969da }
 .one { stroke: #8c959f; stroke-dasharray: 3 3 }
-.must { stroke: #cf222e; stroke-width: 2 }
 @media (prefers-color-scheme: dark) {
   text { fill: #e6edf3 }
   .small { fill: #9198a1 }
@@ -37,7 +36,6 @@ text { font: 13px system-ui, "DejaVu Sans", sans-serif; fill: #24292f }
   .bar { fill: #57606a }
   .millrace { fill: #4493f8 }
   .one { stroke: #6e7681 }
-  .must { stroke: #ff7b72 }
 }`
 
 // picture draws the rows that Redis with one copy has run. A bar tells how good a system is
@@ -50,7 +48,7 @@ func (r *result) picture() string {
 	}
 	text("head", 16, 28, "Millrace beside its peers: longer bars are better")
 	text("small", 16, 46, r.Machine.String())
-	text("small", 16, 62, "Dashed: Redis with one copy. Red: what Millrace must reach beside it.")
+	text("small", 16, 62, "Dashed: Redis with one copy.")
 	for _, m := range r.Rows {
 		base, ok := m.Medians[redis]
 		if !ok || base.Value == 0 {
@@ -78,20 +76,10 @@ func (r *result) picture() string {
 			text("", svgValue, y+12, fmt.Sprintf("%s%s (%s ×)", number(got.Value), m.Unit, number(ratio)))
 			y += svgBar + svgGap
 		}
-		mark(&body, "one", 1, top, y)
-		for _, g := range m.row.goals {
-			if g.peer == redis && g.get == nil {
-				mark(&body, "must", g.must, top, top+svgBar)
-			}
-		}
+		x := svgLabel + int(svgScale)
+		fmt.Fprintf(&body, "<line class=\"one\" x1=\"%d\" x2=\"%d\" y1=\"%d\" y2=\"%d\"/>\n", x, x, top-2, y)
 		y += 8
 	}
 	return fmt.Sprintf("<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\" viewBox=\"0 0 %d %d\">\n<style>%s\n</style>\n<rect class=\"page\" width=\"100%%\" height=\"100%%\"/>\n%s</svg>\n",
 		svgWidth, y+12, svgWidth, y+12, svgStyle, body.String())
-}
-
-// mark draws a vertical line at a ratio to Redis with one copy.
-func mark(b *strings.Builder, class string, ratio float64, top, bottom int) {
-	x := svgLabel + int(svgScale*ratio)
-	fmt.Fprintf(b, "<line class=%q x1=\"%d\" x2=\"%d\" y1=\"%d\" y2=\"%d\"/>\n", class, x, x, top-2, bottom)
 }

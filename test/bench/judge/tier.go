@@ -255,6 +255,24 @@ func memoryGrowth(s sample) float64 { return quotient(s.Cold[1].MemoryMiB, s.Col
 func startGrowth(s sample) float64  { return quotient(s.Cold[1].StartMS, s.Cold[0].StartMS) }
 func moveGrowth(s sample) float64   { return quotient(s.Cold[1].MoveMS, s.Cold[0].MoveMS) }
 
+// coldTable shows the costs behind the result of row tier-size. It is empty if that row was not measured.
+func (r *result) coldTable() string {
+	t := [][]string{{"cold, MiB", "memory after a start, MiB", "start, ms", "move of a replica, ms"}}
+	for _, m := range r.Rows {
+		s := m.Medians[millrace]
+		for _, c := range s.Cold {
+			t = append(t, []string{number(c.ColdMiB), number(c.MemoryMiB), number(c.StartMS), number(c.MoveMS)})
+		}
+		if len(s.Cold) > 0 {
+			t = append(t, []string{"ratio", number(memoryGrowth(s)), number(startGrowth(s)), number(moveGrowth(s))})
+		}
+	}
+	if len(t) == 1 {
+		return ""
+	}
+	return "\n## The costs of a node with cold data\n\n" + markdown(t)
+}
+
 // coldSizeTurn measures one shard on four nodes with some cold data, and with ten times as much. The result is the
 // greatest growth of a cost. The logs are short, so that a new replica needs a snapshot in both cases.
 func coldSizeTurn(ctx context.Context, b *bench, like *system) (got sample, err error) {
