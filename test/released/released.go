@@ -8,7 +8,7 @@
 //	json OUTPUT .PATH TYPE
 //	metric NAME TYPE LABEL…
 //
-// A line never changes. If the next release has already taken it away, it begins with "#", and CHANGELOG.md has an upgrade note.
+// A line never changes. If the next release has already taken it away, it begins with "#", and docs/reference/changes.md names its replacement.
 package released
 
 import (
