@@ -1,6 +1,9 @@
 package cluster
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // A converted queue works off its origin, with a dead letter and a delayed entry from before. Then the origin disappears, and no count changes.
 func TestConvertedQueueLosesItsOrigin(t *testing.T) {
@@ -30,4 +33,24 @@ func TestConvertedQueueLosesItsOrigin(t *testing.T) {
 		XINFO GROUPS KEY => name,workers,.*,entries-read,3,lag,0
 		XINFO GROUPS KEY POLICY => .*,dead-letters,2,.*
 		XDEL KEY 1-1 => 0`)
+}
+
+// At the backup, the origin has borrowed two of four places. In the restored cluster, the partitions get these places when
+// the origin is done with them, and no earlier.
+func TestBackupKeepsTheLoanOfAnOrigin(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const deliversOne = "until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\\d]+,k,[ad]\n"
+	const isAtLimit = `XREADGROUP GROUP workers bob BLOCK 500 STREAMS KEY > => ()
+		XPENDING KEY workers => 4,.*
+`
+	source := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}})
+	mustPlay(t, source.Nodes[0], "{q}", `XGROUP CREATE KEY workers 0 MKSTREAM MAX-PENDING 4
+		XADD KEY 1-1 k a
+		XADD KEY 1-2 k d
+		XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-1,k,a,1-2,k,d
+		XPART CONVERT KEY 2 BY k
+`+strings.Repeat("XADD KEY * k a\nXADD KEY * k d\n", 3)+deliversOne)
+	restored, _ := byBackup(t, source)
+	mustPlay(t, restored, "{q}", deliversOne+isAtLimit+"XACK KEY workers 1-1 1-2 => 2\n"+deliversOne+deliversOne+isAtLimit)
 }
