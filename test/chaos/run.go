@@ -213,6 +213,10 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	}
 	load.Keyed = took
 	load.Limits = took
+	load.Trimmed = took
+	if load.Recorded == 0 {
+		load.Queue = took
+	}
 	load.Lists = true
 	load.Scripts = true
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)

@@ -51,12 +51,19 @@ const (
 	SawMaxPendingParts Sight = "R2 times that MAX-PENDING was reached, partitioned stream"
 	SawKeyPending      Sight = "R2 times that KEY-PENDING was reached, ordinary stream"
 	SawKeyPendingParts Sight = "R2 times that KEY-PENDING was reached, partitioned stream"
+
+	SawDelayed    Sight = "D1 delayed entries found at rest"
+	SawHandedOver Sight = "D1 delayed entries that were handed to another partition"
+	SawLetter     Sight = "D2 dead letters, partitioned stream"
+	SawDone       Sight = "D2 entries whose XACK answered 1"
+	SawTrimmed    Sight = "D3 entries trimmed, partitioned stream"
 )
 
 var sights = []Sight{
 	SawWrite, SawRepeat, SawPipelined, SawScale, SawMove, SawRead, SawEnd, SawOrdered, SawOrderedParts, SawRedelivery,
 	SawPlain, SawLag, SawWhole, SawUnknown, SawRefused, SawReceipt, SawRestored, SawWithoutIntents,
 	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts,
+	SawDelayed, SawHandedOver, SawLetter, SawDone, SawTrimmed,
 }
 
 // Tally counts the sights of all eras. The zero value is ready, and safe for concurrent use.

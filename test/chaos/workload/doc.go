@@ -10,6 +10,9 @@
 //
 // The clients of limits.go work in groups with RATE, MAX-PENDING and KEY-PENDING. They tell a keyed.Limited.
 //
+// The clients of queue.go delay entries and let some become dead letters, and those of trimmed.go trim a stream. Both streams are
+// converted and scaled meanwhile. They tell a keyed.Queue and a keyed.Trimmed.
+//
 // The clients of lists.go push to lists and a sorted set, and take the elements with blocking pops. They tell a check.Queue.
 //
 // If the nodes have a bucket, the clients of tiered.go read, consume, delete and trim cold entries.

@@ -62,6 +62,11 @@ type Load struct {
 	Hurried bool
 	// Limits is the time over which a stream with limited groups is converted and scaled. With 0, the era has none of the clients of limits.go.
 	Limits time.Duration
+	// Queue is the same for a stream with delayed entries and dead letters (queue.go). It must be 0 with Recorded: after a fault
+	// so many entries may be due that a _DUE leaves work undone, and the replay assumes that none does.
+	Queue time.Duration
+	// Trimmed is the same for a stream that is trimmed (trimmed.go).
+	Trimmed time.Duration
 	// Lists adds the clients of lists.go, with blocking pops.
 	Lists bool
 	// Scripts adds a client for each shard that moves tokens with a script.
@@ -82,12 +87,14 @@ type Era struct {
 	trims   []*check.Stream // for trim and lag
 	pairs   []*check.Stream // one in each shard, for twins
 
-	recorded *Recorded   // nil: no history is recorded
-	keyed    *keyedLoad  // nil: see Load.Keyed
-	limits   *limitLoad  // nil: see Load.Limits
-	lists    *listLoad   // nil: see Load.Lists
-	tiered   *tieredLoad // nil: see Env.Tier
-	scripts  *scriptLoad // nil: see Load.Scripts
+	recorded *Recorded    // nil: no history is recorded
+	keyed    *keyedLoad   // nil: see Load.Keyed
+	limits   *limitLoad   // nil: see Load.Limits
+	queue    *queueLoad   // nil: see Load.Queue
+	trimmed  *trimmedLoad // nil: see Load.Trimmed
+	lists    *listLoad    // nil: see Load.Lists
+	tiered   *tieredLoad  // nil: see Env.Tier
+	scripts  *scriptLoad  // nil: see Load.Scripts
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -142,6 +149,18 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	if load.Limits > 0 {
 		var err error
 		if e.limits, err = e.newLimitLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if load.Queue > 0 {
+		var err error
+		if e.queue, err = e.newQueueLoad(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if load.Trimmed > 0 {
+		var err error
+		if e.trimmed, err = e.newTrimmedLoad(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -268,6 +287,12 @@ func (e *Era) run() {
 	if e.limits != nil {
 		e.limits.run(writer, reader)
 	}
+	if e.queue != nil {
+		e.queue.run(writer, reader)
+	}
+	if e.trimmed != nil {
+		e.trimmed.run(writer)
+	}
 }
 
 // Stop stops the writers and then the readers, and waits until their calls have ended.
@@ -332,6 +357,16 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	}
 	if e.limits != nil {
 		if err := e.limits.finish(); err != nil {
+			return err
+		}
+	}
+	if e.queue != nil {
+		if err := e.queue.finish(); err != nil {
+			return err
+		}
+	}
+	if e.trimmed != nil {
+		if err := e.trimmed.finish(); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// limitedPartitions is the number of partitions after the SCALE. Each has one key, so that each can use its whole share.
-	limitedPartitions = 4
 	// When a key has fewer than fewWaiting entries that RATE holds back, the producer fills all keys up to manyWaiting. So the
 	// limits are reached again and again, and yet a group soon passes the cut of a CONVERT or a SCALE.
 	fewWaiting, manyWaiting = 3, 9
@@ -87,7 +85,10 @@ func (e *Era) newLimitLoad(ctx context.Context) (*limitLoad, error) {
 
 // run starts the clients with the functions of Era.run.
 func (l *limitLoad) run(writer, reader func(func(context.Context, uint64))) {
-	writer(l.scale)
+	writer(func(ctx context.Context, id uint64) {
+		st := l.streams[0]
+		l.grow(ctx, id, st.name, l.load.Limits/3, func(int) { st.converted.Store(true) })
+	})
 	for _, st := range l.streams {
 		writer(func(ctx context.Context, id uint64) { l.refill(ctx, id, st) })
 		for _, g := range st.groups {
@@ -98,31 +99,12 @@ func (l *limitLoad) run(writer, reader func(func(context.Context, uint64))) {
 	}
 }
 
-// scale converts the first stream after a third of the era, and scales it after two thirds.
-func (l *limitLoad) scale(ctx context.Context, id uint64) {
-	s, st := l.env.session(id, int(id)), l.streams[0]
-	defer s.drop()
-	for _, change := range [][]string{
-		{"XPART", "CONVERT", st.name, strconv.Itoa(limitedPartitions / 2), "BY", keyField},
-		{"XPART", "SCALE", st.name, strconv.Itoa(limitedPartitions)},
-	} {
-		sleep(ctx, l.load.Limits/3)
-		r, err := l.ask(ctx, s, change...)
-		if r.isError() {
-			l.env.Book.Add("reply", "%v", err)
-		}
-		if err != nil {
-			return
-		}
-		st.converted.Store(true)
-	}
-}
-
 // refill is the producer of a stream. It repeats no XADD.
 func (l *limitLoad) refill(ctx context.Context, id uint64, st *limitedStream) {
 	s := l.env.session(id, int(id))
 	defer s.drop()
-	keys, slowest := keyed.SpreadKeys(limitedPartitions), st.groups[0]
+	// Each partition has one key after the SCALE, so that each can use its whole share.
+	keys, slowest := keyed.SpreadKeys(slices.Max(smallSizes)), st.groups[0]
 	for c := s.get(ctx); c != nil; c = s.get(ctx) {
 		var burst []string
 		if slices.ContainsFunc(keys, func(key string) bool { return slowest.Waiting(key) < fewWaiting }) {

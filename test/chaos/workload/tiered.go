@@ -65,6 +65,9 @@ func (e *Era) newTieredLoad(ctx context.Context) (*tieredLoad, error) {
 			setup = append(setup, []string{"XCFGSET", name, "LOCAL-MAXAGE", millis(keyedLocalAge)})
 		}
 	}
+	if e.trimmed != nil {
+		setup = append(setup, []string{"XCFGSET", e.trimmed.name, "LOCAL-MAXAGE", millis(keyedLocalAge)})
+	}
 	s := e.env.session(10, e.number)
 	defer s.drop()
 	for _, words := range setup {
