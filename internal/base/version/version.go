@@ -17,7 +17,7 @@ import (
 // -buildvcs=false.
 const Unknown = "unknown"
 
-// file is the version of this source, such as "0.2.0" for a release, and "0.3.0-dev" on the way to the next one.
+// file is the version of this source, such as "1.0.0" for a release, and "1.1.0-dev" on the way to the next one.
 //
 //go:embed VERSION
 var file string
@@ -28,9 +28,9 @@ var release string
 
 // Info describes a build.
 type Info struct {
-	// Version is the release, such as "0.2.0". Between releases it ends with the commit, if that is known, as in
-	// "0.3.0-dev+02a7af5910fe", so that an upgrade can tell two such builds apart. ".dirty" follows if files
-	// differed from the commit.
+	// Version is the release, such as "1.0.0". A build that is not of the release's tag adds its commit, if that
+	// is known, as in "1.0.0+02a7af5910fe", so that an upgrade can tell two such builds apart. ".dirty" follows
+	// if files differed from the commit.
 	Version string `json:"version"`
 	// Commit is the full hash of the git commit, or Unknown.
 	Commit string `json:"commit"`
@@ -73,7 +73,9 @@ func from(version string, b *debug.BuildInfo) Info {
 			i.CommitTime = s.Value
 		}
 	}
-	if unreleased := strings.Contains(version, "-"); unreleased && i.Commit != Unknown {
+	// The go command gives the main module the commit's tag as its version, with "+dirty" if files differed.
+	tagged := b.Main.Version == "v"+version
+	if !tagged && i.Commit != Unknown {
 		i.Version += fmt.Sprintf("+%.12s", i.Commit)
 		if i.Dirty {
 			i.Version += ".dirty"

@@ -8,9 +8,10 @@ import (
 
 func TestFrom(t *testing.T) {
 	const commit = "02a7af5910fe4c1d"
-	stamped := func(modified string) *debug.BuildInfo {
+	const untagged = "v0.2.1-0.20261201025700-02a7af5910fe"
+	stamped := func(module, modified string) *debug.BuildInfo {
 		return &debug.BuildInfo{
-			Main: debug.Module{Version: "v0.0.0-20261201025700-02a7af5910fe"},
+			Main: debug.Module{Version: module},
 			Settings: []debug.BuildSetting{
 				{Key: "-trimpath", Value: "true"},
 				{Key: "vcs.revision", Value: commit},
@@ -27,9 +28,11 @@ func TestFrom(t *testing.T) {
 	}{
 		{"no build information", "0.3.0-dev", nil, "0.3.0-dev", "unknown", "", false},
 		{"outside git", "0.2.0", &debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, "0.2.0", "unknown", "", false},
-		{"a release without its tag", "0.2.0", stamped("false"), "0.2.0", commit, "2026-12-01T02:57:00Z", false},
-		{"between releases", "0.3.0-dev", stamped("false"), "0.3.0-dev+02a7af5910fe", commit, "2026-12-01T02:57:00Z", false},
-		{"a changed tree", "0.3.0-dev", stamped("true"), "0.3.0-dev+02a7af5910fe.dirty", commit + "-dirty", "2026-12-01T02:57:00Z", true},
+		{"a release", "0.2.0", stamped("v0.2.0", "false"), "0.2.0", commit, "2026-12-01T02:57:00Z", false},
+		{"a changed release", "0.2.0", stamped("v0.2.0+dirty", "true"), "0.2.0+02a7af5910fe.dirty", commit + "-dirty", "2026-12-01T02:57:00Z", true},
+		{"a commit after a release", "0.2.0", stamped(untagged, "false"), "0.2.0+02a7af5910fe", commit, "2026-12-01T02:57:00Z", false},
+		{"between releases", "0.3.0-dev", stamped(untagged, "false"), "0.3.0-dev+02a7af5910fe", commit, "2026-12-01T02:57:00Z", false},
+		{"a changed tree", "0.3.0-dev", stamped(untagged+"+dirty", "true"), "0.3.0-dev+02a7af5910fe.dirty", commit + "-dirty", "2026-12-01T02:57:00Z", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := from(tc.file, tc.build)
