@@ -14,7 +14,7 @@ RELEASE ?= 438e5a5 358a160
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 GOVULNCHECK   = v1.9.0
 CYCLONEDX     = v1.10.0
-GORELEASER   ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
+NFPM          = v2.45.2
 APIDIFF       = v0.0.0-20261211212107-2c960c75c82f
 BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
 
@@ -249,7 +249,12 @@ dump-demo: build ## Write a few entries and print the data directory
 
 ##@ Images, packages and releases
 
-IMAGE = $(GO) run -C deploy/image . -version $(shell cat internal/base/version/VERSION) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
+# Only make release gives its files the plain version. A snapshot, such as 1.0.0-snapshot.g02a7af59, sorts below it.
+VERSION  = $(shell cat internal/base/version/VERSION)
+SNAPSHOT = $(firstword $(subst -, ,$(VERSION)))-snapshot$(addprefix .g,$(shell git rev-parse --short HEAD 2>/dev/null))
+
+DIST  = NFPM=$(NFPM) CYCLONEDX=$(CYCLONEDX) VCS=$(VCS) ./tools/release.sh
+IMAGE = $(GO) run -C deploy/image . -version $(SNAPSHOT) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
 
 image: ## Build the image millrace:dev for this processor, and load it into Docker; pulls no other image
 	GOOS=linux $(GO) build -buildvcs=$(VCS) -o bin/image/millrace ./cmd/millrace
@@ -287,8 +292,8 @@ unit-check: ## Let systemd-analyze judge the unit of systemd
 uninstall: ## Remove the program from PREFIX/bin; data stays
 	rm -f "$(BINDIR)/millrace"
 
-packages: ## Write archives, .deb, .rpm and the image of this tree to bin/dist, as a snapshot
-	GORELEASER="$(GORELEASER)" CYCLONEDX=$(CYCLONEDX) ./tools/release.sh --snapshot
+packages: ## Write a .deb, an .rpm and an archive for this processor to bin/dist (FULL=1: all files of a release)
+	$(DIST) $(SNAPSHOT) $(if $(FULL),all)
 
 packages-test: ## Install, run, upgrade and purge the packages in bin/dist, in a container with systemd; needs root
 	$(GO) test ./test/packages -count=1 -v -timeout 30m -run 'TestUnit|TestDist' -systemd -dist $(CURDIR)/bin/dist $(ARGS)
@@ -297,7 +302,8 @@ release-notes: ## Print the notes of the release; fails without a clean tree, th
 	@./tools/release-notes.sh
 
 release: release-notes test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing
-	GORELEASER="$(GORELEASER)" CYCLONEDX=$(CYCLONEDX) ./tools/release.sh
+	$(DIST) $(VERSION) all
+	./tools/release-notes.sh >bin/dist/NOTES.md
 
 include test/drills.mk
 

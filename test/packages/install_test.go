@@ -47,7 +47,9 @@ func TestDistDeb(t *testing.T) {
 
 // TestDistRPM runs rpm on Debian, where it knows of no other packages.
 func TestDistRPM(t *testing.T) {
-	checkLife(boot(t), packageTool{install: `rpm -i --nodeps $FILE.rpm`, upgrade: `rpm --reinstall --nodeps $FILE.rpm`, remove: `rpm -e millrace`})
+	sh := boot(t)
+	sh.prints(`rpm -qp --qf '%{VERSION}' $FILE.rpm`, sh.run(`echo $FILE | cut -d_ -f2 | tr - '~'`))
+	checkLife(sh, packageTool{install: `rpm -i --nodeps $FILE.rpm`, upgrade: `rpm --reinstall --nodeps $FILE.rpm`, remove: `rpm -e millrace`})
 }
 
 // checkLife installs, starts, upgrades and removes the package, and finds the data with the next installation.

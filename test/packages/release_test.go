@@ -60,7 +60,7 @@ func distShell(t *testing.T) shell {
 		t.Skip("only with -dist: make packages-test")
 	}
 	sh := shell{t: t, dir: *dist}
-	built, err := sh.try(`sed 's/.*"version":"\([^"]*\)".*/\1/' metadata.json`)
+	built, err := sh.try(`ls millrace_*_linux_` + runtime.GOARCH + `.deb | cut -d_ -f2`)
 	if err != nil {
 		t.Fatalf("%s holds no release: run make packages", *dist)
 	}
@@ -68,21 +68,39 @@ func distShell(t *testing.T) shell {
 	return sh
 }
 
+// lacksModules prints each module of the unpacked binary that the file $LIST does not name.
+const lacksModules = `go version -m $DIR/millrace | awk '$1 == "dep" { print $2 "@" $3 }' | while read -r module; do
+		grep -qF "$module" $LIST || echo "$LIST lacks $module"
+	done`
+
+const unpack = `tar -xzf $FILE.tar.gz -C $DIR --strip-components 1; `
+
+// TestDistFiles checks the files that every make packages writes.
 func TestDistFiles(t *testing.T) {
 	sh := distShell(t)
-	want := []string{".oci.tar: OK"}
+	sh.run(`sha256sum -c checksums.txt`, runtime.GOARCH+".tar.gz: OK", runtime.GOARCH+".deb: OK", runtime.GOARCH+".rpm: OK")
+	sh.run(unpack + `cd $DIR; ls LICENSE man/millrace.1.gz completions/millrace.bash systemd/millrace.service`)
+	sh.run(`$DIR/millrace version -o json`, `"version": "`+sh.run(`echo $VERSION`)+`"`, `"max_level"`)
+	sh.prints(`LIST=$DIR/THIRD_PARTY_NOTICES; `+lacksModules, "")
+	sh.run(`dpkg-deb --fsys-tarfile $FILE.deb | tar -xO ./usr/bin/millrace | cmp - $DIR/millrace`)
+	// dpkg and rpm sort 1.0.0~snapshot below 1.0.0.
+	sh.prints(`dpkg-deb -f $FILE.deb Version`, sh.run(`echo $VERSION | tr - '~'`))
+}
+
+// TestDistFull checks the files that only make release and make packages FULL=1 write.
+func TestDistFull(t *testing.T) {
+	sh := distShell(t)
+	if _, err := sh.try(`[[ $VERSION = *-snapshot* && ! -e image-digest.txt ]]`); err == nil {
+		t.Skip("only after make packages FULL=1")
+	}
+	want := []string{".oci.tar: OK", "image-digest.txt: OK"}
 	for _, arch := range []string{"amd64", "arm64"} {
 		for _, extension := range []string{"tar.gz", "deb", "rpm", "cdx.json"} {
 			want = append(want, arch+"."+extension+": OK")
 		}
 	}
 	sh.run(`sha256sum -c checksums.txt`, want...)
-	sh.run(`tar -xzf $FILE.tar.gz -C $DIR --strip-components 1; cd $DIR; ls LICENSE man/millrace.1.gz completions/millrace.bash systemd/millrace.service`)
-	sh.run(`$DIR/millrace version -o json`, `"version": "`+sh.run(`echo $VERSION`)+`"`, `"max_level"`)
-	sh.prints(`go version -m $DIR/millrace | awk '$1 == "dep" { print $2 "@" $3 }' | while read -r module; do
-			grep -qF "$module" $FILE.cdx.json || echo "the SBOM lacks $module"
-			grep -qF "$module" $DIR/THIRD_PARTY_NOTICES || echo "the notices lack $module"
-		done`, "")
+	sh.prints(unpack+`LIST=$FILE.cdx.json; `+lacksModules, "")
 }
 
 func TestDistLintian(t *testing.T) {
