@@ -23,7 +23,7 @@ func boot(t *testing.T) shell {
 	host.cleanUp(`docker exec `+name+` journalctl -n 60 -u millrace`, `docker rm -f `+name)
 	// systemd needs SYS_ADMIN to mount control groups and to build the sandbox of a unit.
 	host.run(`docker run -d -t --name ` + name + ` --network none --cgroupns private --tmpfs /run --tmpfs /sys/fs/cgroup \
-		--cap-add SYS_ADMIN --cap-add SYS_NICE --security-opt seccomp=unconfined --security-opt apparmor=unconfined \
+		--cap-add SYS_ADMIN --security-opt seccomp=unconfined --security-opt apparmor=unconfined \
 		-e container=docker -e FILE=$FILE -v "$PWD:/dist:ro" -w /dist ` + debianImage + ` /lib/systemd/systemd`)
 	sh := shell{t: t, prefix: []string{"docker", "exec", name}}
 	sh.await(`systemctl is-system-running`)
@@ -116,7 +116,7 @@ func TestDistUnit(t *testing.T) {
 	sh.await(show("ActiveState,StatusText"), "ActiveState=active", "1 of 3 expected nodes")
 	sh.run(otherNodes)
 	sh.await(show("StatusText"), "serving clients")
-	sh.run(`cat /proc/$(`+show("MainPID --value")+`)/status`, "Seccomp:\t2", "NoNewPrivs:\t1", "CapEff:\t0000000000800000")
+	sh.run(`cat /proc/$(`+show("MainPID --value")+`)/status`, "Seccomp:\t2", "NoNewPrivs:\t1", "CapEff:\t0000000000000000")
 
 	// No work of the node needs a call that the filter forbids.
 	sh.run(`millrace status --wait` + login)
