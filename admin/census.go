@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"millrace/internal/format/overdue"
 )
 
 // Stream is a row of MILLRACE STREAMS.
@@ -30,14 +32,6 @@ type Stream struct {
 	Uncounted  int32 `json:"uncounted_partitions,omitempty"`
 	// RateUnknown says that Rate is 0 only because there was no earlier count.
 	RateUnknown bool `json:"rate_unknown,omitempty"`
-}
-
-// RateText returns the rate for people to read.
-func (s *Stream) RateText() string {
-	if s.RateUnknown {
-		return "unknown"
-	}
-	return Rate(s.Rate)
 }
 
 // LocalBytes returns the part of Bytes that is on the nodes' disks.
@@ -122,18 +116,12 @@ type Listing[T any] struct {
 	Missing []uint32 `json:"missing"` // shards without a leader, or whose new leader still counts
 }
 
-// MaxFigureAgeMS is the age above which the figures of a shard count as old.
-const MaxFigureAgeMS = 10_000
-
-// Whole reports whether all shards have answered, so that an empty l means that nothing matches.
-func (l *Listing[T]) Whole() bool { return len(l.Missing) == 0 }
-
 // Gaps returns a sentence about the rows or partitions that l lacks, or about old figures, or "".
 func (l *Listing[T]) Gaps() string {
 	switch {
 	case len(l.Missing) > 0:
 		return fmt.Sprintf("%d of %d shards answered. These have no leader, or are still being counted: %v.", len(l.Shards), len(l.Shards)+len(l.Missing), l.Missing)
-	case l.AgeMS > MaxFigureAgeMS:
+	case l.AgeMS > overdue.AfterMS:
 		return "Some of these figures are " + Age(l.AgeMS) + " old."
 	case l.LeftOut > 0:
 		return "This list leaves out " + Counted(l.LeftOut, "row") + ": the quietest if memory is short, and those with names above 1 KiB."

@@ -65,14 +65,8 @@ func (p *Partitioning) WithOrigin() []Partition {
 
 // Partitioned reports whether key is a partitioned stream. It is false if the node does not tell, as for a user without XINFO.
 func (c *Conn) Partitioned(key string) bool {
-	_, partitioned := c.Cut(key)
-	return partitioned
-}
-
-// Cut is Partitioned, and also returns Partitioning.Cut.
-func (c *Conn) Cut(key string) (cut string, partitioned bool) {
 	policy, _ := c.Do("XINFO", "STREAM", key, "POLICY")
-	return string(Field(policy, "origin-cut").Str), Field(policy, "partitions").Int > 0
+	return Field(policy, "partitions").Int > 0
 }
 
 // Facts describes the partitioning line by line. There is no line if p is nil.

@@ -38,25 +38,6 @@ type Queue struct {
 	TrendSeconds int       `json:"trend_seconds,omitempty"`
 }
 
-// OldestText returns the wait of the oldest element for people to read, or "-" if no element waits.
-func (q *Queue) OldestText() string {
-	switch {
-	case q.OldestMS == Unknown:
-		return "unknown"
-	case q.OldestMS == 0:
-		return "-"
-	}
-	return Age(q.OldestMS)
-}
-
-// RateText is Rate for a figure that may be Unknown.
-func RateText(perSecond float64) string {
-	if perSecond == Unknown {
-		return "unknown"
-	}
-	return Rate(perSecond)
-}
-
 // Queues runs MILLRACE QUEUES. It lists the queues of q.DB, or of all databases, whichever one is selected.
 // q.Match is a pattern for names without their database, and q.Sort is name, depth, in, out, waiting, leases or age.
 func (c *Conn) Queues(q Query) (l Listing[Queue], err error) {

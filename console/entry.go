@@ -172,7 +172,7 @@ func entryPage(v *view) error {
 	}
 	row := rowOf(&found[0], pageValues)
 	row.Open, row.Tools = true, append([]link{downloadLink(key, row.ID)}, v.offer(args{"key": key, "id": row.ID}, "delete-entry")...)
-	column := newPartitionColumn(v.conn.Cut(key))
+	column := readPartitionColumn(v.conn, key)
 	row.Cells = column.cells(&found[0])
 	v.add(&section{ID: "entry", Head: column.head(), Entries: []*entryRow{row}})
 	return nil

@@ -10,7 +10,9 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/job"
+	"millrace/internal/format/overdue"
 	"millrace/internal/lang/glob"
+	"millrace/internal/tool/figures"
 )
 
 // keyPage shows a key of any type. Lists and sorted sets have addresses of their own, which still work when they are empty.
@@ -74,9 +76,9 @@ func (v *view) figures(k *key) {
 			q.OldestMS = 0 // the census may be some seconds behind
 		}
 		s.Facts = append(s.Facts, []admin.Fact{
-			{Label: "Oldest has waited", Value: q.OldestText()},
-			{Label: "Added a second", Value: admin.RateText(q.InRate)},
-			{Label: "Taken a second", Value: admin.RateText(q.OutRate)},
+			{Label: "Oldest has waited", Value: figures.OldestWait(q)},
+			{Label: "Added a second", Value: figures.QueueRate(q.InRate)},
+			{Label: "Taken a second", Value: figures.QueueRate(q.OutRate)},
 			{Label: "Waiting workers", Value: countText(q.Waiting)},
 			{Label: "Leases", Value: countText(q.Leases)},
 		}...)
@@ -93,7 +95,7 @@ func (v *view) queueOf(s *section, k *key) *admin.Queue {
 	}
 	l, err := v.conn.Queues(admin.Query{Match: glob.Narrow(k.name), DB: fmt.Sprint(k.db), Count: admin.MaxCount})
 	l.Rows = slices.DeleteFunc(l.Rows, func(q admin.Queue) bool { return string(q.Name) != k.name })
-	if !s.failed(err) && (len(l.Rows) == 0 || l.AgeMS > admin.MaxFigureAgeMS) {
+	if !s.failed(err) && (len(l.Rows) == 0 || l.AgeMS > overdue.AfterMS) {
 		s.warn(l.Gaps())
 	}
 	if len(l.Rows) == 0 {

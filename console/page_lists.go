@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 var matchInput = input{Name: "match", Label: "Part of a stream's name, or a pattern with *", Type: "search"}
@@ -62,7 +63,7 @@ func (s *section) sayAge(ms int64) {
 // lacks lets s say which rows a list lacks, or that it has failed with err. Then s does not claim that there is nothing.
 func lacks[T any](s *section, l *admin.Listing[T], err error) {
 	s.failed(err)
-	if s.warn(l.Gaps()); !l.Whole() || l.LeftOut > 0 {
+	if s.warn(l.Gaps()); len(l.Missing) > 0 || l.LeftOut > 0 {
 		s.Empty = ""
 	}
 }
@@ -79,7 +80,7 @@ func streamsPage(v *view) error {
 	}
 	for _, r := range l.Rows {
 		cells := []cell{
-			streamCell(r.Name), number(r.Entries), size(r.Bytes), figure(r.RateText()),
+			streamCell(r.Name), number(r.Entries), size(r.Bytes), figure(figures.StreamRate(&r)),
 			number(r.Groups), number(r.Lag), number(r.Pending), figure(admin.Age(r.OldestPendingMS)),
 		}
 		if tiered {

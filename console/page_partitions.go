@@ -69,11 +69,18 @@ type partitionColumn string
 // withoutOrigin is the partitionColumn of any other partitioned stream.
 const withoutOrigin = "true"
 
-func newPartitionColumn(cut string, partitioned bool) partitionColumn {
-	if !partitioned {
+// newPartitionColumn returns the column of a partitioned stream.
+func newPartitionColumn(cut string) partitionColumn {
+	return partitionColumn(cmp.Or(cut, withoutOrigin))
+}
+
+// readPartitionColumn asks for the column of a stream. It is empty if the node does not tell, as for a user without XINFO.
+func readPartitionColumn(c *admin.Conn, key string) partitionColumn {
+	policy, _ := c.Do("XINFO", "STREAM", key, "POLICY")
+	if admin.Field(policy, "partitions").Int == 0 {
 		return ""
 	}
-	return partitionColumn(cmp.Or(cut, withoutOrigin))
+	return newPartitionColumn(string(admin.Field(policy, "origin-cut").Str))
 }
 
 func (shown partitionColumn) head() []heading {

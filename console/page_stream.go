@@ -48,7 +48,7 @@ func streamPage(v *view) error {
 	var entries *section
 	var column partitionColumn
 	if p := info.Partitioning; p != nil {
-		column = newPartitionColumn(p.Cut, true)
+		column = newPartitionColumn(p.Cut)
 	}
 	if !v.poll {
 		entries = v.add(&section{ID: "entries", Head: column.head(), Empty: "No entries were found."})

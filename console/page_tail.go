@@ -40,7 +40,7 @@ func tailPage(v *view) error {
 	case len(newest) > 0:
 		after = newest[0].ID
 	}
-	column := newPartitionColumn(v.conn.Cut(key))
+	column := readPartitionColumn(v.conn, key)
 	s := v.add(&section{ID: "tail", Head: column.head(), Tail: href("tail/events", "key", key, "after", after, "partitions", string(column))})
 	if unread != nil {
 		s.warn("Only new entries are shown. " + sentence(unread))

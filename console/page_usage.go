@@ -27,8 +27,9 @@ func scriptsSection(v *view) {
 		return
 	}
 	s.Head = head("SHA-1", "#Calls", "#Cost", "#Time", "#Over budget", "#Errors", "Beginning")
-	s.Hint, s.Empty = scripts.Since(), emptyUnless(scripts.Gaps(), "No call of a script has been counted.")
-	s.warn(scripts.Gaps())
+	gaps := figures.MissingNodes(scripts.Missing)
+	s.Hint, s.Empty = scripts.Since(), emptyUnless(gaps, "No call of a script has been counted.")
+	s.warn(gaps)
 	for _, r := range pageOf(v, s, scripts.Rows) {
 		refusals := number(r.OverBudget)
 		if r.OverBudget > 0 {
@@ -48,10 +49,11 @@ func hotKeysSection(v *view) {
 		return
 	}
 	s.Head = head("Key", "#Database", "#Calls/s", "#Slot", "#Shard")
-	s.Empty = emptyUnless(hot.Gaps(), "No key that you may read has more than a few calls a second.")
-	s.warn(hot.Gaps())
+	gaps := figures.MissingNodes(hot.Missing)
+	s.Empty = emptyUnless(gaps, "No key that you may read has more than a few calls a second.")
+	s.warn(gaps)
 	for _, k := range hot.Rows {
-		s.row(code(k.Name()), number(int64(k.DB)), figure(admin.Rate(k.Rate)), figure(fmt.Sprint(k.Slot)), figure(fmt.Sprint(k.Shard)))
+		s.row(code(figures.HotKeyName(&k)), number(int64(k.DB)), figure(admin.Rate(k.Rate)), figure(fmt.Sprint(k.Slot)), figure(fmt.Sprint(k.Shard)))
 	}
 }
 
@@ -62,10 +64,11 @@ func databasesSection(v *view) {
 		return
 	}
 	s.Head = head("Database", "#Keys", "#One copy on disk, estimated")
-	s.Empty = emptyUnless(dbs.Gaps(), "No database has a key.")
-	s.warn(dbs.Gaps())
+	gaps := figures.MissingShards(dbs.Missing)
+	s.Empty = emptyUnless(gaps, "No database has a key.")
+	s.warn(gaps)
 	for _, d := range dbs.Rows {
-		s.row(text(d.DB), number(d.Keys), figure(d.SizeText()))
+		s.row(text(d.DB), number(d.Keys), figure(figures.DatabaseSize(&d)))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
+	"millrace/internal/tool/figures"
 )
 
 // queueRow is a job queue or a group in a table of both, with the values by which that sorts.
@@ -29,8 +30,8 @@ func countText(n int64) string {
 func jobQueueRow(q *admin.Queue) queueRow {
 	name := keyLink(database.Number(q.DB), string(q.Name), q.Type).cell()
 	return queueRow{string(q.Name), q.Depth, q.OldestMS, []cell{
-		name, token(keyTypes[q.Type].title), number(int64(q.DB)), figure(countText(q.Depth)), figure(q.OldestText()),
-		figure(admin.RateText(q.InRate)), figure(admin.RateText(q.OutRate)), figure(countText(q.Waiting)), figure(countText(q.Leases)),
+		name, token(keyTypes[q.Type].title), number(int64(q.DB)), figure(countText(q.Depth)), figure(figures.OldestWait(q)),
+		figure(figures.QueueRate(q.InRate)), figure(figures.QueueRate(q.OutRate)), figure(countText(q.Waiting)), figure(countText(q.Leases)),
 	}}
 }
 

@@ -16,40 +16,44 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Format is the kind of file that an export writes.
-type Format int
+// fileFormat is the kind of file that an export writes.
+type fileFormat int
 
 // The formats. The two of RDB differ only for a few sizes of values; see [rdb.FileWriter].
 const (
-	FormatLines    Format = iota
-	FormatRDB             // for Redis from 7.0 on, and Valkey before 9.1
-	FormatShortRDB        // for Valkey from 9.1 on, and the newest Redis
+	formatLines    fileFormat = iota
+	formatRDB                 // for Redis from 7.0 on, and Valkey before 9.1
+	formatShortRDB            // for Valkey from 9.1 on, and the newest Redis
 )
 
-// onlyOlder is the kind of the Count of streams for which FormatRDB and FormatShortRDB differ.
+// onlyOlder is the kind of the Count of streams for which formatRDB and formatShortRDB differ.
 const onlyOlder = "streams that Valkey 9.1 and the newest Redis load only with another --target"
 
-// Export is ExportAs with FormatRDB or FormatLines.
+// Export writes the keys of a point of a backup as an RDB file, or as JSON lines. It counts the keys, and the things that the file cannot hold.
+// The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
 func Export(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, asRDB bool, w io.Writer) ([]Count, error) {
 	if asRDB {
-		return ExportAs(ctx, r, p, match, FormatRDB, w)
+		return exportAs(ctx, r, p, match, formatRDB, w)
 	}
-	return ExportAs(ctx, r, p, match, FormatLines, w)
+	return exportAs(ctx, r, p, match, formatLines, w)
 }
 
-// ExportAs writes the keys of a point of a backup as an RDB file, or as JSON lines. It counts the keys, and the things that the file cannot hold.
-// The keys of a numbered database are in that database of an RDB file, and have their stored names in JSON lines.
-func ExportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format Format, w io.Writer) ([]Count, error) {
+// ExportShortRDB is Export to an RDB file for Valkey from 9.1 on, and for the newest Redis.
+func ExportShortRDB(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, w io.Writer) ([]Count, error) {
+	return exportAs(ctx, r, p, match, formatShortRDB, w)
+}
+
+func exportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format fileFormat, w io.Writer) ([]Count, error) {
 	var t Tally
 	var file io.Closer
 	var export func(state kv.Reader, first, last uint16) error
-	asRDB, nowMS := format != FormatLines, p.Time.UnixMilli()
+	asRDB, nowMS := format != formatLines, p.Time.UnixMilli()
 	wanted := func(name []byte) bool {
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}
 	if asRDB {
 		snapshot := rdb.NewFileWriter(w)
-		snapshot.ShortForm, file = format == FormatShortRDB, snapshot
+		snapshot.ShortForm, file = format == formatShortRDB, snapshot
 		export = func(state kv.Reader, first, last uint16) error {
 			return machine.Export(state, first, last, nowMS, wanted, func(k *rdb.Key) error { return cmp.Or(t.exportRDB(snapshot, k), ctx.Err()) })
 		}

@@ -2,7 +2,7 @@ package node
 
 import "context"
 
-// failover passes on the evidence that a node has died. It implements peer.Watcher.
+// failover passes on the evidence that a node has died. It is the Watcher of peer.Config.
 type failover struct{ shards *shardClient }
 
 // Suspect tells the replicas.

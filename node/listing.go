@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"millrace/admin"
+	"millrace/internal/format/overdue"
 	"millrace/node/census"
 	"millrace/resp"
 	"millrace/router"
@@ -102,26 +103,26 @@ func (l *listings) otherProblems(ctx context.Context) (problems admin.Problems) 
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	nodes := l.members.maps.Table().Nodes()
-	overdue := make([][]census.Overdue, len(nodes))
+	shards := make([][]overdue.Shard, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
 		if node.ID != l.members.id {
-			asking.Go(func() { _ = json.Unmarshal(l.gatherer.askPart(ctx, node.ID, []string{"overdue"}).Str, &overdue[i]) })
+			asking.Go(func() { _ = json.Unmarshal(l.gatherer.askPart(ctx, node.ID, []string{"overdue"}).Str, &shards[i]) })
 		}
 	}
 	asking.Wait()
 	for i, node := range nodes {
-		addOverdue(node.ID, overdue[i], &problems)
+		addOverdue(node.ID, shards[i], &problems)
 	}
 	return problems
 }
 
-func addOverdue(node string, shards []census.Overdue, to *admin.Problems) {
+func addOverdue(node string, shards []overdue.Shard, to *admin.Problems) {
 	for _, s := range shards {
 		format := "shard %d: its lags and depths on node %.8s are %s old"
 		if s.Missing {
 			format = "shard %d has no lags and depths: node %.8s has been counting its keys for %s"
 		}
-		to.Add(admin.FiguresOld, admin.OfShard(s.Shard), format, s.Shard, node, admin.Age(s.AgeMS))
+		to.Add(admin.FiguresOld, admin.OfShard(s.ID), format, s.ID, node, admin.Age(s.AgeMS))
 	}
 }

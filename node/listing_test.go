@@ -41,7 +41,7 @@ func TestQueues(t *testing.T) {
 			for _, q := range l.Rows {
 				got = append(got, fmt.Sprint(q.DB, " ", q.Name, " ", q.Type, " ", q.Depth, " ", q.Waiting))
 			}
-			return err == nil && l.Whole() && strings.Join(got, "; ") == want
+			return err == nil && len(l.Missing) == 0 && strings.Join(got, "; ") == want
 		})
 		if !matches {
 			t.Fatalf("got %q, want %s", got, want)

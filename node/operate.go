@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"millrace/call"
+	"millrace/internal/base/limit"
 	"millrace/internal/state/streams"
 	"millrace/node/census"
 	"millrace/resp"
@@ -122,7 +123,7 @@ func (s *services) parts() subcommands {
 		"backups":      {run: s.catalog.part},
 		"tier":         {max: 1, run: s.tier.part},
 		"dropped":      {min: 1, max: 1, run: s.tier.droppedPart},
-		"clients":      {max: router.MaxClientListWords, run: clientsPart(s.exporter.router)},
+		"clients":      {max: limit.ClientListWords, run: clientsPart(s.exporter.router)},
 		"pubsub":       {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 
 		"scripts":   {run: s.scripts.part},

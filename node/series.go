@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/overdue"
 	"millrace/internal/format/points"
 	"millrace/kv"
 	"millrace/node/census"
@@ -84,17 +86,23 @@ func (r *recorder) run(ctx context.Context) error {
 			r.series[name].Add(v)
 		}
 		if !now.at.Truncate(census.TrendStep).Equal(then.at.Truncate(census.TrendStep)) { // so all nodes step together
-			r.trends.Add(r.census.Current())
+			r.trends.Add(withoutOverdue(r.census.Tables()))
 		}
 		then = now
 	}
 	return nil
 }
 
+// withoutOverdue deletes the tables that are too old for a point of a series, and returns the others.
+func withoutOverdue(tables map[uint32]*census.Table) map[uint32]*census.Table {
+	maps.DeleteFunc(tables, func(_ uint32, t *census.Table) bool { return time.Since(t.At) > overdue.After })
+	return tables
+}
+
 // points returns the value of each series between two readings.
 func (r *recorder) points(then, now *reading) map[string]float64 {
 	rate := func(a, b int64) float64 { return float64(max(b-a, 0)) / max(now.at.Sub(then.at).Seconds(), 1e-3) } // CONFIG RESETSTAT lowers counters
-	took, tables := now.Latency.Since(then.Latency), r.census.Current()
+	took, tables := now.Latency.Since(then.Latency), withoutOverdue(r.census.Tables())
 	totals, slots := census.Sum(tables), 0
 	for id, t := range tables {
 		if s := r.members.maps.Table().ShardByID(id); s != nil && !t.Partial {
@@ -154,7 +162,7 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 		group, ofGroup := option("group")
 		q.subject, known = &census.Subject{Stream: admin.Text(key), Group: admin.Text(group), OfGroup: ofGroup}, census.TrendSeries[:]
 	} else if key, found := option("queue"); found {
-		q.subject, known = &census.Subject{Stream: admin.Text(key), OfQueue: true}, census.QueueSeries[:]
+		q.subject, known = &census.Subject{Stream: admin.Text(key), OfQueue: true}, points.QueueSeries[:]
 	}
 	if last, found := option("last"); found {
 		seconds, err := input.Seconds(last)

@@ -48,13 +48,13 @@ func TestUsage(t *testing.T) {
 	var d admin.Databases
 	flushed := await(t.Context(), func() bool { // the flush may take longer than the command waits
 		d, err = conn.Databases()
-		return err == nil && len(d.Rows) == 2 && d.Rows[0].Bytes != nil && d.Rows[1].Bytes != nil && d.Gaps() == ""
+		return err == nil && len(d.Rows) == 2 && d.Rows[0].Bytes != nil && d.Rows[1].Bytes != nil && len(d.Missing) == 0
 	})
 	if !flushed {
 		t.Fatalf("databases: %+v, %v", d, err)
 	}
 	if small, large := d.Rows[0], d.Rows[1]; large.DB != 3 || large.Keys != 1 || *large.Bytes < 1<<20 || *small.Bytes > 1<<16 {
-		t.Errorf("database 0 has %s, and %+v has %s", small.SizeText(), large, large.SizeText())
+		t.Errorf("database 0 has %s, and %+v has %s", figures.DatabaseSize(&small), large, figures.DatabaseSize(&large))
 	}
 	b.want("usage", "", 200, "&lt;b&gt;dear", "private", `open\x1b`, "One copy on disk", "The youngest node started")
 

@@ -25,7 +25,7 @@ const (
 	marksEvery      = 5 * time.Second
 )
 
-// logWitness connects the node's witness.Witness with its directory, its replicas and its peers. It implements peer.Witness.
+// logWitness connects the node's witness.Witness with its directory, its replicas and its peers. It implements witness.Party.
 type logWitness struct {
 	*witness.Witness // nil until start; peers are served only afterwards
 	members          *members
@@ -93,7 +93,7 @@ func (w *logWitness) confirmed(d *witness.Doubt) bool {
 	return true
 }
 
-// LogView implements peer.Witness.
+// LogView implements witness.Party.
 func (w *logWitness) LogView(id uint32) witness.View {
 	if r := w.replicas.get(id); r != nil {
 		return r.LogView()
@@ -104,12 +104,16 @@ func (w *logWitness) LogView(id uint32) witness.View {
 // maxConflicts bounds the conflicts in a report, which has to fit into a frame.
 const maxConflicts = 256
 
-// Report implements peer.Witness.
+// Report implements witness.Party.
 func (w *logWitness) Report() witness.Report {
 	r := w.Witness.Report()
 	for _, h := range w.replicas.halted() {
-		if s := w.replicas.get(h.shard); s != nil && s.Conflict() != "" && len(r.Conflicts) < maxConflicts {
-			r.Conflicts = append(r.Conflicts, witness.Conflict{Shard: h.shard, Text: s.Conflict()})
+		s := w.replicas.get(h.shard)
+		if s == nil {
+			continue
+		}
+		if c, ok := errors.AsType[witness.ConflictError](s.Halted()); ok && len(r.Conflicts) < maxConflicts {
+			r.Conflicts = append(r.Conflicts, witness.Conflict{Shard: h.shard, Text: c.Error()})
 		}
 	}
 	return r

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/limit"
 	"millrace/internal/service/fanout"
 	"millrace/resp"
 )
@@ -15,12 +16,8 @@ import (
 // In a numbered database, CLIENT LIST has the clients of all nodes, because dashboards find their workers with it.
 // Those of other nodes follow the node's own, and their lines end with the field node.
 
-const (
-	// MaxClientListWords bounds the arguments of such a CLIENT LIST, because all nodes get them.
-	MaxClientListWords = 10_000
-	// maxClientListPart bounds the bytes that another node adds: about 20,000 clients.
-	maxClientListPart = 8 << 20
-)
+// maxClientListPart bounds the bytes that another node adds: about 20,000 clients.
+const maxClientListPart = 8 << 20
 
 var errClientListPart = resp.Err(fmt.Sprintf("ERR The clients of another node take more than %d MiB of CLIENT LIST; "+
 	"choose some with TYPE or ID, or ask each node in database 0", maxClientListPart>>20))
@@ -33,8 +30,8 @@ func runClientList(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, refusal)
 	case q.db == 0 || q.inExec || c.r.clientParts == nil:
 		c.answer(q, resp.Verbatim(c.r.describeClients(pick)))
-	case len(options) > MaxClientListWords:
-		c.refuse(q, fmt.Sprintf("ERR The command has more than %d arguments; send it in parts", MaxClientListWords))
+	case len(options) > limit.ClientListWords:
+		c.refuse(q, fmt.Sprintf("ERR The command has more than %d arguments; send it in parts", limit.ClientListWords))
 	default:
 		words := make([]string, len(options))
 		for i, w := range options {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/limit"
 	"millrace/resp"
 )
 
@@ -17,7 +18,7 @@ func TestClientListOfOtherNodes(t *testing.T) {
 	c := g.dialDatabase("1")
 	c.wantAll("CLIENT LIST => ~id=1 ", "CLIENT LIST TYPE normal => ~ name=worker ", "CLIENT LIST ID 501 => ~ node=",
 		`CLIENT LIST TYPE pubsub => ""`, `CLIENT LIST ID 502 => ""`, "CLIENT LIST ID x => -ERR Invalid client ID",
-		"CLIENT LIST ID"+strings.Repeat(" 1", MaxClientListWords)+" => ~send it in parts")
+		"CLIENT LIST ID"+strings.Repeat(" 1", limit.ClientListWords)+" => ~send it in parts")
 	c.wantExec(`[""]`, "CLIENT LIST ID 501")
 	g.dial().want("CLIENT LIST ID 501", `""`)
 }

@@ -233,7 +233,7 @@ type Config struct {
 	// sees a conflict with its leader only in Raft's messages.
 	AskLog func(ctx context.Context, node string, shard uint32) (witness.View, error)
 	// Witness says whether this node may have lost the end of its log; see doubt.go. If it is nil, the log is
-	// trusted. Started is the moment from which Timing.Absent counts.
+	// trusted. Started is the moment from which Timing.absent counts.
 	Witness *witness.Witness
 	Started time.Time
 	// Clock is the node's clock in ms since the Unix epoch.
@@ -372,11 +372,11 @@ type Timing struct {
 	Cold time.Duration // 5 s
 	// LeaseGrace is how long a new leader waits for confirmations before it ends leases; see Leaser.
 	LeaseGrace time.Duration // 5 s
-	// Absent is how long after a crash the replica waits for all voters before it votes.
-	Absent time.Duration // 10 s
-	// Hung is how long one record may run before the replica leaves the shard to the others, until the record ends.
+	// absent is how long after a crash the replica waits for all voters before it votes.
+	absent time.Duration // 10 s
+	// hung is how long one record may run before the replica leaves the shard to the others, until the record ends.
 	// It is far above the time that the largest budget allows on a busy machine.
-	Hung time.Duration // 2 min
+	hung time.Duration // 2 min
 }
 
 // maxAppendEntries is Raft's bound on the records of one append to a follower, and of one
@@ -439,8 +439,8 @@ func (t Timing) withDefaults() Timing {
 	orInt(&t.Linger, 4*time.Millisecond)
 	orInt(&t.FlushWait, 2*time.Second)
 	orInt(&t.Cold, 5*time.Second)
-	orInt(&t.Absent, 10*time.Second)
-	orInt(&t.Hung, 2*time.Minute)
+	orInt(&t.absent, 10*time.Second)
+	orInt(&t.hung, 2*time.Minute)
 	return t
 }
 

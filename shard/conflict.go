@@ -24,21 +24,13 @@ import (
 // A would lose the only copy, and keep a state that no other replica has. So it compares its log with that of each
 // new leader before Raft hears from that leader (inbox.go). If they conflict, it halts for good and keeps its files.
 
-// conflictKey holds, in the stable store, the text of the conflict that has halted the replica. It is empty after Force.
-var conflictKey = []byte("Conflict")
-
-// conflict is the error of a replica whose leader lacks committed records. It names them.
-type conflict string
-
-func (c conflict) Error() string { return string(c) }
-
 // newConflict describes the records first to last. first is 0 if it is unknown.
-func newConflict(leader string, term, first, last uint64) conflict {
+func newConflict(leader string, term, first, last uint64) witness.ConflictError {
 	records := fmt.Sprintf("records %d to %d", first, last)
 	if first == 0 {
 		records = fmt.Sprintf("records up to %d", last)
 	}
-	return conflict(fmt.Sprintf("it has the %s, which node %.8s lacked when it led in term %d", records, leader, term))
+	return witness.ConflictError(fmt.Sprintf("it has the %s, which node %.8s lacked when it led in term %d", records, leader, term))
 }
 
 // ownLog is what a replica knows of its log at one moment.
@@ -113,7 +105,7 @@ func (s *Shard) Dispensable(ctx context.Context, leader string) bool {
 // keepOut halts the replica because of a conflict, also for later starts. It serves no read from then on.
 func (sh *shared) keepOut(c error) {
 	sh.gate.shut(call.ErrStopping)
-	if err := sh.cfg.Log.Set(conflictKey, []byte(c.Error())); err != nil {
+	if err := sh.cfg.Log.Set([]byte(witness.ConflictKey), []byte(c.Error())); err != nil {
 		sh.fatal(fmt.Errorf("shard %d: store the conflict: %w", sh.cfg.ID, err))
 	}
 	sh.cfg.Logger.Error("the shard has halted on this node with writes that the others have forgotten; keep its directory", "shard", sh.cfg.ID, "error", c)
@@ -121,18 +113,11 @@ func (sh *shared) keepOut(c error) {
 	sh.orders.replaceSoon(causeHalt)
 }
 
-// ConflictOf is Shard.Conflict for a replica that does not run.
-func ConflictOf(log LogStore) (string, error) {
-	text, err := log.Get(conflictKey)
+// storedConflict returns the text of the conflict that halted the replica before this start, or "".
+func storedConflict(log LogStore) (string, error) {
+	text, err := log.Get([]byte(witness.ConflictKey))
 	if errors.Is(err, raftlog.ErrNotFound) {
 		return "", nil
 	}
 	return string(text), err
-}
-
-// Conflict names the committed records that the replica has kept against a leader, and because of which it has
-// halted. It returns "" if there are none.
-func (s *Shard) Conflict() string {
-	c, _ := errors.AsType[conflict](s.Halted())
-	return string(c)
 }

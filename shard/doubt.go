@@ -22,11 +22,11 @@ import (
 // happens while a voter does not answer:
 //
 //	witness.Stopped   the replica asks nobody, and votes as usual
-//	witness.Crashed   it waits until Timing.Absent after the node's start, and then leaves that voter out
+//	witness.Crashed   it waits until Timing.absent after the node's start, and then leaves that voter out
 //	witness.Forgot    it waits for ever. It may also have forgotten a term, so it follows a leader only
 //	                  once enough other voters show that there is no later one
 
-// deferFactor times Timing.Absent bounds the time for which a replica refuses candidates after a crash, because
+// deferFactor times Timing.absent bounds the time for which a replica refuses candidates after a crash, because
 // a voter has a newer log. That voter wins much sooner, unless the others cannot reach it.
 const deferFactor = 3
 
@@ -290,7 +290,7 @@ func (g *guard) judge(d *witness.Doubt, b ballot, s survey) (ok bool, ahead int)
 	if slices.Contains(s.voters, b.candidate) {
 		g.claimed[b.candidate] = b.end
 	}
-	if !s.complete() && (forgot(d) || time.Since(g.cfg.Started) < g.cfg.Timing.Absent) {
+	if !s.complete() && (forgot(d) || time.Since(g.cfg.Started) < g.cfg.Timing.absent) {
 		return false, 0
 	}
 	if forgot(d) && g.floorLocked(d, s) >= b.term && !b.pre {
@@ -351,7 +351,7 @@ func (g *guard) deferredLongLocked() bool {
 	if g.deferNS == 0 {
 		g.deferNS = now
 	}
-	return time.Duration(now-g.deferNS) > deferFactor*g.cfg.Timing.Absent
+	return time.Duration(now-g.deferNS) > deferFactor*g.cfg.Timing.absent
 }
 
 // follows reports whether this replica, while the node has the doubt d, may follow the leader with the view v.

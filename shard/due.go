@@ -166,13 +166,13 @@ func (d *due) next(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err 
 }
 
 // holdsLeases reports whether overdue leases have to wait, because their confirmations may have waited for an election or
-// behind a long record. Long records that follow each other hold them for Timing.Hung at most.
+// behind a long record. Long records that follow each other hold them for Timing.hung at most.
 func (d *due) holdsLeases(overdue bool) bool {
 	now := d.watch.now()
 	if !d.held {
 		d.heldNS = now
 	}
-	heldUp := d.progress.heldUp(d.cfg.Timing.LeaseGrace) && now-d.heldNS < int64(d.cfg.Timing.Hung)
+	heldUp := d.progress.heldUp(d.cfg.Timing.LeaseGrace) && now-d.heldNS < int64(d.cfg.Timing.hung)
 	return overdue && (now < d.graceNS || heldUp)
 }
 

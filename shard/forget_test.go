@@ -23,7 +23,7 @@ import (
 type forgetful struct {
 	*testCluster
 	next      witness.Cause // of the nodes that start
-	absent    time.Duration // Timing.Absent
+	absent    time.Duration // Timing.absent
 	witnesses map[string]*witness.Witness
 }
 
@@ -34,7 +34,7 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 	f.tune = func(id string, cfg *Config) {
 		w := startWitness(t, f.next)
 		f.witnesses[id] = w
-		cfg.Witness, cfg.Started, cfg.Timing.Absent = w, time.Now(), f.absent
+		cfg.Witness, cfg.Started, cfg.Timing.absent = w, time.Now(), f.absent
 		cfg.Level = func() uint8 { return level.Four }
 		cfg.Limits.LogRecords, cfg.Limits.TrailingRecords = 100, 1
 	}
@@ -227,7 +227,7 @@ func TestConflictHalts(t *testing.T) {
 					f.net.isolate("a", f.ids, false, true)
 				}
 				f.eventually("a halt or an election", func() bool { return a.shard.Halted() != nil || a.shard.Applied() > end.Index })
-				if text := a.shard.Conflict(); !strings.Contains(text, fmt.Sprintf("to %d,", end.Index)) {
+				if text := conflictOf(a.shard); !strings.Contains(text, fmt.Sprintf("to %d,", end.Index)) {
 					t.Fatalf("the conflict does not name the records up to %d: %q", end.Index, text)
 				}
 				if reply, err := a.do(t, call.ReadStale, "RANGE", "k"); err == nil {
@@ -280,7 +280,7 @@ func TestConflictWithTheSameLeader(t *testing.T) {
 	f.net.isolate("a", f.ids, false, true)
 	a := f.nodes["a"].shard
 	f.eventually("a halt, or new records", func() bool { return a.Halted() != nil || a.Applied() >= f.nodes["b"].shard.Applied() })
-	if a.Conflict() == "" {
+	if conflictOf(a) == "" {
 		t.Fatal("a follows a leader that lacks its records")
 	}
 }
@@ -301,8 +301,8 @@ func TestRemovedReplicaIsKept(t *testing.T) {
 			f.startAs(witness.Stopped, "a")
 			a := f.nodes["a"].shard
 			f.eventually("a verdict", func() bool { return a.Dispensable(ctx, f.leader("b", "c").id) || a.Halted() != nil })
-			if a.Conflict() != "" != forgets {
-				t.Errorf("conflict: %q", a.Conflict())
+			if conflictOf(a) != "" != forgets {
+				t.Errorf("conflict: %q", conflictOf(a))
 			}
 		})
 	}
@@ -522,4 +522,10 @@ func TestUncommittedEndBehindTheState(t *testing.T) {
 			t.Errorf("with the state at %v, %v counts as committed", at, got)
 		}
 	}
+}
+
+// conflictOf returns the text of the conflict that has halted s, or "".
+func conflictOf(s *Shard) string {
+	c, _ := errors.AsType[witness.ConflictError](s.Halted())
+	return string(c)
 }

@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/format/cold"
+	"millrace/internal/service/witness"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
 	"millrace/raftlog"
@@ -224,7 +225,7 @@ func Force(config Config, change func(*pebble.Batch) error) (err error) {
 	}); err != nil {
 		return fail(err)
 	}
-	if err := cfg.Log.Set(conflictKey, nil); err != nil { // the operator has chosen this side
+	if err := cfg.Log.Set([]byte(witness.ConflictKey), nil); err != nil { // the operator has chosen this side
 		return fail(err)
 	}
 	// Other replicas must not be served a log that lacks records which the state has.

@@ -17,7 +17,7 @@ const briskRecord = 300 * time.Millisecond
 type progressClock struct {
 	watch stopwatch
 	reads readWatch
-	hung  time.Duration // Timing.Hung
+	hung  time.Duration // Timing.hung
 
 	beganNS atomic.Int64 // of the record that runs; zero: none does
 	endedNS atomic.Int64 // of the last record

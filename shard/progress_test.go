@@ -80,7 +80,7 @@ func TestFollowerInLongRecord(t *testing.T) {
 // A leader whose record does not end leaves the shard to the others, and comes back if it does end.
 func TestHungRecord(t *testing.T) {
 	t.Parallel()
-	c, release := holding(t, func(cfg *Config) { cfg.Timing.Hung = 500 * time.Millisecond }, "a", "b", "c")
+	c, release := holding(t, func(cfg *Config) { cfg.Timing.hung = 500 * time.Millisecond }, "a", "b", "c")
 	l := c.leader()
 	others := c.others(l.id)
 	release[others[0]]()
@@ -100,7 +100,7 @@ func TestHungRecord(t *testing.T) {
 func TestLeasesOutwaitLongRecord(t *testing.T) {
 	watch := stopwatch{start: time.Now().Add(-time.Hour)}
 	cfg := &Config{Timing: Timing{}.withDefaults()}
-	d := &due{shared: &shared{cfg: cfg, watch: watch, progress: &progressClock{watch: watch, hung: cfg.Timing.Hung}}}
+	d := &due{shared: &shared{cfg: cfg, watch: watch, progress: &progressClock{watch: watch, hung: cfg.Timing.hung}}}
 	if d.holdsLeases(true) {
 		t.Error("leases wait without a reason")
 	}
@@ -109,7 +109,7 @@ func TestLeasesOutwaitLongRecord(t *testing.T) {
 	if d.held = d.holdsLeases(true); !d.held {
 		t.Error("leases end right after a long record")
 	}
-	if d.heldNS -= int64(cfg.Timing.Hung); d.holdsLeases(true) {
+	if d.heldNS -= int64(cfg.Timing.hung); d.holdsLeases(true) {
 		t.Error("long records hold leases for ever")
 	}
 }

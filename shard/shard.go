@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/call"
+	"millrace/internal/service/witness"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 )
@@ -50,11 +51,11 @@ func Open(config Config) (*Shard, error) {
 	if s.ownFlusher = cfg.Flusher == nil; s.ownFlusher {
 		cfg.Flusher = disk.NewFlusher(cfg.State)
 	}
-	switch c, err := ConflictOf(cfg.Log); {
+	switch c, err := storedConflict(cfg.Log); {
 	case err != nil:
 		return nil, fmt.Errorf("shard %d: %w", cfg.ID, err)
 	case c != "":
-		s.keepOut(conflict(c))
+		s.keepOut(witness.ConflictError(c))
 	}
 	inst, err := s.supervisor.start()
 	if err != nil {

@@ -66,7 +66,7 @@ func newShared(cfg *Config) *shared {
 		watch:      watch,
 		clock:      newShardClock(cfg.Clock, watch),
 		inflight:   newInflight(binary.BigEndian.Uint64(origin[:])),
-		progress:   &progressClock{watch: watch, hung: cfg.Timing.Hung},
+		progress:   &progressClock{watch: watch, hung: cfg.Timing.hung},
 		replies:    new(replyCache),
 		gate:       new(gate),
 		configs:    new(configs),

@@ -223,7 +223,7 @@ func TestCrashedVoterCompletesNoMajority(t *testing.T) {
 	tune := e.tune
 	e.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
-		cfg.Witness, cfg.Started, cfg.Timing.Absent = startWitness(t, witness.Crashed), time.Now(), time.Hour
+		cfg.Witness, cfg.Started, cfg.Timing.absent = startWitness(t, witness.Crashed), time.Now(), time.Hour
 	}
 	e.start(rest[0])
 	e.lose(old.id, rest[1])

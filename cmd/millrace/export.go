@@ -22,7 +22,7 @@ func exportCommand() *cobra.Command {
 	var o operator
 	var from, at, match, target string
 	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
-		format, err := exportFormat(args[0], target)
+		asRDB, short, err := exportFormat(args[0], target)
 		if err != nil {
 			return err
 		}
@@ -58,8 +58,12 @@ func exportCommand() *cobra.Command {
 		}
 		var counts []migrate.Count
 		if err := durable.Write(args[0], func(w io.Writer) (err error) {
-			ofDatabase := database.Number(o.database).Key([]byte(match))
-			counts, err = migrate.ExportAs(ctx, r, p, migrate.Pattern(ofDatabase), format, w)
+			ofDatabase := migrate.Pattern(database.Number(o.database).Key([]byte(match)))
+			if short {
+				counts, err = migrate.ExportShortRDB(ctx, r, p, ofDatabase, w)
+			} else {
+				counts, err = migrate.Export(ctx, r, p, ofDatabase, asRDB, w)
+			}
 			return err
 		}); err != nil {
 			return adviseOnLostSegment(cmd, err)
@@ -77,23 +81,23 @@ func exportCommand() *cobra.Command {
 
 const exportTargets = "redis-7.0, redis-latest, valkey-7.2 or valkey-9.1"
 
-// exportFormat returns the format for the name of a file and the value of --target.
-func exportFormat(file, target string) (migrate.Format, error) {
+// exportFormat returns the format for the name of a file and the value of --target: JSON lines, RDB, or the short form of RDB.
+func exportFormat(file, target string) (asRDB, short bool, err error) {
 	switch ending := filepath.Ext(file); {
 	case ending == ".jsonl" && target == "":
-		return migrate.FormatLines, nil
+		return false, false, nil
 	case ending == ".jsonl":
-		return 0, usageError("--target is for a file that ends with .rdb: only Millrace loads JSON lines")
+		return false, false, usageError("--target is for a file that ends with .rdb: only Millrace loads JSON lines")
 	case ending != ".rdb":
-		return 0, usageError("%s must end with .rdb or .jsonl, which chooses the format", file)
+		return false, false, usageError("%s must end with .rdb or .jsonl, which chooses the format", file)
 	}
 	switch strings.ToLower(target) {
 	case "", "redis-7.0", "valkey-7.2":
-		return migrate.FormatRDB, nil
+		return true, false, nil
 	case "redis-latest", "valkey-9.1":
-		return migrate.FormatShortRDB, nil
+		return true, true, nil
 	}
-	return 0, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
+	return false, false, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
 }
 
 // temporaryBackup backs the cluster up to a new directory, which the caller removes.

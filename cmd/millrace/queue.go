@@ -17,7 +17,9 @@ import (
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/database"
 	"millrace/internal/format/job"
+	"millrace/internal/format/overdue"
 	"millrace/internal/lang/glob"
+	"millrace/internal/tool/figures"
 )
 
 func queueCommand() *cobra.Command {
@@ -128,9 +130,9 @@ func (o *operator) showQueue(in *invocation) error {
 		return err
 	}
 	err = o.printFacts(in.out, info, info.endFacts(o.output == "wide"), "database", db, "type", info.Type, "depth", info.Depth,
-		"added/s", admin.RateText(info.InRate), "taken/s", admin.RateText(info.OutRate),
-		"waiting workers", columns.Count(info.Waiting), "leases", columns.Count(info.Leases), "oldest", info.OldestText())
-	if row >= 0 && namesakes.AgeMS <= admin.MaxFigureAgeMS {
+		"added/s", figures.QueueRate(info.InRate), "taken/s", figures.QueueRate(info.OutRate),
+		"waiting workers", columns.Count(info.Waiting), "leases", columns.Count(info.Leases), "oldest", figures.OldestWait(&info.Queue))
+	if row >= 0 && namesakes.AgeMS <= overdue.AfterMS {
 		return err // the row is current, whatever other rows are missing
 	}
 	return cmp.Or(err, incomplete(namesakes.Gaps()))
@@ -155,7 +157,7 @@ func noQueue(name admin.Text, db int, kind string, namesakes *admin.Listing[admi
 		return fmt.Errorf("%s; see millrace stream info", text)
 	case kind != "none":
 		return errors.New(text)
-	case !namesakes.Whole():
+	case len(namesakes.Missing) > 0:
 		return incomplete(text + ", but another database may have it. " + namesakes.Gaps())
 	}
 	return fmt.Errorf("%s; an empty queue has no key, and millrace queue list shows the others", text)

@@ -33,7 +33,7 @@ func scriptCommand() *cobra.Command {
 			in.cmd.PrintErrln(others)
 		}
 		in.cmd.PrintErrln(scripts.Since())
-		return cmp.Or(err, incomplete(scripts.Gaps()))
+		return cmp.Or(err, incomplete(figures.MissingNodes(scripts.Missing)))
 	})
 	list.Flags().IntVar(&count, "count", 50, "`number` of rows, at most 1000")
 	return group("script", "Find the Lua scripts that cost most, or that are refused", list)
@@ -57,8 +57,8 @@ func hotKeysCommand() *cobra.Command {
 			return err
 		}
 		return cmp.Or(printRows(&o, in.out, hot.Rows, columns.Of[admin.HotKey]{Head: "#DB,KEY,#CALLS/S,#SLOT,#SHARD", Row: func(k admin.HotKey) []any {
-			return []any{k.DB, k.Name(), admin.Rate(k.Rate), k.Slot, k.Shard}
-		}}), incomplete(hot.Gaps()))
+			return []any{k.DB, figures.HotKeyName(&k), admin.Rate(k.Rate), k.Slot, k.Shard}
+		}}), incomplete(figures.MissingNodes(hot.Missing)))
 	}))
 }
 
@@ -70,8 +70,8 @@ func databaseCommand() *cobra.Command {
 			return err
 		}
 		return cmp.Or(printRows(&o, in.out, dbs.Rows, columns.Of[admin.Database]{Head: "#DB,#KEYS,#ON DISK (ESTIMATE)", Row: func(d admin.Database) []any {
-			return []any{d.DB, d.Keys, d.SizeText()}
-		}}), incomplete(dbs.Gaps()))
+			return []any{d.DB, d.Keys, figures.DatabaseSize(&d)}
+		}}), incomplete(figures.MissingShards(dbs.Missing)))
 	})
 	return group("database", "Find the databases that take most space", list)
 }

@@ -8,24 +8,19 @@ package census
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"millrace/admin"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/changes"
+	"millrace/internal/format/overdue"
 	"millrace/resp"
 )
 
-const (
-	// MaxAge is the age above which the figures of a shard are overdue.
-	MaxAge = admin.MaxFigureAgeMS * time.Millisecond
-	// refreshWait is how long Refresh waits for new figures.
-	refreshWait = time.Second
-)
+// refreshWait is how long Refresh waits for new figures.
+const refreshWait = time.Second
 
 // Config connects a Census to its node.
 type Config struct {
@@ -140,26 +135,12 @@ func (c *Census) Tables() map[uint32]*Table {
 	return tables
 }
 
-// Current is Tables without those that are older than MaxAge.
-func (c *Census) Current() map[uint32]*Table {
-	tables := c.Tables()
-	maps.DeleteFunc(tables, func(_ uint32, t *Table) bool { return time.Since(t.At) > MaxAge })
-	return tables
-}
-
-// Overdue is a shard whose figures are older than MaxAge, or have been missing for so long.
-type Overdue struct {
-	Shard   uint32 `json:"shard"`
-	AgeMS   int64  `json:"age_ms"`
-	Missing bool   `json:"missing"`
-}
-
 // Overdue returns the overdue ones of the shards that the node leads, in order.
-func (c *Census) Overdue() (all []Overdue) {
+func (c *Census) Overdue() (all []overdue.Shard) {
 	counters := *c.counters.Load()
 	for _, id := range slices.Sorted(slices.Values(c.cfg.Led())) {
-		if k := counters[id]; k != nil && k.age() > MaxAge {
-			all = append(all, Overdue{id, k.age().Milliseconds(), k.table.Load() == nil})
+		if k := counters[id]; k != nil && k.age() > overdue.After {
+			all = append(all, overdue.Shard{ID: id, AgeMS: k.age().Milliseconds(), Missing: k.table.Load() == nil})
 		}
 	}
 	return all

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/overdue"
 )
 
 // Bounds of the streams, groups and queues that get series of their own in a node's metrics.
@@ -96,7 +97,7 @@ var queueTops = []ranking[admin.Queue]{
 
 // isLastingList also leaves out a list that carries one reply and is gone again.
 func isLastingList(q *admin.Queue) bool {
-	fleeting := q.Depth+q.Taken < 2 && q.Waiting == 0 && q.OldestMS != admin.Unknown && q.OldestMS < MaxAge.Milliseconds()
+	fleeting := q.Depth+q.Taken < 2 && q.Waiting == 0 && q.OldestMS != admin.Unknown && q.OldestMS < overdue.AfterMS
 	return q.Type == admin.ListQueue && !q.Expires && !fleeting
 }
 

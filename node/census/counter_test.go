@@ -13,6 +13,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/format/overdue"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
 )
@@ -158,16 +159,24 @@ func TestOverdue(t *testing.T) {
 		r := newRig(t)
 		r.led, r.down[2] = []uint32{0, 1}, true
 		c := r.running(1 << 20)
+		current := func() (n int) {
+			for _, table := range c.Tables() {
+				if time.Since(table.At) <= overdue.After {
+					n++
+				}
+			}
+			return n
+		}
 		r.locked(func() { r.led, r.delay[1] = []uint32{0, 1, 2}, time.Minute })
-		if r.wait(MaxAge - time.Second); len(c.Overdue()) != 0 {
+		if r.wait(overdue.After - time.Second); len(c.Overdue()) != 0 {
 			t.Errorf("too early: %v", c.Overdue())
 		}
 		r.wait(3 * time.Second)
-		if got := fmt.Sprint(c.Overdue()); got != "[{1 13000 false} {2 11000 true}]" || len(c.Current()) != 1 || len(c.Tables()) != 2 {
-			t.Errorf("overdue: %s; %d current tables", got, len(c.Current()))
+		if got := fmt.Sprint(c.Overdue()); got != "[{1 13000 false} {2 11000 true}]" || current() != 1 || len(c.Tables()) != 2 {
+			t.Errorf("overdue: %s; %d current tables", got, current())
 		}
 		r.locked(func() { r.led, r.down[2] = []uint32{0, 2}, false })
-		if r.wait(time.Second); len(c.Overdue()) != 0 || len(c.Current()) != 2 {
+		if r.wait(time.Second); len(c.Overdue()) != 0 || current() != 2 {
 			t.Errorf("afterwards: %v", c.Overdue())
 		}
 	})

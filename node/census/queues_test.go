@@ -13,6 +13,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/changes"
 	"millrace/internal/service/fanout"
+	cells "millrace/internal/tool/figures"
 )
 
 func TestLifeOfAQueue(t *testing.T) {
@@ -23,7 +24,7 @@ func TestLifeOfAQueue(t *testing.T) {
 		want := func(when, text string) {
 			t.Helper()
 			q := r.queue(c, "jobs")
-			got := fmt.Sprintf("%s depth=%d added=%d taken=%d in=%v out=%v waiting=%d leases=%d oldest=%s", q.Type, q.Depth, q.Added, q.Taken, q.InRate, q.OutRate, q.Waiting, q.Leases, q.OldestText())
+			got := fmt.Sprintf("%s depth=%d added=%d taken=%d in=%v out=%v waiting=%d leases=%d oldest=%s", q.Type, q.Depth, q.Added, q.Taken, q.InRate, q.OutRate, q.Waiting, q.Leases, cells.OldestWait(&q))
 			if got != text {
 				t.Errorf("%s:\n got %s\nwant %s", when, got, text)
 			}

@@ -22,9 +22,6 @@ const (
 // TrendSeries are the series of a trend, in the order of a point. added and read count entries a second, and read is 0 for a stream.
 var TrendSeries = [...]string{"added", "read", "lag", "pending"}
 
-// QueueSeries are the same for a queue. added and taken count elements a second, and age is the wait of the oldest one in seconds.
-var QueueSeries = [...]string{"added", "taken", "depth", "age"}
-
 type point [len(TrendSeries)]float32
 
 // Subject is a stream, one of its groups, or a queue.
@@ -174,7 +171,7 @@ func (t *Trends) LastVisible(tables map[uint32]*Table, s Subject, seconds int, v
 	n := min(max(seconds/int(TrendStep.Seconds()), 1), trendLength, t.steps-tr.first)
 	series, names := make(map[string][]float32), TrendSeries
 	if s.OfQueue {
-		names = QueueSeries
+		names = points.QueueSeries
 	}
 	for step := t.steps - n; step < t.steps; step++ {
 		for i, name := range names {

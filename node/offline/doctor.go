@@ -310,7 +310,7 @@ func (d *doctor) replicas(c *CheckResult) error {
 			c.problem("shard %d: %v", p.Shard, err)
 		}
 		// A conflict is no damage, for which the operator would replace the only copy of those records.
-		if text, err := shard.ConflictOf(cfg.Log); err != nil {
+		if text, err := conflictOf(cfg.Log); err != nil {
 			c.problem("shard %d: %v", p.Shard, err)
 		} else if text != "" {
 			c.Detail += fmt.Sprintf("; shard %d has halted, so keep this directory: %s", p.Shard, text)

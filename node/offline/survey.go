@@ -153,7 +153,7 @@ func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r Survey
 		r.Problem = "it is being removed"
 		return r, nil
 	}
-	conflict, err := shard.ConflictOf(cfg.Log)
+	conflict, err := conflictOf(cfg.Log)
 	if err != nil {
 		return r, err
 	}
@@ -175,4 +175,13 @@ func (o *stoppedNode) surveyReplica(m *placement.Map, p *raftlog.Part) (r Survey
 		r.Applied = end.Index
 	}
 	return r, nil
+}
+
+// conflictOf returns the text of the conflict that has halted a replica, or "".
+func conflictOf(log shard.LogStore) (string, error) {
+	text, err := log.Get([]byte(witness.ConflictKey))
+	if errors.Is(err, raftlog.ErrNotFound) {
+		return "", nil
+	}
+	return string(text), err
 }

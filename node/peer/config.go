@@ -13,6 +13,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/secure"
+	"millrace/internal/service/witness"
 )
 
 // Handler answers the requests of other nodes. The goroutines that read connections
@@ -74,9 +75,9 @@ type Config struct {
 	// Clock is this node's clock in ms since the Unix epoch, which the other nodes learn. nil stands for the system's.
 	Clock func() int64
 	// Witness may be nil. Then the node hears no witnesses, and describes no logs.
-	Witness Witness
+	Witness witness.Party
 	// Watcher may be nil. Then no node is lost for its silence.
-	Watcher Watcher
+	Watcher watcher
 	// Account counts the calls and replies that wait to be sent. nil: nobody counts them.
 	Account *account.Account
 	Limits  Limits

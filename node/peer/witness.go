@@ -10,19 +10,8 @@ import (
 	"millrace/internal/service/witness"
 )
 
-// Witness takes part in the exchange by which nodes notice that one of them has forgotten something. Nodes of level 4
-// send a witness.Message as the first frame of a connection, and one with each ping. So a node knows what its peer
-// remembers of it before it acts on any request or answer of that peer.
-//
-// The goroutines that read connections call the methods.
-type Witness interface {
-	Tell(node string) witness.Message
-	Hear(node string, m witness.Message)
-	// LogView describes this node's replica of a shard.
-	LogView(shard uint32) witness.View
-	// Report describes the logs of this node.
-	Report() witness.Report
-}
+// Nodes of level 4 send a witness.Message as the first frame of a connection, and one with each ping. So a node knows
+// what its peer remembers of it before it acts on any request or answer of that peer.
 
 // errOldPeer says that the other node knows no frames of level 4.
 var errOldPeer = errors.New("peer: the node runs an older version")

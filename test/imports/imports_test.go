@@ -325,13 +325,13 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database", "millrace/internal/format/points"},
+		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database", "millrace/internal/format/overdue", "millrace/internal/format/points"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{
 		pkg:    "millrace/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/job", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob", "millrace/internal/tool/figures"},
+		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/job", "millrace/internal/format/overdue", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob", "millrace/internal/tool/figures"},
 		why:    "the console can do only the things that a client can",
 	},
 	{

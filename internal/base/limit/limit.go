@@ -21,6 +21,9 @@ const (
 	CallBytes = MultiBytes + WatchedBytes + 6<<20
 )
 
+// ClientListWords bounds the arguments of a CLIENT LIST in a numbered database, because all nodes get them.
+const ClientListWords = 10_000
+
 // Sizes holds the limits of one feature level. Each field is described at the constant of its name.
 type Sizes struct {
 	ValueBytes, CommandBytes  int

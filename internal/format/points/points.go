@@ -6,6 +6,9 @@ import (
 	"math"
 )
 
+// QueueSeries names the series of a job queue. added and taken count elements a second, and age is the wait of the oldest one in seconds.
+var QueueSeries = [...]string{"added", "taken", "depth", "age"}
+
 // Unknown returns the value of a point that nobody knows.
 func Unknown() float32 { return float32(math.NaN()) }
 

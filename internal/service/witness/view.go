@@ -40,3 +40,22 @@ type Conflict struct {
 	Shard uint32 `json:"shard"`
 	Text  string `json:"text"`
 }
+
+// ConflictError is the error of a replica that has halted because its leader lacks committed records. It names them.
+type ConflictError string
+
+func (c ConflictError) Error() string { return string(c) }
+
+// ConflictKey holds the text of a ConflictError in the replica's stable store. The value is empty after a forced recovery.
+const ConflictKey = "Conflict"
+
+// Party is a node as its connections see it: it takes part in the exchange by which nodes notice that one of them has
+// forgotten something. The goroutines that read connections call the methods.
+type Party interface {
+	Tell(node string) Message
+	Hear(node string, m Message)
+	// LogView describes this node's replica of a shard.
+	LogView(shard uint32) View
+	// Report describes the logs of this node.
+	Report() Report
+}

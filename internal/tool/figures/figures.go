@@ -1,5 +1,5 @@
-// Package figures says how far back the figures of a cluster reach. Nodes keep them in memory, so a restart loses that node's share.
-// The console and the command line both show these sentences.
+// Package figures words the figures of a cluster for the console and the command line, and says what they lack.
+// Nodes keep the figures in memory, so a restart loses that node's share.
 package figures
 
 import (
@@ -60,4 +60,28 @@ func (s *Scripts) Since() string {
 		return "Each node counts from its start, so earlier calls may be missing."
 	}
 	return "The youngest node started " + admin.Age(s.CountedMS) + " ago. Each node counts from its start, so earlier calls may be missing."
+}
+
+// Others returns a sentence about OtherCalls, or "" if there are none.
+func (s *Scripts) Others() string {
+	if s.OtherCalls == 0 {
+		return ""
+	}
+	return "The list lacks " + admin.Counted(s.OtherCalls, "call") + " of cheaper scripts."
+}
+
+// MissingNodes returns a sentence about the nodes that a list of scripts or hot keys lacks, or "".
+func MissingNodes(missing []string) string {
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The figures lack these nodes, which did not answer or run an older release: %.8s.", missing)
+}
+
+// MissingShards returns a sentence about the shards that a list of databases lacks, or "".
+func MissingShards(missing []uint32) string {
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The figures lack these shards, whose leaders did not answer or run an older release: %v. Database 0 may have more than is shown, and others may be absent.", missing)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 // Of is a table with rows of type T.
@@ -52,13 +53,13 @@ func (t Of[T]) ForAll([]T) Of[T] { return t }
 // The tables that both a subcommand and top show.
 var (
 	Streams = Of[admin.Stream]{"STREAM,#ENTRIES,#SIZE,#ADDED/S,#GROUPS,#LAG,#PENDING,#OLDEST", func(s admin.Stream) []any {
-		return []any{s.Name, s.Entries, admin.Size(uint64(s.Bytes)), s.RateText(), s.Groups, s.Lag, s.Pending, admin.Age(s.OldestPendingMS)}
+		return []any{s.Name, s.Entries, admin.Size(uint64(s.Bytes)), figures.StreamRate(&s), s.Groups, s.Lag, s.Pending, admin.Age(s.OldestPendingMS)}
 	}}
 	Groups = Of[admin.Group]{"STREAM,GROUP,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD", func(g admin.Group) []any {
 		return []any{g.Stream, g.Name, g.Consumers, Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
 	}}
 	Queues = Of[admin.Queue]{"#DB,QUEUE,TYPE,#DEPTH,#ADDED/S,#TAKEN/S,#WAITING,#LEASES,#OLDEST", func(q admin.Queue) []any {
-		return []any{q.DB, q.Name, q.Type, q.Depth, admin.RateText(q.InRate), admin.RateText(q.OutRate), Count(q.Waiting), Count(q.Leases), q.OldestText()}
+		return []any{q.DB, q.Name, q.Type, q.Depth, figures.QueueRate(q.InRate), figures.QueueRate(q.OutRate), Count(q.Waiting), Count(q.Leases), figures.OldestWait(&q)}
 	}}
 	Clients = Of[admin.Client]{"#ID,ADDRESS,NAME,USER,COMMAND,#IDLE,#MEMORY,BLOCKED,NODE", func(c admin.Client) []any {
 		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
