@@ -140,47 +140,8 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 			return nil, err
 		}
 	}
-	if load.Keyed > 0 {
-		var err error
-		if e.keyed, err = e.newKeyedLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if load.Limits > 0 {
-		var err error
-		if e.limits, err = e.newLimitLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if load.Queue > 0 {
-		var err error
-		if e.queue, err = e.newQueueLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if load.Trimmed > 0 {
-		var err error
-		if e.trimmed, err = e.newTrimmedLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if load.Lists {
-		var err error
-		if e.lists, err = e.newListLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if env.Tier != "" {
-		var err error
-		if e.tiered, err = e.newTieredLoad(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if load.Scripts {
-		var err error
-		if e.scripts, err = e.newScriptLoad(ctx, load.Recorded == 0); err != nil {
-			return nil, err
-		}
+	if err := e.createOptional(ctx); err != nil {
+		return nil, err
 	}
 	if load.Recorded > 0 {
 		if err := e.record(ctx); err != nil {
@@ -189,6 +150,27 @@ func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	}
 	e.run()
 	return e, nil
+}
+
+// createOptional creates the keys of the loads that an era may do without. It stops at the first error.
+func (e *Era) createOptional(ctx context.Context) (err error) {
+	for _, optional := range []struct {
+		wanted bool
+		create func()
+	}{
+		{e.load.Keyed > 0, func() { e.keyed, err = e.newKeyedLoad(ctx) }},
+		{e.load.Limits > 0, func() { e.limits, err = e.newLimitLoad(ctx) }},
+		{e.load.Queue > 0, func() { e.queue, err = e.newQueueLoad(ctx) }},
+		{e.load.Trimmed > 0, func() { e.trimmed, err = e.newTrimmedLoad(ctx) }},
+		{e.load.Lists, func() { e.lists, err = e.newListLoad(ctx) }},
+		{e.env.Tier != "", func() { e.tiered, err = e.newTieredLoad(ctx) }},
+		{e.load.Scripts, func() { e.scripts, err = e.newScriptLoad(ctx, e.load.Recorded == 0) }},
+	} {
+		if optional.wanted && err == nil {
+			optional.create()
+		}
+	}
+	return err
 }
 
 // grouped returns the streams whose group is read by consumers.
