@@ -46,6 +46,7 @@ const (
 	SystemAgenda   = 't' // package keyspace: the times at which streams have work to do
 	SystemExpiry   = 'x' // package keyspace: the deadlines of keys, in order
 	SystemIntents  = 'i' // package txn: the open intents of the shard
+	SystemCutTime  = 'u' // package txn: the time from which on backups hold the shard's state, if that is ahead of the shard's
 )
 
 // The tags of the intents and receipts of a section, which package txn draws. They are adjacent,

@@ -41,14 +41,9 @@ func TestOldIntentIsReported(t *testing.T) {
 	none := &replicas{members: n.members}
 	none.byID.Store(&map[uint32]*shard.Shard{})
 	n.services.couriers.replicas = none // so that the couriers find no work
-	r, shards, start := runOpened(t, n), n.services.couriers.shards, time.Now()
-	calls := dispatch.New(dispatch.Config{
-		Backend: shards.delivery, Leaders: routerLeaders{shards.leaders}, Informants: shards.nodesToAsk,
-		Now: func() int64 { return int64(time.Since(start)) }, RetryTimeout: courierTimeout, OutageTimeout: courierOutageTimeout,
-	})
-	defer calls.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), oldIntent+startTimeout)
-	defer cancel()
+	r := runOpened(t, n)
+	cluster, key := clusterOf(t, n, oldIntent+startTimeout), []byte("s")
+	ctx := cluster.ctx
 	reported := func() (problem, alert bool) {
 		for _, f := range scraped(t, n) {
 			for _, m := range f.Metric {
@@ -58,7 +53,6 @@ func TestOldIntentIsReported(t *testing.T) {
 		return slices.ContainsFunc(n.Status(ctx).Problems, func(p admin.Problem) bool { return p.Code == "intent-old" }), alert
 	}
 
-	cluster, key := nodeCluster{ctx, shards.members, calls}, []byte("s")
 	if err := courier.Begin(cluster, &intent.Intent{Parts: []intent.Part{{Slot: kv.Slot(key), Cmds: [][][]byte{{[]byte("DEL"), key}}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -78,4 +72,38 @@ func TestOldIntentIsReported(t *testing.T) {
 	if err := r.end(t); err != nil {
 		t.Error(err)
 	}
+}
+
+// A router dies after the commit, while the shard's time stands still because the clock was set back. The leader finishes the intent.
+func TestIntentIsFinishedWhileTimeStandsStill(t *testing.T) {
+	n, err := Open(testConfig(t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := runOpened(t, n)
+	cluster, key := clusterOf(t, n, startTimeout), []byte("s")
+	n.clock.offsetMS.Store(time.Hour.Milliseconds())
+	if err := courier.Begin(cluster, &intent.Intent{Parts: []intent.Part{{Slot: kv.Slot(key), Cmds: [][][]byte{{[]byte("DEL"), key}}}}}); err != nil {
+		t.Fatal(err)
+	}
+	n.clock.offsetMS.Store(0)
+	if !await(cluster.ctx, func() bool { open, _ := n.replicas.get(1).OpenIntents(); return open == 0 }) {
+		t.Error("the intent stays open")
+	}
+	if err := r.end(t); err != nil {
+		t.Error(err)
+	}
+}
+
+// clusterOf returns the cluster of a running node as a courier sees it, for so long.
+func clusterOf(t *testing.T, n *Node, timeout time.Duration) nodeCluster {
+	shards, start := n.services.couriers.shards, time.Now()
+	calls := dispatch.New(dispatch.Config{
+		Backend: shards.delivery, Leaders: routerLeaders{shards.leaders}, Informants: shards.nodesToAsk,
+		Now: func() int64 { return int64(time.Since(start)) }, RetryTimeout: courierTimeout, OutageTimeout: courierOutageTimeout,
+	})
+	t.Cleanup(calls.Close)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	t.Cleanup(cancel)
+	return nodeCluster{ctx, shards.members, calls}
 }

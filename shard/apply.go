@@ -335,12 +335,8 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 		}
 		return false, nil
 	}
-	if m, ok := a.cfg.Machine.(steadyClocked); ok {
-		if ms := jumpOf(&r, at.ClockMS); ms > 0 {
-			if err := m.ClockJumped(kv, ms); err != nil {
-				return false, err
-			}
-		}
+	if err := a.noteTimes(kv, &r, at.ClockMS); err != nil {
+		return false, err
 	}
 	at.ClockMS = max(at.ClockMS, r.NowMS)
 	if ours == nil && l.Index > a.replayEnd {
@@ -369,6 +365,21 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	a.messages.stage(a.cfg.Machine, l.Index)
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
+}
+
+// noteTimes tells the machine what the header of r says about time. beforeMS is the shard's time before r.
+func (a *applier) noteTimes(b kv.Batch, r *Record, beforeMS int64) error {
+	if m, ok := a.cfg.Machine.(steadyClocked); ok {
+		if ms := jumpOf(r, beforeMS); ms > 0 {
+			if err := m.ClockJumped(b, ms); err != nil {
+				return err
+			}
+		}
+	}
+	if m, ok := a.cfg.Machine.(cutTimed); ok && r.CutMS != 0 {
+		return m.RaiseCutTime(b, r.CutMS)
+	}
+	return nil
 }
 
 // runCalls runs the calls of r until they have cost enough, and returns their number. ours is

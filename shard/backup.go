@@ -18,6 +18,7 @@ import (
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/shard/internal/format"
 )
 
@@ -60,7 +61,7 @@ func eachPair(piece []byte, visit func(first, second []byte) error) error {
 // removed, and must be closed before the database. It is for one goroutine at a time.
 type BackupView struct {
 	Index   uint64
-	ClockMS int64
+	ClockMS int64 // the earliest moment of a backup that may hold this state
 	it      *pebble.Iterator
 }
 
@@ -75,10 +76,14 @@ func (s *Shard) BackupView() (*BackupView, error) {
 	if it.SeekGE(s.appliedKey) && bytes.Equal(it.Key(), s.appliedKey) && s.over.Load() == nil {
 		at, err = format.DecodePosition(it.Value())
 	}
+	var cutMS int64
+	if m, ok := s.cfg.Machine.(cutTimed); ok && err == nil {
+		cutMS, err = m.CutTime(pebblekv.Reader{R: s.cfg.State}) // it only rises, so a newer value than the view's is safe
+	}
 	if err != nil {
 		return nil, errors.Join(err, it.Close())
 	}
-	return &BackupView{at.Index, at.ClockMS, it}, nil
+	return &BackupView{at.Index, max(at.ClockMS, cutMS), it}, nil
 }
 
 // Piece returns the piece that begins at a key, and the first key of the next one. That is empty at the end.

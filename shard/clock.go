@@ -140,6 +140,9 @@ func (sh *shared) clockOf(node string) (ms int64, ok bool) {
 	return sh.cfg.ClockOf(node)
 }
 
+// ClockMS returns the latest time that this replica has shown, in ms since the Unix epoch.
+func (s *Shard) ClockMS() int64 { return s.clock.last.Load() }
+
 // ClockSkew returns how far this node's clock is ahead of the median of the clocks of the shard's voters. It is
 // negative if the clock is behind.
 func (s *Shard) ClockSkew() time.Duration {

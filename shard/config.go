@@ -75,6 +75,15 @@ type Causal interface {
 	Cause(argv [][]byte) (ms int64)
 }
 
+// cutTimed is implemented by a Causal machine that runs a command whose cause is too far ahead to follow. The record then says
+// that backups of moments before that cause must end before it.
+type cutTimed interface {
+	// RaiseCutTime is called with that time, before the calls of such a record.
+	RaiseCutTime(b kv.Batch, ms int64) error
+	// CutTime returns the highest such time, or zero. It may run beside the applier.
+	CutTime(v kv.Reader) (ms int64, err error)
+}
+
 // Coalescer is implemented by a Machine that stores the effects of a record's calls together. Unlike a batch, a record is
 // the same on all replicas.
 type Coalescer interface {

@@ -79,7 +79,7 @@ func TestDeferredWritesAreSeen(t *testing.T) {
 func TestIntentsAreNotDeferred(t *testing.T) {
 	for tag, want := range map[byte]bool{
 		kv.SystemIntents: true, kv.SystemLedger: true, kv.SystemIntent: true, kv.SystemAccount: true, kv.SystemReceipt: true,
-		kv.SystemApplied: false, kv.SystemState: false, kv.SystemSection: false, kv.SystemLease: false,
+		kv.SystemCutTime: true, kv.SystemApplied: false, kv.SystemState: false, kv.SystemSection: false, kv.SystemLease: false,
 	} {
 		if got := isOfIntents(kv.SystemKey(64, tag)); got != want {
 			t.Errorf("tag %c: %v", tag, got)

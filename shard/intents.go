@@ -23,7 +23,7 @@ func isOfIntents(key []byte) bool {
 		return false
 	}
 	tag := key[4]
-	return tag == kv.SystemIntents || kv.SystemLedger <= tag && tag <= kv.SystemReceipt
+	return tag == kv.SystemIntents || tag == kv.SystemCutTime || kv.SystemLedger <= tag && tag <= kv.SystemReceipt
 }
 
 // OpenIntents returns the number of open intents in this replica, and the age of the oldest.

@@ -298,10 +298,12 @@ func (p *proposer) mayBeLong(c *call.Call) bool {
 
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.
 func (p *proposer) encode(prop *proposal) raft.Log {
+	var causeMS int64
 	if m, ok := p.cfg.Machine.(Causal); ok {
 		for i := range prop.calls {
 			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
 				p.clock.follow(ms)
+				causeMS = max(causeMS, ms)
 			}
 		}
 	}
@@ -310,6 +312,8 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	header.NowMS, header.JumpMS = p.clock.stamp()
 	if active < level.Four {
 		header.JumpMS = 0
+	} else if causeMS > max(header.NowMS, 0) { // too far ahead to follow
+		header.CutMS = causeMS
 	}
 	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), header, len(prop.calls))
 	var halvings uint8

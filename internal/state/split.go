@@ -40,7 +40,7 @@ func (s *State) Split(b kv.Batch, at uint16) error {
 		}
 	}
 	s.Reset()
-	for _, tag := range []byte{kv.SystemPolicies, kv.SystemMirrors, kv.SystemFloors, kv.SystemScriptBudget} {
+	for _, tag := range []byte{kv.SystemPolicies, kv.SystemMirrors, kv.SystemFloors, kv.SystemScriptBudget, kv.SystemCutTime} {
 		value, ok, err := b.Get(kv.SystemKey(s.firstSlot, tag))
 		if err == nil && ok {
 			err = b.Set(kv.SystemKey(at, tag), value)

@@ -71,3 +71,30 @@ func TestWrongClock(t *testing.T) {
 		t.Errorf("the metrics do not show the skew:\n%s", strings.Join(regexp.MustCompile("(?m)^millrace_clock.*").FindAllString(string(page), -1), "\n"))
 	}
 }
+
+// The clock was an hour ahead for a moment, and one shard has kept that time. Transactions and changes of partitioned
+// streams go on in both directions, and the other shard keeps the right time.
+func TestTransactionsAfterTheClockWasSetBack(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--enable-debug", "--ballast=0"}}).Nodes[0]
+	mustPlay(t, n, "p", `XADD b * f v
+		DEBUG CLOCK-OFFSET 3600000
+		XADD a * f v
+		DEBUG CLOCK-OFFSET 0
+		SET lock{b} v EX 600
+		MULTI
+		XADD a * f v
+		XADD b * f v
+		EXEC
+		MULTI
+		XADD b * f v
+		XADD a * f v
+		EXEC
+		XLEN b => 3
+		XPART CREATE KEY 2 BY k
+		XGROUP CREATE KEY workers 0
+		XGROUP CFGSET KEY workers MAX-PENDING 10
+		XPART SCALE KEY 4
+		TTL lock{b} => [56]\d\d`)
+}

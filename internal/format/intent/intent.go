@@ -20,7 +20,7 @@ type Part struct {
 // Intent is a list of parts that are due.
 type Intent struct {
 	ID   ID    // set by the state machine
-	AtMS int64 // the coordinator's time at the commit; set by the state machine
+	AtMS int64 // the coordinator's cut time at the commit; set by the state machine
 
 	Parts []Part
 	// Tail is appended to each command of each part, so that words that all parts need are stored once.

@@ -12,8 +12,8 @@ import (
 //	NAME slot causeMS payload [word …]
 //
 // and goes to the shard that has the slot. It has no keys, so nothing that befalls a key can refuse it. causeMS is the
-// time of the step that it follows. A shard whose time is lower answers [NotYet], so that a backup, which cuts all
-// shards at one time, never holds a step without its cause. The reply is an [Answer], or an error.
+// cut time of the step that it follows; package txn defines that. A shard whose cut time is lower answers [NotYet], so that a backup, which
+// cuts all shards at one time, never holds a step without its cause. The reply is an [Answer], or an error.
 const (
 	// CmdBegin commits the Intent in the payload. It answers the ID, and the intent's time is that of the answer.
 	CmdBegin = "_BEGIN"
@@ -36,6 +36,7 @@ const (
 	// Further words name the streams to which the part adds entries.
 	CmdRoom = "_ROOM"
 	// CmdAbandoned reads the IDs of the intents that the leader should drive, after the ID in the payload, if there is one.
+	// With a further word, it reads those of all open intents.
 	CmdAbandoned = "_ABANDONED"
 	// CmdLoad reads the intent with the ID in the payload.
 	CmdLoad = "_LOADINTENT"
@@ -79,7 +80,7 @@ const (
 	Done Status = iota
 	// More says that the command has reached the bound of one step. The next call goes on.
 	More
-	// NotYet says that nothing was done, because the shard's time is below that of the cause, or a stream is changing.
+	// NotYet says that nothing was done, because the shard's cut time is below that of the cause, or a stream is changing.
 	NotYet
 	// Forgotten says that the intent has ended, and that its answers are gone.
 	Forgotten
@@ -88,7 +89,7 @@ const (
 // Answer is the reply to a command of the protocol.
 type Answer struct {
 	Status  Status
-	NowMS   int64 // the shard's time
+	NowMS   int64 // the shard's cut time
 	Payload []byte
 }
 

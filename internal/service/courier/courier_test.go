@@ -304,6 +304,43 @@ func TestSweep(t *testing.T) {
 	r.wantLengths(many, "a", "b", "c", "b{b}")
 }
 
+// The intents of a shard whose time stands still never grow old.
+func TestSweepAll(t *testing.T) {
+	r := newRig(t)
+	r.must(courier.Begin(r, transfer()))
+	r.must(courier.SweepAll(r, 0))
+	r.wantLengths(1, "a", "b", "c")
+}
+
+// A raised cut time passes on to all later steps and intents of a shard, also after FLUSHALL and a split, but not to its entries.
+func TestCutTimeIsTheCauseOfLaterSteps(t *testing.T) {
+	const cutMS = 5_000_000
+	r := newRig(t)
+	r.RaiseCutTime(0, cutMS)
+	r.RaiseCutTime(0, cutMS-1)
+	r.Do([]fanout.Call{{Kind: call.Write, Cmds: [][][]byte{fanouttest.Words("_FLUSH")}, Proto: 3}})
+	r.Split(0, kv.SectionSlots) // b is in the right half
+	in := intentOf("XADD b * f v", "XADD c * f v")
+	r.must(courier.Begin(r, in))
+	if in.AtMS != cutMS {
+		t.Errorf("the intent has the time %d", in.AtMS)
+	}
+	r.Sleep(time.Second)
+	coordinator, _ := r.ShardOf(in.Parts[0].Slot)
+	if err := courier.Sweep(r, coordinator); err == nil {
+		t.Error("a step ran before its cause")
+	}
+	r.wantLengths(0, "c")
+	other, _ := r.ShardOf(in.Parts[1].Slot)
+	r.RaiseCutTime(other, cutMS)
+	r.must(courier.Sweep(r, coordinator))
+	for _, key := range []string{"b", "c"} {
+		if entries := r.Run("XRANGE " + key + " - 1100000").Elems; len(entries) != 1 {
+			t.Errorf("%s has %d entries of the present", key, len(entries))
+		}
+	}
+}
+
 func TestBoundOfOpenIntents(t *testing.T) {
 	r := newRig(t)
 	n := int64(0)

@@ -14,7 +14,12 @@ import (
 
 // Sweep drives the intents of a shard that are Unattended or older than a second, a few dozen at a time. A shard
 // that fails holds up only the intents that need it. Sweep returns the first error; the next sweep tries again.
-func Sweep(c fanout.Cluster, shard uint32) (first error) {
+func Sweep(c fanout.Cluster, shard uint32) error { return sweepShard(c, shard) }
+
+// SweepAll is Sweep for a shard whose time stands still, so that its intents do not grow older. It drives all of them.
+func SweepAll(c fanout.Cluster, shard uint32) error { return sweepShard(c, shard, []byte("ALL")) }
+
+func sweepShard(c fanout.Cluster, shard uint32, words ...[]byte) (first error) {
 	slot, ok := slotOf(c, shard)
 	if !ok {
 		return fanout.ErrNoShard
@@ -22,7 +27,9 @@ func Sweep(c fanout.Cluster, shard uint32) (first error) {
 	d := newDriver(c, sweepPatience)
 	var after []byte
 	for {
-		a, err := ask(c, read(intent.CmdAbandoned, slot, after))
+		list := read(intent.CmdAbandoned, slot, after)
+		list.argv = append(list.argv, words...)
+		a, err := ask(c, list)
 		ids, errIDs := intent.DecodeIDs(a.Payload)
 		if err != nil || len(ids) == 0 {
 			return cmp.Or(first, err, errIDs)

@@ -40,13 +40,18 @@ type handler func(tx *keyspace.Tx, home uint16, payload []byte, args [][]byte) (
 // run checks the address of a command, and calls h if its time has come.
 func (h handler) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	slot, causeMS, ok := intent.Address(argv)
-	switch {
-	case !ok || !tx.HasSlot(slot):
+	if !ok || !tx.HasSlot(slot) {
 		return errMalformed, nil
-	case tx.NowMS < causeMS, tx.Batch != nil && tx.Level < level.Three: // this leader has yet to hear of the upgrade
+	}
+	cutMS, err := cutTimeOf(tx)
+	switch {
+	case err != nil:
+		return resp.Value{}, err
+	case cutMS < causeMS, tx.Batch != nil && tx.Level < level.Three: // this leader has yet to hear of the upgrade
 		return answer(tx, intent.NotYet, nil), nil
 	}
-	return h(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])
+	reply, err := h(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])
+	return withTime(reply, cutMS), err
 }
 
 func answer(tx *keyspace.Tx, s intent.Status, payload []byte) resp.Value {
@@ -94,7 +99,10 @@ func storeIntent(tx *keyspace.Tx, home uint16, in *intent.Intent) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	in.ID, in.AtMS = intent.ID{Home: home, Seq: max(l.next, intent.FirstSeq(tx.NowMS))}, tx.NowMS
+	if in.AtMS, err = cutTimeOf(tx); err != nil {
+		return nil, err
+	}
+	in.ID = intent.ID{Home: home, Seq: max(l.next, intent.FirstSeq(tx.NowMS))}
 	if l.next = in.ID.Seq + 1; l.open == 0 {
 		l.low = in.ID.Seq
 	}

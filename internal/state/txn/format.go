@@ -20,9 +20,9 @@ import (
 //	                  'K'   origin u16                       account: the receipts for the intents of the section origin
 //	                  'L'   origin u16, seq u64, path        receipt of a part; without a path, the reply of Then
 //
-// The shard adds up its ledgers under kv.SystemIntents. That key exists from the first intent or receipt on. All
-// values except an intent begin with the byte formatVersion, and go on with the fields of their type as uvarints.
-// None is cached, so a shard without intents pays nothing.
+// The shard adds up its ledgers under kv.SystemIntents. That key exists from the first intent or receipt on. Its
+// cut time stands under kv.SystemCutTime; see cut.go. All values except an intent begin with the byte formatVersion,
+// and go on with the fields of their type as uvarints. None is cached, so a shard without intents pays nothing.
 const formatVersion = 1
 
 // backlog counts open intents and their bytes.
@@ -71,7 +71,7 @@ const (
 
 // Records describes the system keys of intents and receipts.
 var Records = keyspace.SystemRecords{
-	Tags: []byte{kv.SystemIntents, kv.SystemLedger, kv.SystemIntent, kv.SystemAccount, kv.SystemReceipt},
+	Tags: []byte{kv.SystemIntents, kv.SystemCutTime, kv.SystemLedger, kv.SystemIntent, kv.SystemAccount, kv.SystemReceipt},
 	PrintKey: func(key []byte) string {
 		text, _ := printKey(key)
 		return text
@@ -123,6 +123,8 @@ func printKey(key []byte) (text string, ok bool) {
 	switch {
 	case tag == kv.SystemIntents && len(rest) == 0:
 		return fmt.Sprintf("intents slot=%d", slot), true
+	case tag == kv.SystemCutTime && len(rest) == 0:
+		return fmt.Sprintf("cut-time slot=%d", slot), true
 	case tag == kv.SystemLedger && len(rest) == 0:
 		return fmt.Sprintf("ledger slot=%d", slot), true
 	case tag == kv.SystemIntent && len(rest) == 8:
@@ -146,6 +148,10 @@ func printValue(key, value []byte) (string, error) {
 	case kv.SystemIntents:
 		err := decodeCounts(key, value, l.backlog.fields())
 		return fmt.Sprintf("open=%d bytes=%d", l.open, l.bytes), err
+	case kv.SystemCutTime:
+		var ms uint64
+		err := decodeCounts(key, value, []*uint64{&ms})
+		return fmt.Sprintf("ms=%d", ms), err
 	case kv.SystemLedger:
 		err := decodeCounts(key, value, l.fields())
 		return fmt.Sprintf("open=%d bytes=%d next=%d low=%d", l.open, l.bytes, l.next, l.low), err

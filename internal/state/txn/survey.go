@@ -35,7 +35,7 @@ var abandonedCmd = keyspace.Command{
 	Run:     handler(runAbandoned).run,
 }
 
-func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.Value, error) {
+func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, args [][]byte) (resp.Value, error) {
 	after, err := intent.DecodeID(payload)
 	if err != nil && len(payload) > 0 {
 		return errMalformed, nil
@@ -43,6 +43,7 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.V
 	if sum, _, err := sumLedgers(tx); err != nil || sum.open == 0 {
 		return answer(tx, intent.Done, nil), err
 	}
+	all := len(args) > 0
 	var ids []intent.ID
 	err = eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
 		if l.open == 0 || home < after.Home {
@@ -54,7 +55,7 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.V
 		}
 		err := tx.Scan(intentKey(from), kv.SystemKey(home, kv.SystemIntent+1), func(key, value []byte) (bool, error) {
 			seq := binary.BigEndian.Uint64(key[keyspace.SystemPrefixLen:])
-			if intent.IsUnattended(value) || intent.TimeOf(seq)+abandonedMS <= tx.NowMS {
+			if all || intent.IsUnattended(value) || intent.TimeOf(seq)+abandonedMS <= tx.NowMS {
 				ids = append(ids, intent.ID{Home: home, Seq: seq})
 			}
 			return len(ids) < maxAbandoned, nil

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"millrace/call"
 )
 
@@ -114,7 +116,31 @@ func encodeAgain(r Record) []byte {
 	return b
 }
 
+func TestStampedAfter(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		record Record
+		want   bool
+	}{
+		{"at the time", Record{Term: 2, NowMS: 9000}, false},
+		{"later", Record{Term: 2, NowMS: 9001}, true},
+		{"of another term", Record{Term: 1, NowMS: 9001}, false},
+		{"a jump is no stamp", Record{Level: 4, Term: 2, NowMS: 8000, JumpMS: 9001}, false},
+		{"cut at the time", Record{Level: 4, Term: 2, NowMS: 8000, CutMS: 9000, JumpMS: 9001}, false},
+		{"cut later", Record{Level: 4, Term: 2, NowMS: 8000, CutMS: 9001, JumpMS: 5}, true},
+	} {
+		data := AppendHeader(nil, c.record, 0)
+		if got := StampedAfter(&raft.Log{Term: 2, Data: data}, 9000); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+		if r, err := DecodeRecord(data); err != nil || r.CutMS != c.record.CutMS || r.JumpMS != c.record.JumpMS {
+			t.Errorf("%s: decoded as %+v, %v", c.name, r, err)
+		}
+	}
+}
+
 func FuzzRecord(f *testing.F) {
+	f.Add(AppendHeader(nil, Record{Level: 4, NowMS: 9000, CutMS: 9500, JumpMS: 2000}, 0))
 	f.Add(AppendHeader(nil, Record{}, 0))
 	f.Add(AppendCall(AppendHeader(nil, Record{Level: 4, NowMS: 9000, JumpMS: 2000}, 1), Call{Commands: [][][]byte{words("A")}}))
 	f.Add(AppendCall(AppendHeader(nil, Record{}, 1), Call{Proto: 3, Sender: 1, Serial: 2, Commands: [][][]byte{words("A")}}))
@@ -138,6 +164,9 @@ func FuzzRecord(f *testing.F) {
 		}
 		size := RecordHeaderLen
 		if r.JumpMS != 0 {
+			size += 8
+		}
+		if r.CutMS != 0 {
 			size += 8
 		}
 		for _, c := range r.Calls {

@@ -33,7 +33,8 @@ import (
 //	a request ID:  RESP version u8 | sender u64 | serial u64; only with its flag, from level 3 on
 //	a command:  number of arguments | arguments, each its length and its bytes
 //
-// From level 4 on, the highest bit of ncalls may be set. Then jumpMS u64 stands before the calls; see Record.JumpMS.
+// From level 4 on, the two highest bits of ncalls announce fields of Record that stand before the calls. With bit 30 comes
+// cutMS i64, and after it with bit 31 jumpMS u64.
 //
 // The halvings are a number from 0 to 3, and 0 below level 4; see Call.Halvings.
 //
@@ -52,6 +53,7 @@ const (
 	flagRequestID = 1 << 2
 	requestIDLen  = 17
 
+	flagCut  = 1 << 30
 	flagJump = 1 << 31
 
 	halvingsShift = 3
@@ -69,7 +71,9 @@ type Record struct {
 	NowMS       int64 // the author's clock; the shard's clock is the greatest so far
 	// JumpMS is how much further the author's clock has advanced than its stopwatch, since the record before. It is zero below level 4.
 	JumpMS int64
-	Calls  []Call
+	// CutMS is zero, or a time after NowMS that a backup must have reached to hold this record. It is zero below level 4.
+	CutMS int64
+	Calls []Call
 }
 
 // Call is one call of a Record.
@@ -99,11 +103,16 @@ func AppendHeader(dst []byte, r Record, ncalls int) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, r.Seq)
 	dst = binary.BigEndian.AppendUint64(dst, r.Term)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.NowMS))
-	if r.JumpMS == 0 {
-		return binary.BigEndian.AppendUint32(dst, uint32(ncalls))
+	count, at := uint32(ncalls), len(dst)
+	dst = append(dst, 0, 0, 0, 0)
+	if r.CutMS != 0 {
+		count, dst = count|flagCut, binary.BigEndian.AppendUint64(dst, uint64(r.CutMS))
 	}
-	dst = binary.BigEndian.AppendUint32(dst, uint32(ncalls)|flagJump)
-	return binary.BigEndian.AppendUint64(dst, uint64(r.JumpMS))
+	if r.JumpMS != 0 {
+		count, dst = count|flagJump, binary.BigEndian.AppendUint64(dst, uint64(r.JumpMS))
+	}
+	binary.BigEndian.PutUint32(dst[at:], count)
+	return dst
 }
 
 // CallOf returns c as a record holds it.
@@ -179,9 +188,17 @@ func RecordOrigin(data []byte) (origin, seq uint64, ok bool) {
 	return binary.BigEndian.Uint64(data[1:]), binary.BigEndian.Uint64(data[9:]), true
 }
 
-// StampedAfter reports whether a record moves the shard's clock beyond a time. One of another term does not, because it is skipped.
+// StampedAfter reports whether a record's NowMS or CutMS is beyond a time. One of another term does not count, because it is skipped.
 func StampedAfter(l *raft.Log, ms int64) bool {
-	return len(l.Data) >= RecordHeaderLen && binary.BigEndian.Uint64(l.Data[17:]) == l.Term && int64(binary.BigEndian.Uint64(l.Data[25:])) > ms
+	if len(l.Data) < RecordHeaderLen {
+		return false
+	}
+	r := wire.Reader{Rest: l.Data[17:]}
+	term, stampMS := r.U64(), int64(r.U64())
+	if r.U32()&flagCut != 0 {
+		stampMS = int64(r.U64())
+	}
+	return term == l.Term && stampMS > ms
 }
 
 // DecodeRecord reads data. The arguments in the result are parts of data. The error wraps ErrRecord.
@@ -217,6 +234,10 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 	r := wire.Reader{Rest: data}
 	rec := Record{Level: r.U8(), Origin: r.U64(), Seq: r.U64(), Term: r.U64(), NowMS: int64(r.U64())}
 	ncalls := r.U32()
+	if ncalls&flagCut != 0 {
+		ncalls, rec.CutMS = ncalls&^flagCut, int64(r.U64())
+		r.Require(rec.Level >= level.Four && rec.CutMS > max(rec.NowMS, 0))
+	}
 	if ncalls&flagJump != 0 {
 		ncalls, rec.JumpMS = ncalls&^flagJump, int64(r.U64())
 		r.Require(rec.Level >= level.Four && rec.JumpMS > 0)
@@ -290,6 +311,9 @@ func PrintRecord(data []byte) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "origin=%016x seq=%d term=%d now=%d", r.Origin, r.Seq, r.Term, r.NowMS)
+	if r.CutMS != 0 {
+		fmt.Fprintf(&b, " cut=%d", r.CutMS)
+	}
 	if r.JumpMS != 0 {
 		fmt.Fprintf(&b, " jump=%d", r.JumpMS)
 	}

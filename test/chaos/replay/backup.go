@@ -43,7 +43,7 @@ func Dump(stream string) [][]string {
 // restored compares the model with the backups that end before a record. later are the operations from that record on.
 func (c *checker) restored(next Record, later []*Op) {
 	c.backups = slices.DeleteFunc(c.backups, func(b Backup) bool {
-		if next.NowMS <= b.TimeMS {
+		if max(next.NowMS, next.CutMS) <= b.TimeMS {
 			return false
 		}
 		c.counts.Backups++

@@ -27,6 +27,7 @@ type Record struct {
 	// NowMS is the clock of the leader that wrote the record. It is 0 for a record that
 	// does not reach the state machine.
 	NowMS int64
+	CutMS int64  // if not zero, backups of earlier moments end before the record
 	Calls []Call // only those on streams of the history
 }
 
@@ -88,7 +89,7 @@ func readRecord(l *raft.Log, keep func(words []string) bool) (Record, error) {
 	if err != nil || rec.Term != l.Term {
 		return r, err
 	}
-	r.NowMS = rec.NowMS
+	r.NowMS, r.CutMS = rec.NowMS, rec.CutMS
 	for _, c := range rec.Calls {
 		call := Call{Multi: c.Multi}
 		kept := false

@@ -156,6 +156,15 @@ func (c *Cluster) Split(shard int, at uint16) {
 	s.Last, s.State = at-1, state.New(s.First, at-1)
 }
 
+// RaiseCutTime does what a record does whose cause is ms, and too far ahead for the shard's clock.
+func (c *Cluster) RaiseCutTime(shard uint32, ms int64) {
+	c.t.Helper()
+	b := c.db.NewIndexedBatch()
+	defer b.Close()
+	c.check(c.Shards[shard].State.RaiseCutTime(pebblekv.NewBatch(b), ms))
+	c.check(b.Commit(pebble.NoSync))
+}
+
 // View calls f with the stored state of all shards, and fails the test if f fails.
 func (c *Cluster) View(f func(kv.Reader) error) {
 	c.t.Helper()
