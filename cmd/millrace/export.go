@@ -22,7 +22,7 @@ func exportCommand() *cobra.Command {
 	var o operator
 	var from, at, match, target string
 	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
-		asRDB, short, err := exportFormat(args[0], target)
+		export, err := exporterFor(args[0], target)
 		if err != nil {
 			return err
 		}
@@ -58,12 +58,8 @@ func exportCommand() *cobra.Command {
 		}
 		var counts []migrate.Count
 		if err := durable.Write(args[0], func(w io.Writer) (err error) {
-			ofDatabase := migrate.Pattern(database.Number(o.database).Key([]byte(match)))
-			if short {
-				counts, err = migrate.ExportShortRDB(ctx, r, p, ofDatabase, w)
-			} else {
-				counts, err = migrate.Export(ctx, r, p, ofDatabase, asRDB, w)
-			}
+			ofDatabase := database.Number(o.database).Key([]byte(match))
+			counts, err = export(ctx, r, p, migrate.Pattern(ofDatabase), w)
 			return err
 		}); err != nil {
 			return adviseOnLostSegment(cmd, err)
@@ -81,23 +77,29 @@ func exportCommand() *cobra.Command {
 
 const exportTargets = "redis-7.0, redis-latest, valkey-7.2 or valkey-9.1"
 
-// exportFormat returns the format for the name of a file and the value of --target: JSON lines, RDB, or the short form of RDB.
-func exportFormat(file, target string) (asRDB, short bool, err error) {
+// exporter writes the keys of a point of a backup in one format.
+type exporter func(context.Context, *backup.Repository, *backup.Point, migrate.Pattern, io.Writer) ([]migrate.Count, error)
+
+// exporterFor chooses the format by the name of a file and the value of --target.
+func exporterFor(file, target string) (exporter, error) {
+	export := func(ctx context.Context, r *backup.Repository, p *backup.Point, match migrate.Pattern, w io.Writer) ([]migrate.Count, error) {
+		return migrate.Export(ctx, r, p, match, filepath.Ext(file) == ".rdb", w)
+	}
 	switch ending := filepath.Ext(file); {
 	case ending == ".jsonl" && target == "":
-		return false, false, nil
+		return export, nil
 	case ending == ".jsonl":
-		return false, false, usageError("--target is for a file that ends with .rdb: only Millrace loads JSON lines")
+		return nil, usageError("--target is for a file that ends with .rdb: only Millrace loads JSON lines")
 	case ending != ".rdb":
-		return false, false, usageError("%s must end with .rdb or .jsonl, which chooses the format", file)
+		return nil, usageError("%s must end with .rdb or .jsonl, which chooses the format", file)
 	}
 	switch strings.ToLower(target) {
 	case "", "redis-7.0", "valkey-7.2":
-		return true, false, nil
+		return export, nil
 	case "redis-latest", "valkey-9.1":
-		return true, true, nil
+		return migrate.ExportShortRDB, nil
 	}
-	return false, false, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
+	return nil, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
 }
 
 // temporaryBackup backs the cluster up to a new directory, which the caller removes.
