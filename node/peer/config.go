@@ -77,7 +77,7 @@ type Config struct {
 	// Witness may be nil. Then the node hears no witnesses, and describes no logs.
 	Witness witness.Party
 	// Watcher may be nil. Then no node is lost for its silence.
-	Watcher watcher
+	Watcher Watcher
 	// Account counts the calls and replies that wait to be sent. nil: nobody counts them.
 	Account *account.Account
 	Limits  Limits

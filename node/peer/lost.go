@@ -16,8 +16,8 @@ import (
 //
 // The first byte from the node ends its loss.
 
-// A watcher hears of nodes that may have died.
-type watcher interface {
+// A Watcher hears of nodes that may have died.
+type Watcher interface {
 	// Suspect says that the connection to a node has broken, or that the node is lost. It must not block.
 	Suspect(node string)
 	// Replaced reports whether a shard has another leader than a silent node. Then the connection to that node is closed, so
@@ -69,7 +69,7 @@ func (c *conn) silentFor() time.Duration {
 const successorPoll = 10 * time.Millisecond
 
 // watchSilence runs until the connection ends.
-func (c *conn) watchSilence(w watcher) {
+func (c *conn) watchSilence(w Watcher) {
 	answerWithin := c.p.cfg.Limits.Silence / 3
 	for c.sleep(2*answerWithin - c.silentFor()) {
 		if c.silentFor() < 2*answerWithin {
@@ -93,7 +93,7 @@ func (c *conn) watchSilence(w watcher) {
 
 // outlastSilence loses the node until more than so many bytes have come from it. It ends the connection once a call on it
 // has another leader to go to.
-func (c *conn) outlastSilence(w watcher, bytes uint64) {
+func (c *conn) outlastSilence(w Watcher, bytes uint64) {
 	c.l.lose()
 	for c.sleep(successorPoll) {
 		if c.bytesIn.Load() != bytes {
