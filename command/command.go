@@ -65,8 +65,8 @@ type Keys struct {
 // PubSub is the Group of the commands on channels.
 const PubSub = "pubsub"
 
-// OwnSince is the Since of the commands that Redis does not have: the version of Millrace that introduced
-// them.
+// OwnSince is the Since of the commands that Redis does not have, and that came with the first release of Millrace.
+// Later ones have the release that introduced them.
 const OwnSince = "0.1.0"
 
 // Command is the description of one command. A container such as XGROUP has subcommands

@@ -16,6 +16,7 @@ import (
 
 // xpartLines are XPART and its subcommands.
 func xpartLines() []line {
+	const since = "0.2.0"
 	sub := func(usage string, arity int, flags command.Flags, access, summary string, run handler) line {
 		kind := "read"
 		if flags&command.Write != 0 {
@@ -23,23 +24,23 @@ func xpartLines() []line {
 		}
 		return line{run: run, cmd: command.Command{
 			Name: usage, Arity: arity, Flags: flags | command.NoMulti, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: access},
-			Categories: []string{kind, "stream", "slow"}, Since: command.OwnSince, Level: level.Three,
+			Categories: []string{kind, "stream", "slow"}, Since: since, Level: level.Three,
 			Summary: summary, Complexity: "O(P) for P partitions.",
 		}}
 	}
 	forImport := func(l line) line {
 		l.cmd.Level = level.Four
-		return l.inCategories("write", "stream", "slow", "dangerous")
+		return l.inCategories("write", "stream", "slow", "dangerous").since("1.0.0")
 	}
 	convert := sub("convert key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW update",
 		"Turns an ordinary stream into a partitioned one, with its groups and while it is in use.", runXPartConvert).
 		costs("O(P*G) for P partitions and G groups, whatever the length of the stream is.")
 	convert.cmd.Level = level.Four
-	return []line{container("xpart", "stream", command.OwnSince, "Creates, enlarges and describes partitioned streams.",
-		convert,
+	return []line{container("xpart", "stream", since, "Creates, enlarges and describes partitioned streams.",
+		convert.since("1.0.0"),
 		sub("create key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW insert",
 			"Creates a stream whose entries are spread over partitions by the value of a field.", runXPartCreate),
-		helpLine(command.OwnSince, xpartHelp).inCategories("stream", "slow"),
+		helpLine(since, xpartHelp).inCategories("stream", "slow"),
 		sub("info key", 3, command.ReadOnly, "RO access",
 			"Describes a partitioned stream and each of its partitions.", runXPartInfo),
 		forImport(sub("load key piece:int serialized-value", 5, command.Write|command.DenyOOM, "RW update",

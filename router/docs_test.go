@@ -100,7 +100,7 @@ func commandsMarkdown(t *testing.T) string {
 	b.WriteString("# Commands\n\n<!-- Made by `make docs` from the command table, router/testdata/commands.txt and router/testdata/examples.md. -->\n\n" +
 		"Every command that a client may send, with its differences from Redis " + RedisVersion + " (for newer commands, from the\n" +
 		"documentation of Redis). Where the last column is empty, replies and error texts are the same as in Redis; `test/compat`\n" +
-		"compares them with live servers. *Since* is the version of Redis that introduced the command.\n\n" +
+		"compares them with live servers. *Since* is the version of Redis that introduced the command, or that of Millrace for its own.\n\n" +
 		"A limit of 128 MiB for the memory of a reply is lower on a node with little memory: an eighth of `--memory`, which is\n" +
 		"64 MiB by default.\n")
 	for _, cmd := range r.sorted() {
@@ -159,8 +159,9 @@ var statusWords = []string{"Refused", "Accepted", "Answered"}
 func statusOf(cmd *command.Command, notes string) string {
 	word, _, _ := strings.Cut(cmd.Summary, " ")
 	word = strings.TrimRight(word, ":;,")
+	container, _, _ := strings.Cut(cmd.Name, "|")
 	switch {
-	case cmd.Since == command.OwnSince:
+	case cmd.Since == command.OwnSince, container == "millrace", container == "xpart":
 		return "Millrace's own"
 	case slices.Contains(statusWords, word):
 		return strings.ToLower(word)

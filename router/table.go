@@ -64,6 +64,12 @@ func (l line) costs(complexity string) line {
 	return l
 }
 
+// since returns a line for a command of Millrace's own that came with a release after the first.
+func (l line) since(release string) line {
+	l.cmd.Since = release
+	return l
+}
+
 // with returns a line with more flags.
 func (l line) with(flags command.Flags) line {
 	l.cmd.Flags |= flags
