@@ -146,10 +146,6 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	warning, err := c.stallWarning(key)
-	if err != nil {
-		return Plan{}, err
-	}
 	var letters []string
 	for _, name := range family {
 		letters = append(letters, Text(name).String())
@@ -162,27 +158,8 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 		fmt.Sprintf("Entries stay in order only for each %v.", Text(field)),
 		"MAXLEN and the limits of entries and bytes will count for each partition and for the",
 		fmt.Sprintf("present entries, so up to %d times as many may stay.", n+1),
-		"The present entries stay until XTRIM or TRIM-MAXAGE removes them; XADD MAXLEN will not.",
-		warning)
+		"The present entries stay until XTRIM or TRIM-MAXAGE removes them; XADD MAXLEN will not.")
 	return plan, nil
-}
-
-// stallWarning names an ordered or fair group of the stream that an entry could keep out of new partitions for ever, or returns "".
-func (c *Conn) stallWarning(key string) (string, error) {
-	groups, err := c.Do("XINFO", "GROUPS", key, "POLICY")
-	if Refused(err, "NOPERM") {
-		return "", nil
-	}
-	for _, row := range groups.Elems {
-		keyed := len(Field(row, "ordered").Str)+len(Field(row, "fair").Str) > 0
-		entriesEnd := Field(row, "ack-timeout").Int > 0 && Field(row, "max-deliveries").Int > 0 && len(Field(row, "dead-letter").Str) > 0
-		if keyed && !entriesEnd {
-			return fmt.Sprintf("Warning: the group %v reads new partitions only once the present entries are\n"+
-				"acknowledged, so one job that never ends would stop it. Give it a timeout, a number\n"+
-				"of deliveries and dead letters with millrace group retry.", nameOf(row)), nil
-		}
-	}
-	return "", err
 }
 
 // maxLetterStreams is the number of streams that a CONVERT takes along with the first.
@@ -296,9 +273,7 @@ func (c *Conn) PlanScale(key string, n int) (Plan, error) {
 		plan.Effect = "Changes nothing: the stream has " + Counted(int64(n), "partition") + " already."
 	default:
 		plan.Effect = fmt.Sprintf("Grows the stream from %d to %d partitions, for good. A group reads a new partition once it has caught up in the old one.", now, n)
-		var warning string
-		warning, err = c.stallWarning(key)
-		plan.Effect, err = joined("\n", plan.Effect, warning), cmp.Or(c.checkShares(key, n), err)
+		err = c.checkShares(key, n)
 	}
 	return plan, err
 }
@@ -322,8 +297,7 @@ func (g *Group) OrderFacts() []Fact {
 	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending)+g.shares(g.MaxPending))
 	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS)+g.shares(g.RateLimit))
 	f.add(g.HeldBy != "", "held back by", g.HeldBy+textIf(g.Partitions > 1, ", in at least one partition"))
-	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has "+
-		cmp.Or(textIf(g.Ordered != "" || g.Fair != "", "acknowledged all entries of"), "caught up in")+" the older ones")
+	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
 	return f
 }
 

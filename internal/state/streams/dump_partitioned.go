@@ -66,7 +66,7 @@ func (from holder) exportPartition(walkErr *error) (Partition, error) {
 	}
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
-		if g.waits() {
+		if g.waits() || g.wait.open { // after an import, the parent names the held keys again
 			part.Waiting = append(part.Waiting, string(g.name))
 		}
 	}

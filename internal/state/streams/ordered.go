@@ -29,7 +29,8 @@ import (
 //
 // The code relies on these invariants:
 //
-//   - A busy key has exactly one entry that is pending or ready. Only a busy key has a queue.
+//   - A busy key has exactly one entry that is pending or ready. Only a busy key has a queue. The exception is a key that is
+//     busy in an ancestor of the partition: its first entry is not ready yet (partition_hold.go).
 //   - Each pending entry has a busy key of its own. So each removal of a pending entry calls Tx.freeKeys, and NOACK and
 //     FORCE are refused.
 //   - A parked ID is not pending, and not after the position. Outside this family, ready entries count as parked.

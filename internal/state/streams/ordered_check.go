@@ -117,7 +117,7 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 			if k.slot == noSlot {
 				spiltFull++
 			}
-			err.That(counts[hash] > 0, "the key %x is out of the line, and has no pending entry", hash)
+			err.That(counts[hash]+g.group.wait.held.count(hash) > 0, "the key %x is out of the line, and has no pending entry", hash)
 			err.That(f.parked[k.id] == hash, "%v waits and is not parked", k.id)
 		case k.isParked():
 			ready++
@@ -152,7 +152,7 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 	err.That(f.pages == o.pages, "the table has the pages %#x, not %#x", f.pages, o.pages)
 	err.Count("queues of free keys", 0, uint64(len(f.queues)))
 	if !g.group.fair() {
-		err.Count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready)
+		err.Count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready-full)
 	}
 	err.Count("pending entries with a key", uint64(len(g.pending)), uint64(len(owners)))
 	err.Count("ready entries", o.ready, ready)

@@ -24,7 +24,7 @@ import (
 //	XACK 2-0                    1-0        3-0, rank 1     4-0
 //	XREADGROUP >     3-0        1-0 3-0    4-0, rankFull
 //
-// A key with rankFull always has a pending entry, so an acknowledgement will put it back into the line.
+// A key with rankFull always has a pending entry, here or in an ancestor, so an acknowledgement will put it back into the line.
 
 const (
 	// firstKeyPending is the KEY-PENDING of a new group.
@@ -61,13 +61,15 @@ func (l groupLimits) shownKeyPending() uint64 {
 	return l.keyPending
 }
 
-// isFull reports whether the key with this hash has all the pending entries that a fair group allows.
+// isFull reports whether the key with this hash has all the pending entries that a fair group allows. Those in the
+// ancestors of a partition count too, and make the key of an ordered group full as well; see partition_hold.go.
 func (b busyKeys) isFull(hash keyHash) (bool, error) {
-	if !b.table.fair() {
-		return false, nil
+	held := b.g.wait.held.count(hash)
+	if !b.table.fair() || held == heldWholly {
+		return held > 0, nil
 	}
 	spilt, err := b.spiltCount(hash)
-	return b.table.counts[hash]+spilt >= b.g.limits().keyPending, err
+	return held+b.table.counts[hash]+spilt >= b.g.limits().keyPending, err
 }
 
 func (b busyKeys) countKey(hash keyHash) []byte { return append(b.key(0, orderCount), hash[:]...) }

@@ -171,7 +171,7 @@ type busyKey struct {
 // noSlot is the slot of a key outside the table.
 const noSlot = -1
 
-// isParked reports whether k.id is still to be delivered, and inLine whether it is ready for that. Only in a fair group do they differ.
+// isParked reports whether k.id is still to be delivered, and inLine whether it is ready for that. They differ only for a key that is full.
 func (k *busyKey) isParked() bool { return k.rank != 0 }
 func (k *busyKey) inLine() bool   { return k.rank != 0 && k.rank != rankFull }
 

@@ -76,6 +76,7 @@ func (b busyKeys) list(hash keyHash, id ID) error {
 
 // unlist is the reverse of list.
 func (b busyKeys) unlist(id ID) (err error) {
+	b.noteLeaving(id)
 	if b.parked--; b.parked == 0 {
 		b.first, b.last = ID{}, ID{}
 	} else if id == b.first {
@@ -132,6 +133,7 @@ func (b busyKeys) returnRank() {
 
 // finish notes that id is no longer pending. The next entry of its key becomes ready.
 func (b busyKeys) finish(id ID) error {
+	b.noteLeaving(id)
 	k, err := b.ofPending(id)
 	switch {
 	case err != nil:
@@ -190,6 +192,7 @@ func (b busyKeys) dropAll() (err error) {
 	b.tx.state.Removed = append(b.tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
 	b.h.held.letGo(b.first, b.last)
 	b.epoch++
+	b.g.wait.listed = 0
 	b.parked, b.first, b.last = 0, ID{}, ID{}
 	b.ready, b.spiltReady, b.firstRank = 0, 0, b.nextRank
 	return err

@@ -138,7 +138,7 @@ func (o *orderedRead) takeReady() (err error) {
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
 	full, err := o.isFull(k.hash)
-	if err != nil || full { // KEY-PENDING was lowered
+	if err != nil || full { // KEY-PENDING was lowered, or the key is held
 		o.examine(nil)
 		o.returnRank()
 		return keyspace.FirstError(err, o.change(k, id, rankFull))

@@ -56,6 +56,8 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyLend(c, p)
 	case stepRelease:
 		return tx.applyRelease(c, p)
+	case stepHold:
+		return tx.applyHold(c, p)
 	}
 	return command.ErrSyntax, nil
 }

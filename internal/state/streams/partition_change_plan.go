@@ -37,8 +37,9 @@ const (
 	stepInherit changeStep = "INHERIT"
 	// stepLend is begun by an origin too; see partition_loan.go.
 	stepLend changeStep = "LEND"
-	// stepRelease is begun by a partition, and is no part of a change; see partition_wait.go.
+	// These are begun by a partition, and are no part of a change; see partition_wait.go and partition_hold.go.
 	stepRelease changeStep = "RELEASE"
+	stepHold    changeStep = "HOLD"
 )
 
 // reach returns the number of holders of l that can have a part in the step. Where a step leaves the origin out, the root sees to

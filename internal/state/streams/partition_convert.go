@@ -410,7 +410,7 @@ func (tx *Tx) appendWaits(b []byte, origin *Head) ([]byte, error) {
 	for i, g := range groups {
 		g.wait.owedSince = convertChange
 		tx.setOwed(origin, g, 1)
-		passed, err := tx.cutsPassed(origin, g)
+		passed, _, err := tx.cutsPassed(origin, g)
 		if err != nil {
 			return nil, err
 		}

@@ -119,7 +119,7 @@ func (tx *Tx) wanted(h *Head, g *group, k limitKind) (n uint64, untilMS int64) {
 	fresh := (&groupRead{h: h, g: g}).hasNew() || g.readyParked(h) > 0
 	retriesElsewhere := k == ofRate && g.loans()[ofMaxPending].excess > 0 // they free the places for which the origin waits
 	switch {
-	case g.wait.owed > 0 && !retriesElsewhere: // the partitions wait anyway
+	case g.wait.owed > 0 && g.wait.sent == 0 && !retriesElsewhere: // the partitions wait anyway
 		return limit, 0
 	case k == ofMaxPending && fresh:
 		return min(used+fair, limit), 0

@@ -272,7 +272,7 @@ func (tx *Tx) changeRetire(root *Head) (resp.Value, error) {
 		}
 	}
 	if words != nil && err == nil {
-		err = tx.beginRelease(origin, 1, words)
+		err = tx.tellChildren(origin, 1, stepRelease, words)
 	}
 	repayment, errLoans := tx.repayment(origin) // it may have been a source before a failback
 	return resp.OK, keyspace.FirstError(err, errLoans, tx.dropOrigin(root), tx.beginLend(root, repayment))

@@ -17,6 +17,7 @@ import (
 // After a SCALE, the older entries of a key that has moved are in the parent, and the newer ones in the child. So a group of the
 // child waits until the same group of the parent has passed the cut: it has delivered all entries up to it, and if it is
 // ordered, none of them is pending or parked. It must also be within its new share of the limits. Until then the parent owes the child a release.
+// The child of an ordered group opens earlier for the keys that have no such entries; see partition_hold.go.
 //
 //	partition 0   5-0  6-0 | 9-0       the cut is 6-0
 //	partition 2            | 7-2  8-2  waits until the group has passed 6-0 in partition 0
@@ -133,6 +134,9 @@ func (c *valueCheck) checkWaits(err *keyspace.Findings) {
 		}
 		fits := c.head.isPartition() && g.wait.owed <= uint64(len(p.family.cuts)) && max(g.wait.since, g.wait.owedSince) <= p.change
 		err.That(fits, "group %q has%s, which does not fit its head", g.name, g.wait.print())
+		asParent := g.wait.listed <= g.wait.owed && (g.wait.sent == 0 || g.wait.owed > 0)
+		asChild := g.wait.open && g.wait.since != 0 || !g.wait.open && g.wait.held == ""
+		err.That(asParent && asChild && (g.ordered() || g.wait.holdState == holdState{}), "group %q has%s, which no HOLD leads to", g.name, g.wait.print())
 		owes += min(g.wait.owed, 1)
 	}
 	if p != nil {
@@ -143,28 +147,65 @@ func (c *valueCheck) checkWaits(err *keyspace.Findings) {
 // groupWaits is added to the version of a group whose record ends with a groupWait.
 const groupWaits = 32
 
-// groupWait is the part of a partition's group that orders it after its parent and before its children. It is stored as three uvarints.
+// groupWait is the part of a partition's group that orders it after its parent and before its children.
+//
+//	+----------------------------------+------------------------+---------+-----------------------+
+//	| since, owed, owedSince: uvarints | listed, sent: uvarints | open u8 | held, with its length |
+//	+----------------------------------+------------------------+---------+-----------------------+
+//
+// The holdState is stored only if it is set, which needs level 4. Then waitHasHold is added to owed.
 type groupWait struct {
 	since     uint64 // the number of the change that has begun its own wait; zero: it does not wait
 	owed      uint64 // it has yet to release the children of so many of the newest cuts
 	owedSince uint64 // the number of the change that has last added to these; zero if it owes nothing
+	holdState
 }
+
+// holdState is the part of a groupWait for the time between the first HOLD and the release; see partition_hold.go.
+type holdState struct {
+	listed uint64 // it has made the lists for so many of the cuts that it owes, and they are up to date
+	sent   uint64 // the digest of the lists that it has last sent to its children; zero: they have none
+
+	open bool     // its own wait is only for the held keys
+	held heldKeys // empty unless open
+}
+
+const waitHasHold = 16
 
 func (w groupWait) append(b []byte) []byte {
-	return keyspace.AppendUvarints(b, w.since, w.owed, w.owedSince)
+	if w.holdState == (holdState{}) {
+		return keyspace.AppendUvarints(b, w.since, w.owed, w.owedSince)
+	}
+	b = keyspace.AppendUvarints(b, w.since, w.owed+waitHasHold, w.owedSince, w.listed, w.sent)
+	return wire.AppendBytes(wire.AppendBool(b, w.open), string(w.held))
 }
 
-func readWait(r *keyspace.Reader) groupWait { return groupWait{r.Uvarint(), r.Uvarint(), r.Uvarint()} }
+func readWait(r *keyspace.Reader) groupWait {
+	w := groupWait{since: r.Uvarint(), owed: r.Uvarint(), owedSince: r.Uvarint()}
+	if w.owed&waitHasHold != 0 {
+		w.owed -= waitHasHold
+		w.holdState = holdState{r.Uvarint(), r.Uvarint(), r.Bool(), heldKeys(r.Bytes())}
+		r.Require(w.holdState != holdState{} && w.held.valid())
+	}
+	return w
+}
 
 func (w groupWait) print() string {
 	if w == (groupWait{}) {
 		return ""
 	}
-	return fmt.Sprintf(" waitsSince=%d owed=%d owedSince=%d", w.since, w.owed, w.owedSince)
+	text := fmt.Sprintf(" waitsSince=%d owed=%d owedSince=%d", w.since, w.owed, w.owedSince)
+	if w.holdState != (holdState{}) {
+		text += fmt.Sprintf(" listed=%d sent=%#x open=%t held=[%x]", w.listed, w.sent, w.open, string(w.held))
+	}
+	return text
 }
 
-// waits reports whether g is a group of a child that its parent has not released yet.
-func (g *group) waits() bool { return g.wait.since != 0 && !mutant.ChildEarly }
+// endsBy reports whether there is a wait, and a step with the number of this change is meant for it.
+func (w groupWait) endsBy(number uint64) bool { return w.since != 0 && w.since <= number }
+
+// waits reports whether g is a group of a child that its parent has neither released nor opened yet.
+func (g *group) waits() bool { return g.wait.since != 0 && !g.wait.open && !mutant.ChildEarly }
 
 // withholds reports whether XREADGROUP is to find no new entries for now.
 func (g *group) withholds() bool { return g.paused() || g.waits() }
@@ -181,8 +222,8 @@ func (tx *Tx) setOwed(h *Head, g *group, owed uint64) {
 	case was > 0 && owed == 0:
 		h.part.owes--
 	}
-	if g.wait.owed = owed; owed == 0 {
-		g.wait.owedSince = 0
+	if g.wait.owed, g.wait.listed = owed, 0; owed == 0 {
+		g.wait.owedSince, g.wait.sent = 0, 0
 	}
 	tx.changedGroup(h, g)
 }
@@ -194,9 +235,9 @@ func (tx *Tx) renewWait(h *Head, name []byte, c *change) error {
 		return err
 	}
 	if c.layout().IsChild(h.part.index) {
-		g.wait.since = c.number
+		g.wait.since, g.wait.open, g.wait.held = c.number, false, "" // nothing is parked now
 	}
-	g.wait.owedSince = c.number
+	g.wait.owedSince, g.wait.sent = c.number, 0
 	tx.setOwed(h, g, uint64(len(h.part.family.cuts)))
 	return nil
 }
@@ -234,13 +275,11 @@ func (tx *Tx) watchCuts() (err error) {
 	}
 	defer tx.forgetRuled() // their policies were applied before
 	for _, d := range tx.debtors.list {
-		h, f, passed := d.h, &d.h.part.family, 0
+		h, f := d.h, &d.h.part.family
 		switch {
 		case h.Gone:
 		case d.g != nil:
-			if passed, err = tx.cutsPassed(h, d.g); passed > 0 {
-				err = tx.wake(h, tx.NowMS)
-			}
+			err = tx.watchGroup(h, d.g)
 		case h.part.owes == 0 && h.isOrigin():
 			err = tx.watchOrigin(h)
 		case f.removed != h.Added-h.Length:
@@ -257,53 +296,71 @@ func (tx *Tx) watchCuts() (err error) {
 	return nil
 }
 
+// watchGroup puts h on the agenda if g has news for its children.
+func (tx *Tx) watchGroup(h *Head, g *group) error {
+	switch passed, reached, err := tx.cutsPassed(h, g); {
+	case passed > 0:
+		return tx.wake(h, tx.NowMS)
+	case tx.mustList(g, reached):
+		return tx.wake(h, tx.NowMS+holdPauseMS)
+	default:
+		return err
+	}
+}
+
 // owedCuts returns the cuts of h whose children wait for g.
 func (g *group) owedCuts(h *Head) []ID {
 	cuts := h.part.family.cuts
 	return cuts[len(cuts)-int(min(g.wait.owed, uint64(len(cuts)))):]
 }
 
-// cutsPassed returns how many of the cuts that g owes it has passed.
-func (tx *Tx) cutsPassed(h *Head, g *group) (int, error) {
+// cutsBefore returns those of some rising cuts that are less than id.
+func cutsBefore(cuts []ID, id ID) []ID {
+	n, _ := slices.BinarySearchFunc(cuts, id, ID.Compare)
+	return cuts[:n]
+}
+
+// cutsPassed returns how many of the cuts that g owes it has passed, and how many it has at least reached: only unacknowledged entries
+// or held keys keep it from passing those. Both are zero after an error.
+func (tx *Tx) cutsPassed(h *Head, g *group) (passed, reached int, _ error) {
 	cuts := g.owedCuts(h)
 	if len(cuts) == 0 || g.gone || g.waits() {
-		return 0, nil
+		return 0, 0, nil
 	}
 	above, err := tx.aboveShare(h, g)
 	if above || err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if g.ordered() && len(g.leftovers) > 0 { // firstUnacked would walk over them in each call; the last _CLEANUP asks again
-		return 0, nil
-	}
-	before := func(id ID) { // keeps the cuts before an entry that the group is not done with
-		n, _ := slices.BinarySearchFunc(cuts, id, ID.Compare)
-		cuts = cuts[:n]
+		return 0, 0, nil
 	}
 	if from, err := g.delivered.Succ(); err == nil {
 		// Inside an absent cold block, a cut may count as passed only when the group has read the entry after it.
 		id, ok, err := tx.firstBetween(h, from, cuts[len(cuts)-1])
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		if ok {
-			before(id)
+			cuts = cutsBefore(cuts, id)
 		}
+	}
+	if reached = len(cuts); g.wait.open {
+		return 0, reached, nil
 	}
 	if len(cuts) > 0 && g.ordered() {
 		id, ok, err := tx.firstUnacked(h, g)
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 		if ok {
-			before(id)
+			cuts = cutsBefore(cuts, id)
 		}
 	}
-	return len(cuts), nil
+	return len(cuts), reached, nil
 }
 
-// releaseChildren is the duty of a parent. It begins at most one intent for each cut.
-func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
+// releaseChildren is the duty of a parent. It begins at most one RELEASE for each cut, and the HOLDs of a few groups.
+func releaseChildren(tx *Tx, h *Head, most int) (units int, nextMS int64, err error) {
 	if !h.isPartition() || h.part.owes == 0 || h.isOrigin() && h.part.phase == phaseClosed { // then its children are not open yet
 		return 0, 0, nil
 	}
@@ -315,25 +372,39 @@ func releaseChildren(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error
 	f.removed = h.Added - h.Length
 	releases := make([][][]byte, len(f.cuts)) // for each cut, the words of its release
 	for _, g := range groups {
-		passed, err := tx.cutsPassed(h, g)
+		passed, reached, err := tx.cutsPassed(h, g)
 		if err != nil {
 			return 0, 0, err
 		}
-		if passed == 0 {
+		endsHolds := passed > 0 && g.wait.sent != 0
+		if units >= most && (endsHolds || passed < reached && tx.mustList(g, reached)) {
+			nextMS = tx.NowMS
 			continue
 		}
-		first := len(f.cuts) - len(g.owedCuts(h))
-		for i := first; i < first+passed; i++ {
-			releases[i] = append(releases[i], g.releaseWords()...)
+		if endsHolds {
+			units += holdUnits
 		}
-		tx.setOwed(h, g, g.wait.owed-uint64(passed))
+		if passed > 0 {
+			first := len(f.cuts) - len(g.owedCuts(h))
+			for i := first; i < first+passed; i++ {
+				releases[i] = append(releases[i], g.releaseWords()...)
+			}
+			tx.setOwed(h, g, g.wait.owed-uint64(passed))
+		}
+		if tx.mustList(g, reached-passed) {
+			retryMS, err := tx.beginHolds(h, g, reached-passed)
+			if err != nil {
+				return 0, 0, err
+			}
+			units, nextMS = units+holdUnits+int(g.order.spiltReady+min(g.order.spiltPending, maxSpiltOld)), keyspace.Earliest(nextMS, retryMS)
+		}
 	}
 	for i, words := range releases {
 		if words != nil {
-			err = keyspace.FirstError(err, tx.beginRelease(h, len(f.cuts)-i, words))
+			err = keyspace.FirstError(err, tx.tellChildren(h, len(f.cuts)-i, stepRelease, words))
 		}
 	}
-	return tendUnits * len(groups), 0, err
+	return units + tendUnits*len(groups), nextMS, err
 }
 
 // releaseWords returns the words of g in a release: its name, and the number of its change as a uvarint.
@@ -341,15 +412,15 @@ func (g *group) releaseWords() [][]byte {
 	return [][]byte{g.name, binary.AppendUvarint(nil, g.wait.owedSince)}
 }
 
-// beginRelease releases groups of the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
-// first partitions as its children. words has the releaseWords of each group.
-func (tx *Tx) beginRelease(h *Head, ago int, words [][]byte) error {
+// tellChildren begins a RELEASE or a HOLD for the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
+// first partitions as its children. The words of a RELEASE are the releaseWords of each group.
+func (tx *Tx) tellChildren(h *Head, ago int, step changeStep, words [][]byte) error {
 	l, err := tx.layout(h)
 	if err != nil || ago > len(l.Earlier) && !h.isOrigin() {
 		return err
 	}
 	sizes := append(slices.Clone(l.Earlier), l.Len())
-	parts := stepParts(l, stepRelease, func(p int) ([]byte, bool) {
+	parts := stepParts(l, step, func(p int) ([]byte, bool) {
 		if h.isOrigin() {
 			return nil, p < sizes[0]
 		}
@@ -364,6 +435,11 @@ func (tx *Tx) beginRelease(h *Head, ago int, words [][]byte) error {
 	return err
 }
 
+// putOffStep returns the reply that makes a step of c wait and come again.
+func putOffStep(c *change) resp.Value {
+	return changeRedirect(&partition.Layout{Name: c.layout().Name}, true)
+}
+
 // applyRelease ends the waits of some groups of partition p, and wakes their readers.
 func (tx *Tx) applyRelease(c *change, p int) (resp.Value, error) {
 	h, err := tx.partitionAt(c.layout(), p)
@@ -376,18 +452,17 @@ func (tx *Tx) applyRelease(c *change, p int) (resp.Value, error) {
 	}
 	for i := 1; i < len(c.words); i += 2 {
 		if numberAt(i) > h.part.change {
-			return changeRedirect(&partition.Layout{Name: c.layout().Name}, true), nil
+			return putOffStep(c), nil
 		}
 	}
 	for i := 1; i < len(c.words); i += 2 {
 		g, err := tx.group(h, c.words[i-1])
+		if g != nil && g.wait.endsBy(numberAt(i)) {
+			g.wait.since, g.wait.open = 0, false
+			err = tx.setHeld(h, g, "")
+		}
 		if err != nil {
 			return resp.Value{}, err
-		}
-		if g != nil && g.wait.since != 0 && g.wait.since <= numberAt(i) {
-			g.wait.since = 0
-			tx.changedGroup(h, g)
-			tx.TouchKey(&h.Key)
 		}
 	}
 	return resp.OK, nil

@@ -142,6 +142,7 @@ type keyOrder struct {
 	ordered bool
 	unread  map[string][]string // the IDs of each key, in the order of their writes
 	pending []keyDelivery
+	stuck   int // so many pending entries, the first ones, are not acknowledged for now
 }
 
 type keyDelivery struct {
@@ -159,9 +160,10 @@ func (m *keyOrder) step() {
 		}
 	case n < 7:
 		m.read(m.rng.IntN(l.Len()))
-	case n < 9 && len(m.pending) > 0:
-		m.ack(m.rng.IntN(len(m.pending)))
+	case n < 9 && len(m.pending) > m.stuck:
+		m.ack(m.stuck + m.rng.IntN(len(m.pending)-m.stuck))
 	default:
+		m.Sleep(50 * time.Millisecond)
 		m.RunDue()
 		courier.Sweep(m, uint32(m.rng.IntN(len(m.Shards))))
 	}
@@ -206,6 +208,26 @@ func (m *keyOrder) faultyCall(_ fanout.Call, run func() call.Result) call.Result
 	return run()
 }
 
+// drain reads and acknowledges all that it can, and checks that only the keys of stuck entries are left.
+func (m *keyOrder) drain() {
+	for idle := 0; idle < 5; idle++ { // a list of held keys takes a pause in each generation
+		m.settle(time.Second)
+		for p := range m.layout("s").Len() {
+			m.read(p)
+		}
+		for len(m.pending) > m.stuck {
+			m.ack(m.stuck)
+			idle = -1
+		}
+	}
+	for key, ids := range m.unread {
+		held := m.ordered && slices.ContainsFunc(m.pending, func(d keyDelivery) bool { return d.key == key })
+		if len(ids) > 0 && !held {
+			m.t.Errorf("never delivered of %s: %v", key, ids)
+		}
+	}
+}
+
 func TestKeyOrderAcrossScales(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -213,6 +235,7 @@ func TestKeyOrderAcrossScales(t *testing.T) {
 			m.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0"+map[bool]string{true: " ORDERED k"}[m.ordered])
 			m.Shards[seed%3].NowMS += 100
 			for _, n := range []int{2, 4, 12} {
+				m.stuck += 2
 				for range 100 {
 					m.step()
 				}
@@ -225,21 +248,9 @@ func TestKeyOrderAcrossScales(t *testing.T) {
 			for range 300 {
 				m.step()
 			}
-			for idle := 0; idle < 2; idle++ {
-				m.settle(time.Second)
-				for p := range 12 {
-					m.read(p)
-				}
-				for len(m.pending) > 0 {
-					m.ack(0)
-					idle = -1
-				}
-			}
-			for key, ids := range m.unread {
-				if len(ids) > 0 {
-					t.Errorf("never delivered of %s: %v", key, ids)
-				}
-			}
+			m.drain()
+			m.stuck = 0
+			m.drain()
 		})
 	}
 }
