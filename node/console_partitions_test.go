@@ -14,6 +14,8 @@ func TestConsolePartitions(t *testing.T) {
 	first := ask("XADD orders * k a")
 	ask("XADD orders * k a")
 	ask("XREADGROUP GROUP g c STREAMS orders >")
+	ask("XGROUP CREATE orders idle 0")
+	ask("XREADGROUP GROUP idle c COUNT 1 NOACK STREAMS orders >") // it stays before the cut, and so waits
 	ask("XPART SCALE orders 2")
 
 	b.shows("groups", "orders")
