@@ -19,7 +19,7 @@ import (
 var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "XGROUP SETID and XREPLAY deliver old entries again, and so are exempt from the order of delivery"},
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
-	{"deliversAlike", "reference/partitions.md", "An ordered group must have acknowledged it too"},
+	{"deliversAlike", "reference/partitions.md", "The key is free about 100 ms after the last of its old entries is acknowledged"},
 	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
 	{"nextOrAwait", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
