@@ -18,7 +18,7 @@ type usage struct{ goroutines, sockets, replicas int }
 // replicaMetric begins a line of a node's metrics that appears once for each replica.
 const replicaMetric = "millrace_shard_applied_index{"
 
-// Bounds of a node's usage at rest, relative to its usage before the first fault (L3).
+// Bounds of a node's usage at rest, relative to its usage before the first fault (L6).
 // With 200 goroutines then, 260 are allowed: 10 % more, and the slack.
 const (
 	levelShare   = 0.10

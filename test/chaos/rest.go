@@ -7,54 +7,67 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/test/chaos/check"
 	"millrace/test/chaos/workload"
 	"millrace/test/cluster"
 )
 
-// atRest checks L3: within a minute after the last fault is healed, every shard has a
-// leader, all replicas are level with it, and no node uses more resources than before the
-// first fault, apart from a tolerance.
-func (c *chaos) atRest() error {
-	deadline := time.Now().Add(levelWithin)
-	for {
-		wrong := c.notLevel()
-		if wrong == "" {
-			return nil
+// restPatience is the time after which even a busy machine is no excuse for a cluster that is not at rest.
+const restPatience = 5 * time.Minute
+
+// unrest is a reason why the cluster is not at rest. The zero value says that it is.
+type unrest struct {
+	invariant string // that is broken if the reason stays: L5 or L6
+	text      string
+}
+
+func unhealed(format string, args ...any) unrest { return unrest{"L5", fmt.Sprintf(format, args...)} }
+
+// awaitRest calls look until it finds no unrest. Unrest after the time within breaks L3, which is a bound of time.
+// Unrest after the time patience breaks its own invariant, and ends the wait.
+func awaitRest(p *check.Problems, within, patience time.Duration, look func() unrest) {
+	for began, late := time.Now(), false; ; time.Sleep(200 * time.Millisecond) {
+		u := look()
+		switch took := time.Since(began); {
+		case u == unrest{}:
+			return
+		case took > patience:
+			p.Add(u.invariant, "%v after healing and without load: %s", patience, u.text)
+			return
+		case took > within && !late:
+			late = true
+			p.Add("L3", "%v after healing and without load: %s", within, u.text)
 		}
-		if time.Now().After(deadline) {
-			c.problems.Add("L3", "%v after healing and without load: %s", levelWithin, wrong)
-			return nil
-		}
-		time.Sleep(200 * time.Millisecond)
 	}
 }
 
-// notLevel describes the first thing that is not at rest. It returns "" when all is.
-func (c *chaos) notLevel() string {
+// notAtRest returns the first unrest: a shard has no leader or a replica is not level with it (L5), or a node uses
+// more resources than before the first fault, apart from a tolerance (L6).
+func (c *chaos) notAtRest() unrest {
 	for i, n := range c.cluster.Nodes {
 		st, err := c.cluster.Status(n)
 		if err != nil {
-			return fmt.Sprintf("node %d: %v", i+1, err)
+			return unhealed("node %d: %v", i+1, err)
 		}
 		for _, s := range st.Shards {
 			if s.Leader == "" {
-				return fmt.Sprintf("node %d: shard %d has no leader", i+1, s.ID)
+				return unhealed("node %d: shard %d has no leader", i+1, s.ID)
 			}
 			for _, r := range s.Replicas {
 				if !r.Reached || r.Lag > 0 {
-					return fmt.Sprintf("node %d: shard %d: a replica is not level: %+v", i+1, s.ID, r)
+					return unhealed("node %d: shard %d: a replica is not level: %+v", i+1, s.ID, r)
 				}
 			}
 		}
 		u, err := uses(c.cluster, n)
 		if err != nil {
-			return fmt.Sprintf("node %d: %v", i+1, err)
+			return unhealed("node %d: %v", i+1, err)
 		}
 		if u.above(c.base[i]) {
-			return fmt.Sprintf("node %d uses %v; before the first fault it used %v", i+1, u, c.base[i])
+			return unrest{"L6", fmt.Sprintf("node %d uses %v; before the first fault it used %v", i+1, u, c.base[i])}
 		}
 	}
-	return ""
+	return unrest{}
 }
 
 // splitFrom reports whether s has the first slot of a shard that was split since the clients were told of it.
@@ -66,21 +79,18 @@ func (c *chaos) splitFrom(s admin.ShardStatus, shard uint32) bool {
 
 // replicas returns the indexes of the nodes that have a replica of a shard. Only the leader tells them, so it
 // asks again while the shard has none: a leadership may just return to its preferred node.
-func (c *chaos) replicas(shard uint32) []int {
-	for deadline := time.Now().Add(levelWithin); ; time.Sleep(200 * time.Millisecond) {
+func (c *chaos) replicas(shard uint32) (nodes []int) {
+	awaitRest(c.problems, levelWithin, restPatience, func() unrest {
 		st, err := c.cluster.Status(c.cluster.Nodes[0])
 		if err != nil && !errors.Is(err, cluster.ErrUnhealthy) {
-			c.problems.Add("L3", "the status of node 1: %v", err)
-			return nil
+			return unhealed("the status of node 1: %v", err)
 		}
-		if out := c.hosts(st, shard); len(out) > 0 {
-			return out
+		if nodes = c.hosts(st, shard); len(nodes) == 0 {
+			return unhealed("shard %d has no replica", shard)
 		}
-		if time.Now().After(deadline) {
-			c.problems.Add("L3", "shard %d has no replica", shard)
-			return nil
-		}
-	}
+		return unrest{}
+	})
+	return nodes
 }
 
 // hosts returns the indexes of the nodes that have a replica of a shard, or of what it was split into.

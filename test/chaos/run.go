@@ -238,9 +238,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 		return nil, err
 	}
 	quiet := time.Now()
-	if err := c.atRest(); err != nil {
-		return nil, err
-	}
+	awaitRest(c.problems, levelWithin, restPatience, c.notAtRest)
 	if err := c.world.CompareNow(); err != nil {
 		return nil, err
 	}

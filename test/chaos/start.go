@@ -129,7 +129,7 @@ func (c *chaos) locate() error {
 	return nil
 }
 
-// measureBase notes the usage of each node, with which atRest compares later ones.
+// measureBase notes the usage of each node, with which notAtRest compares later ones.
 func (c *chaos) measureBase() error {
 	for _, n := range c.cluster.Nodes {
 		u, err := uses(c.cluster, n)
