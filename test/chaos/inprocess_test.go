@@ -241,6 +241,17 @@ func TestQueueAndTrims(t *testing.T) {
 	n.report(t)
 }
 
+// TestValuesAndBacklog stops and starts nodes while clients use strings and sets in two databases, and a stream that gets full.
+func TestValuesAndBacklog(t *testing.T) {
+	n := startNodes(t, 3, 400)
+	e, _ := n.work(t, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Values: true, Backlog: true}, *inTime, 0)
+	if err := e.Finish(everywhere); err != nil {
+		t.Error(err)
+	}
+	n.mustHaveSeen(t, keyed.SawIncr, keyed.SawWatched, keyed.SawKept, keyed.SawSet, keyed.SawDatabase, keyed.SawBacklogLetter)
+	n.report(t)
+}
+
 // TestTransactionsOverCrashes ends nodes between the steps of their clients' transactions, so that leaders deliver parts once more.
 func TestTransactionsOverCrashes(t *testing.T) {
 	n := startNodes(t, 3, 400)

@@ -216,6 +216,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	load.Trimmed = took
 	if load.Recorded == 0 {
 		load.Queue = took
+		load.Values, load.Backlog = true, true
 	}
 	load.Lists = true
 	load.Scripts = true

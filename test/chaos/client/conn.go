@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"time"
 
@@ -42,9 +43,10 @@ type Conn struct {
 // Options are the settings of a connection.
 type Options struct {
 	Password string        // empty: no AUTH is sent
-	Dial     time.Duration // bounds connecting, AUTH and READONLY
+	Dial     time.Duration // bounds connecting, AUTH, SELECT and READONLY
 	Reply    time.Duration // bounds a command and its reply
 	ReadOnly bool          // the node's own replica answers reads
+	DB       int           // the database; 0: no SELECT is sent
 }
 
 // Dial connects to a node. After an error, no command of the caller was sent.
@@ -56,6 +58,9 @@ func Dial(node int, addr string, o Options) (*Conn, error) {
 	c := &Conn{Node: node, nc: nc, r: resp.NewValueReader(nc, maxReply), timeout: o.Dial}
 	if o.Password != "" {
 		err = c.expectOK("AUTH", o.Password)
+	}
+	if err == nil && o.DB != 0 {
+		err = c.expectOK("SELECT", strconv.Itoa(o.DB))
 	}
 	if err == nil && o.ReadOnly {
 		err = c.expectOK("READONLY")

@@ -7,6 +7,9 @@
 // in which each [Transaction] must be whole or absent (T1). A [Limited] checks the limits of a group (R1, R2), a [Queue]
 // delayed entries and dead letters (D1, D2), and a [Trimmed] the trims of a partitioned stream (D3).
 //
+// The checkers of other small loads share the [Tally]: a [Counter], a [Lock] and a [Set] check a [Key] of one database (V1 to V4),
+// and a [Backlog] checks FULL-BYTES and DEAD-PAUSE (P1, P2).
+//
 // A write with an unknown outcome may happen at any later time, and a delivery may happen without a reply. So no check
 // concludes anything from the order of two calls, unless the first one had its reply before the second one began.
 //

@@ -57,6 +57,18 @@ const (
 	SawLetter     Sight = "D2 dead letters, partitioned stream"
 	SawDone       Sight = "D2 entries whose XACK answered 1"
 	SawTrimmed    Sight = "D3 entries trimmed, partitioned stream"
+
+	SawIncr     Sight = "V1 acked INCRs"
+	SawWatched  Sight = "V1 acked increments under WATCH"
+	SawAborted  Sight = "V1 transactions that WATCH aborted"
+	SawExpired  Sight = "V2 keys that expired in time, with right clocks"
+	SawKept     Sight = "V2 replies that showed a key with a long life"
+	SawSet      Sight = "V3 reads of a whole set"
+	SawDatabase Sight = "V4 members read in a numbered database"
+
+	SawFull          Sight = "P1 XADDs that FULL-BYTES refused"
+	SawPaused        Sight = "P2 reads of a group that DEAD-PAUSE had stopped"
+	SawBacklogLetter Sight = "P2 dead letters of a group with DEAD-PAUSE"
 )
 
 var sights = []Sight{
@@ -64,6 +76,7 @@ var sights = []Sight{
 	SawPlain, SawLag, SawWhole, SawUnknown, SawRefused, SawReceipt, SawRestored, SawWithoutIntents,
 	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts,
 	SawDelayed, SawHandedOver, SawLetter, SawDone, SawTrimmed,
+	SawIncr, SawWatched, SawAborted, SawExpired, SawKept, SawSet, SawDatabase, SawFull, SawPaused, SawBacklogLetter,
 }
 
 // Tally counts the sights of all eras. The zero value is ready, and safe for concurrent use.

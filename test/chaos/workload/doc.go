@@ -15,6 +15,9 @@
 //
 // The clients of lists.go push to lists and a sorted set, and take the elements with blocking pops. They tell a check.Queue.
 //
+// The clients of values.go raise counters, take locks and change a set, under the same names in two databases. Those of backlog.go fill a
+// stream with FULL-BYTES while DEAD-PAUSE stops its group. They tell a keyed.Counter, Lock, Set and Backlog.
+//
 // If the nodes have a bucket, the clients of tiered.go read, consume, delete and trim cold entries.
 //
 // A run consists of eras. An [Era] has streams of its own. At its end they are read back

@@ -71,6 +71,10 @@ type Load struct {
 	Lists bool
 	// Scripts adds a client for each shard that moves tokens with a script.
 	Scripts bool
+	// Values adds the clients of values.go, with strings and sets in two databases. It must be false with Recorded.
+	Values bool
+	// Backlog adds the clients of backlog.go, with FULL-BYTES and DEAD-PAUSE. It must be false with Recorded.
+	Backlog bool
 }
 
 // Era is a part of a run with streams of its own.
@@ -95,6 +99,8 @@ type Era struct {
 	lists    *listLoad    // nil: see Load.Lists
 	tiered   *tieredLoad  // nil: see Env.Tier
 	scripts  *scriptLoad  // nil: see Load.Scripts
+	values   []*valueLoad // one for each database: see Load.Values
+	backlog  *backlogLoad // nil: see Load.Backlog
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -165,6 +171,8 @@ func (e *Era) createOptional(ctx context.Context) (err error) {
 		{e.load.Lists, func() { e.lists, err = e.newListLoad(ctx) }},
 		{e.env.Tier != "", func() { e.tiered, err = e.newTieredLoad(ctx) }},
 		{e.load.Scripts, func() { e.scripts, err = e.newScriptLoad(ctx, e.load.Recorded == 0) }},
+		{e.load.Values, func() { e.values = e.newValueLoads() }},
+		{e.load.Backlog, func() { e.backlog, err = e.newBacklogLoad(ctx) }},
 	} {
 		if optional.wanted && err == nil {
 			optional.create()
@@ -254,6 +262,11 @@ func (e *Era) run() {
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.hot) })
 	reader(func(ctx context.Context, id uint64) { e.tail(ctx, id, e.probes) })
 	e.runChannels(writer, reader)
+	e.runOptional(writer, reader)
+}
+
+// runOptional starts the clients of the loads that createOptional has created.
+func (e *Era) runOptional(writer, reader func(func(context.Context, uint64))) {
 	if e.keyed != nil {
 		e.keyed.run(writer, reader)
 	}
@@ -274,6 +287,12 @@ func (e *Era) run() {
 	}
 	if e.trimmed != nil {
 		e.trimmed.run(writer)
+	}
+	for _, v := range e.values {
+		v.run(writer)
+	}
+	if e.backlog != nil {
+		e.backlog.run(writer)
 	}
 }
 
@@ -322,40 +341,8 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	if err := e.drain(); err != nil {
 		return err
 	}
-	if e.tiered != nil {
-		if err := e.tiered.verify(); err != nil {
-			return err
-		}
-	}
-	if e.lists != nil {
-		if err := e.lists.finish(); err != nil {
-			return err
-		}
-	}
-	if e.scripts != nil {
-		if err := e.scripts.finish(); err != nil {
-			return err
-		}
-	}
-	if e.limits != nil {
-		if err := e.limits.finish(); err != nil {
-			return err
-		}
-	}
-	if e.queue != nil {
-		if err := e.queue.finish(); err != nil {
-			return err
-		}
-	}
-	if e.trimmed != nil {
-		if err := e.trimmed.finish(); err != nil {
-			return err
-		}
-	}
-	if e.keyed != nil {
-		if err := e.keyed.finish(); err != nil {
-			return err
-		}
+	if err := e.finishOptional(); err != nil {
+		return err
 	}
 	for _, st := range e.all() {
 		for _, node := range hosts(st.Shard) {
@@ -372,6 +359,36 @@ func (e *Era) Finish(hosts func(shard uint32) []int) error {
 	for _, st := range e.all() {
 		e.env.Book.Forget(st)
 		if _, err := e.ask(ctx, s, "DEL", st.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finishOptional runs the last checks of the loads that createOptional has created. It stops at the first error.
+func (e *Era) finishOptional() error {
+	for _, v := range e.values {
+		if err := v.finish(); err != nil {
+			return err
+		}
+	}
+	for _, optional := range []struct {
+		created bool
+		finish  func() error
+	}{
+		{e.tiered != nil, e.tiered.verify},
+		{e.lists != nil, e.lists.finish},
+		{e.scripts != nil, e.scripts.finish},
+		{e.limits != nil, e.limits.finish},
+		{e.queue != nil, e.queue.finish},
+		{e.trimmed != nil, e.trimmed.finish},
+		{e.backlog != nil, e.backlog.finish},
+		{e.keyed != nil, e.keyed.finish},
+	} {
+		if !optional.created {
+			continue
+		}
+		if err := optional.finish(); err != nil {
 			return err
 		}
 	}

@@ -178,11 +178,7 @@ func (l *listLoad) checkMoved(ctx context.Context, s *session, q *popQueue) erro
 	if err != nil {
 		return err
 	}
-	elements := make([]string, r.len())
-	for i := range elements {
-		elements[i] = r.at(i).text()
-	}
-	q.Moved(elements)
+	q.Moved(r.texts())
 	_, err = l.ask(ctx, s, "DEL", q.destination)
 	return err
 }

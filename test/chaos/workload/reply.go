@@ -39,6 +39,15 @@ func (r reply) field(name string) reply {
 	return reply{}
 }
 
+// texts returns the strings of an array.
+func (r reply) texts() []string {
+	texts := make([]string, r.len())
+	for i := range texts {
+		texts[i] = r.at(i).text()
+	}
+	return texts
+}
+
 // items returns the entries of an array.
 func (r reply) items() []check.Item {
 	items := make([]check.Item, 0, r.len())
