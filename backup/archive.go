@@ -95,7 +95,7 @@ func (b *run) follow(ctx context.Context, a Archive) error {
 	return nil
 }
 
-// clusterTime returns the clock of a node, which must be of the backup's cluster.
+// clusterTime returns the present according to a node, which must be of the backup's cluster.
 func (b *run) clusterTime(ctx context.Context) (nowMS int64, err error) {
 	cluster, err := b.cluster.overview(ctx)
 	if err == nil && cluster.ClusterID != b.m.Cluster {

@@ -126,7 +126,7 @@ func (c *client) hangUp() { takeLink(c.idle, -1) }
 type overview struct {
 	*placement.Map
 	encoded []byte // the bytes of Map
-	nowMS   int64  // the node's clock
+	nowMS   int64  // the present: the node's clock, or the time of a shard that is far ahead
 }
 
 func (c *client) overview(ctx context.Context) (overview, error) {

@@ -13,7 +13,6 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/tick"
-	"millrace/internal/format/op"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
@@ -21,7 +20,7 @@ import (
 
 // MILLRACE BACKUP lets package backup read the cluster through one node. Unlike other subcommands, these answer arrays, because pieces are large:
 //
-//	MAP                              the cluster map, this node's time
+//	MAP                              the cluster map, the present moment
 //	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
@@ -86,17 +85,17 @@ func (b *backups) watch(ctx context.Context) error {
 	return nil
 }
 
-func (b *backups) clusterMap(_ context.Context, _ []string) resp.Value {
+func (b *backups) clusterMap(ctx context.Context, _ []string) resp.Value {
 	m := b.members.maps.Table().Map()
 	if len(m.Shards) == 0 {
 		return errNotJoined
 	}
-	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(b.clock.nowMS()))
+	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(b.momentMS(ctx)))
 }
 
 // askLeader writes an empty record, and asks the node that has taken it for a part. So the state there has all
-// acknowledged writes, and its clock is the present.
-func (b *backups) askLeader(ctx context.Context, shardID string, request ...string) resp.Value {
+// acknowledged writes, and its clock is the present. untilMS is the moment of the backup, or zero.
+func (b *backups) askLeader(ctx context.Context, shardID string, untilMS int64, request ...string) resp.Value {
 	if len(b.members.maps.Table().Shards()) == 0 {
 		return errNotJoined
 	}
@@ -104,7 +103,7 @@ func (b *backups) askLeader(ctx context.Context, shardID string, request ...stri
 	if err != nil {
 		return operated(nil, err)
 	}
-	if _, err = b.caller.do(ctx, s.ID, call.Write, op.Mark(0, 0)...); err != nil {
+	if _, err = b.caller.do(ctx, s.ID, call.Write, b.markAfter(ctx, s, untilMS)...); err != nil {
 		return resp.Err("TRYAGAIN " + err.Error())
 	}
 	leader, _ := b.leaders.Get(s.ID)
@@ -112,11 +111,12 @@ func (b *backups) askLeader(ctx context.Context, shardID string, request ...stri
 }
 
 func (b *backups) open(ctx context.Context, argv []string) resp.Value {
-	return b.askLeader(ctx, argv[1], "open", argv[0], argv[1])
+	return b.askLeader(ctx, argv[1], 0, "open", argv[0], argv[1])
 }
 
 func (b *backups) records(ctx context.Context, argv []string) resp.Value {
-	return b.askLeader(ctx, argv[0], append([]string{"log"}, argv...)...)
+	untilMS, _ := strconv.ParseInt(argv[2], 10, 64) // logPart refuses a bad one
+	return b.askLeader(ctx, argv[0], untilMS, append([]string{"log"}, argv...)...)
 }
 
 // piece returns SUM or READ. They pass the reply of the node on without a copy. It has only strings and

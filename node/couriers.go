@@ -29,7 +29,6 @@ type couriers struct {
 	log      *slog.Logger
 	replicas *replicas
 	shards   *shardClient
-	clock    *clock
 }
 
 // chore is one sort of work for one shard.
@@ -97,18 +96,13 @@ func (cs *couriers) isDue(c chore) bool {
 	return open > 0
 }
 
-// standsStill reports whether a shard's time waits for this node's clock, for example because that was set back.
-func (cs *couriers) standsStill(id uint32) bool {
-	replica := cs.replicas.get(id)
-	return replica != nil && replica.ClockMS() > cs.clock.nowMS()+sweepInterval.Milliseconds()
-}
-
 // do does a chore, and sends it to done. A failure needs no warning, because the status shows intents that stay open.
 func (cs *couriers) do(cluster nodeCluster, c chore, done chan<- chore) {
 	work := courier.Sweep
-	if c.forget {
+	switch replica := cs.replicas.get(c.shard); {
+	case c.forget:
 		work = courier.Forget
-	} else if cs.standsStill(c.shard) {
+	case replica != nil && replica.StandsStill():
 		work = courier.SweepAll
 	}
 	if err := work(cluster, c.shard); err != nil {

@@ -48,7 +48,7 @@ func (n *Node) newServices() *services {
 	s.scripts = &scriptUsage{counts: replicas.counts.scripts, gatherer: g}
 	s.hotKeys = &hotKeys{counts: replicas.counts.keys, shards: shards, gatherer: g, router: n.router}
 	s.databases = &databaseSizes{members: ms, replicas: replicas, shards: shards, disks: n.disks, gatherer: g}
-	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards, clock: &n.clock}
+	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
 	counted := census.New(census.Config{
 		Led: replicas.ledShards, Read: shards.readReplica, ShardOf: shards.shardOf, Ask: shards.readLeader,

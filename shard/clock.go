@@ -140,8 +140,8 @@ func (sh *shared) clockOf(node string) (ms int64, ok bool) {
 	return sh.cfg.ClockOf(node)
 }
 
-// ClockMS returns the latest time that this replica has shown, in ms since the Unix epoch.
-func (s *Shard) ClockMS() int64 { return s.clock.last.Load() }
+// StandsStill reports whether the shard's time will wait more than a second for the clocks, for example because they were set back.
+func (s *Shard) StandsStill() bool { return s.clock.last.Load() > s.clock.own()+1000 }
 
 // ClockSkew returns how far this node's clock is ahead of the median of the clocks of the shard's voters. It is
 // negative if the clock is behind.

@@ -114,7 +114,7 @@ func (s *State) OpenIntents(v kv.Reader) (open int, oldestMS int64, err error) {
 }
 
 // CutTime returns the highest value of RaiseCutTime on a view, or zero. It may run beside the owner of s.
-func (s *State) CutTime(v kv.Reader) (ms int64, err error) { return txn.CutTime(v, s.firstSlot) }
+func (s *State) CutTime(v kv.Reader) (ms int64, err error) { return txn.RaisedCutTime(v, s.firstSlot) }
 
 // RaiseCutTime says that backups of moments before ms end before this record. It precedes the calls of the record.
 func (s *State) RaiseCutTime(b kv.Batch, ms int64) error { return txn.RaiseCutTime(b, s.firstSlot, ms) }

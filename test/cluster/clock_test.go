@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -97,4 +99,39 @@ func TestTransactionsAfterTheClockWasSetBack(t *testing.T) {
 		XGROUP CFGSET KEY workers MAX-PENDING 10
 		XPART SCALE KEY 4
 		TTL lock{b} => [56]\d\d`)
+}
+
+// While one shard is an hour ahead, a backup and an archive hold the newest writes of all shards, and no key has expired in them.
+func TestBackupsAfterTheClockWasSetBack(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--enable-debug", "--ballast=0"}})
+	n, repo := c.Nodes[0], filepath.Join(t.TempDir(), "repo")
+	mustExec(t, 0, "backup", "init", repo)
+	mustPlay(t, n, "", `XADD b * f v
+		DEBUG CLOCK-OFFSET 3600000
+		XADD a * f v
+		DEBUG CLOCK-OFFSET 0
+		SET lock{b} v EX 600`)
+	stop := background(t, c.bin, "backup", "archive", repo, addrFlag(c), "--every=200ms")
+	eventually(t, "the archive has its backup", func() bool { return strings.Contains(mustExec(t, 0, "backup", "list", repo, "-o", "json"), `"time"`) })
+	mustPlay(t, n, "", "MULTI\nXADD a * f joint\nXADD b * f joint\nEXEC\nXADD a * f last\nXADD b * f last")
+	eventually(t, "the archive has all writes", func() bool {
+		file := filepath.Join(t.TempDir(), "out.jsonl")
+		mustExec(t, 0, "export", file, "--from-backup", repo)
+		lines, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := string(lines)
+		if strings.Count(text, `"joint"`) == 1 || !strings.Contains(text, "lock{b}") {
+			t.Fatalf("the moment has half a transaction, or lacks the lock:\n%s", text)
+		}
+		return strings.Count(text, `"last"`) == 2
+	})
+	stop()
+	restored, _ := byBackup(t, c)
+	for _, node := range []*Node{n, restored} {
+		mustPlay(t, node, "", "XLEN a => 3\nXLEN b => 3\nTTL lock{b} => [56]\\d\\d")
+	}
 }

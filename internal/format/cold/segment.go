@@ -143,7 +143,8 @@ func (s *Segment) Refs() []Ref {
 type Garbage struct {
 	Key    []byte // for [ForgetCommand]
 	Object string
-	// BornMS is the shard's time at which its upload began, and DiedMS that at which it became garbage.
+	// BornMS is the shard's time at which its upload began, and DiedMS its cut time when it became garbage.
+	// So DiedMS is not before the moment of any backup that has the segment.
 	BornMS, DiedMS int64
 	Size           int64 // bytes before any encryption; zero if its upload was never committed
 }

@@ -7,6 +7,7 @@ import (
 	"millrace/command"
 	"millrace/internal/format/cold"
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/txn"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -71,7 +72,11 @@ func decodeOrphans(key, value []byte) (orphans, error) {
 
 // putOrphans gives up the manifests of a section with the numbers from first to last.
 func (tx *Tx) putOrphans(home uint16, first, last uint64) error {
-	o := orphans{home, last, tx.NowMS, segmentKey(home, first, ID{})}
+	diedMS, err := txn.CutTime(&tx.Tx)
+	if err != nil {
+		return err
+	}
+	o := orphans{home, last, diedMS, segmentKey(home, first, ID{})}
 	return tx.Batch.Set(o.key(), o.value())
 }
 

@@ -303,3 +303,22 @@ func TestWorkOfUploads(t *testing.T) {
 	r.keep(0)
 	r.wantObjects(0)
 }
+
+// A backup whose moment lies ahead of the shard's time holds its segments by that moment. So they must not die before it.
+func TestGarbageDiesAtTheCutTime(t *testing.T) {
+	const graceMS, aheadMS = 5000, 3600_000
+	for _, line := range []string{"DEL s", "_FLUSH", "XTRIM s MAXLEN 0"} {
+		r := agedRig(t, 5)
+		r.keep(graceMS)
+		r.Commit(func(b kv.Batch) error { return r.State.RaiseCutTime(b, r.NowMS+aheadMS) })
+		r.do(line)
+		r.keep(graceMS)
+		r.NowMS += aheadMS
+		if r.keep(graceMS); len(r.objects) != 1 {
+			t.Fatalf("%s: %d objects are left at the cut time", line, len(r.objects))
+		}
+		r.NowMS += graceMS
+		r.keep(graceMS)
+		r.wantObjects(0)
+	}
+}

@@ -43,7 +43,7 @@ func (h handler) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok || !tx.HasSlot(slot) {
 		return errMalformed, nil
 	}
-	cutMS, err := cutTimeOf(tx)
+	cutMS, err := CutTime(tx)
 	switch {
 	case err != nil:
 		return resp.Value{}, err
@@ -99,7 +99,7 @@ func storeIntent(tx *keyspace.Tx, home uint16, in *intent.Intent) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	if in.AtMS, err = cutTimeOf(tx); err != nil {
+	if in.AtMS, err = CutTime(tx); err != nil {
 		return nil, err
 	}
 	in.ID = intent.ID{Home: home, Seq: max(l.next, intent.FirstSeq(tx.NowMS))}

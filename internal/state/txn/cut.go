@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -15,8 +14,8 @@ import (
 // So the protocol uses a second time, the cut time: the earliest moment whose backup holds the shard's present state. It is the
 // shard's time, unless a record with a later cause has raised it. That happens only from level 4 on.
 
-// CutTime returns the highest value of [RaiseCutTime] in the shard that begins with firstSlot, or zero.
-func CutTime(r kv.Reader, firstSlot uint16) (ms int64, err error) {
+// RaisedCutTime returns the highest value of [RaiseCutTime] in the shard that begins with firstSlot, or zero.
+func RaisedCutTime(r kv.Reader, firstSlot uint16) (ms int64, err error) {
 	var stored uint64
 	_, err = loadCounts(r, kv.SystemKey(firstSlot, kv.SystemCutTime), []*uint64{&stored})
 	return int64(stored), err
@@ -24,18 +23,16 @@ func CutTime(r kv.Reader, firstSlot uint16) (ms int64, err error) {
 
 // RaiseCutTime notes that backups of moments before ms end before the present record.
 func RaiseCutTime(b kv.Batch, firstSlot uint16, ms int64) error {
-	stored, err := CutTime(b, firstSlot)
+	stored, err := RaisedCutTime(b, firstSlot)
 	if err != nil || ms <= stored {
 		return err
 	}
 	return b.Set(kv.SystemKey(firstSlot, kv.SystemCutTime), encodeCounts([]*uint64{new(uint64(ms))}))
 }
 
-// cutTimeOf returns the cut time at the call of tx.
-func cutTimeOf(tx *keyspace.Tx) (ms int64, err error) {
-	if tx.Batch == nil || tx.Level >= level.Four {
-		ms, err = CutTime(tx.KV, tx.FirstSlot)
-	}
+// CutTime returns the cut time at the call of tx.
+func CutTime(tx *keyspace.Tx) (ms int64, err error) {
+	ms, err = RaisedCutTime(tx.KV, tx.FirstSlot)
 	return max(ms, tx.NowMS), err
 }
 

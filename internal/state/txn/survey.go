@@ -17,6 +17,8 @@ const (
 	abandonedMS = 1000
 	// keepReceiptsMS is the age up to which an intent keeps its receipts, so that a slow router still gets its replies.
 	keepReceiptsMS = 30_000
+	// keepReceipts is the number of a section's last intents that keep their receipts while the shard's time stands still.
+	keepReceipts = 32 << 10
 	// maxAbandoned bounds the IDs in an answer of _ABANDONED.
 	maxAbandoned = 64
 )
@@ -91,11 +93,19 @@ var floorsCmd = keyspace.Command{
 	Run: handler(func(tx *keyspace.Tx, _ uint16, _ []byte, _ [][]byte) (resp.Value, error) {
 		var floors []byte
 		err := eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
-			floors = intent.ID{Home: home, Seq: min(l.low, intent.FirstSeq(tx.NowMS-keepReceiptsMS))}.Append(floors)
+			floors = intent.ID{Home: home, Seq: l.floor(tx.NowMS)}.Append(floors)
 			return true, nil
 		})
 		return answer(tx, intent.Done, floors), err
 	}).run,
+}
+
+// floor returns the Seq below which the intents of a section need no receipts.
+func (l *ledger) floor(nowMS int64) uint64 {
+	if l.low > intent.FirstSeq(nowMS)+keepReceipts { // so many in one millisecond
+		return l.low - keepReceipts
+	}
+	return min(l.low, intent.FirstSeq(nowMS-keepReceiptsMS))
 }
 
 // _RECEIPTS: see intent.CmdReceipts. It looks at one account for each pair of sections at most.
