@@ -63,6 +63,7 @@ var raftLevels = map[string]slog.Level{
 	"appendEntries rejected, sending older logs":          slog.LevelInfo,
 	"failed to contact":                                   slog.LevelInfo, // one follower, for as long as a heartbeat timeout
 	"failed to get previous log":                          slog.LevelInfo,
+	"skipping application of old log":                     slog.LevelInfo, // a snapshot has brought its effects
 	"rejecting pre-vote request since we have a leader":   slog.LevelDebug,
 	"rejecting vote request since we have a leader":       slog.LevelDebug,
 	"no known peers, aborting election":                   slog.LevelDebug,
@@ -83,6 +84,9 @@ func raftLevel(msg string, args []any) slog.Level {
 	}
 	for _, a := range args {
 		if err, ok := a.(error); ok {
+			if msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) { // the follower gets a snapshot instead
+				return slog.LevelInfo
+			}
 			if known, ok := errors.AsType[knownError](err); ok && known.Known() {
 				return slog.LevelDebug
 			}

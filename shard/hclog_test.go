@@ -30,6 +30,8 @@ func TestRaftLogger(t *testing.T) {
 		{hclog.Warn, "failed to contact", []any{"time", 1500 * time.Millisecond}, `level=INFO msg="raft: failed to contact" shard=3 for=1.5s`},
 		{hclog.Error, "failed to appendEntries to", []any{"peer", raft.Server{ID: "ab"}, "error", errors.New("broken")}, `level=WARN msg="raft: failed to appendEntries to" shard=3 peer=ab error=broken`},
 		{hclog.Error, "failed to appendEntries to", []any{"error", fmt.Errorf("sent: %w", reported{errors.New("not connected")})}, ""},
+		{hclog.Error, "failed to get log", []any{"error", raft.ErrLogNotFound}, `level=INFO msg="raft: failed to get log" shard=3 error="log not found"`},
+		{hclog.Error, "failed to get log", []any{"error", errors.New("damaged")}, `level=WARN msg="raft: failed to get log" shard=3 error=damaged`},
 		{hclog.Warn, "failed to heartbeat to", []any{"backoff time", hclog.Fmt("%d ms", 10)}, `level=WARN msg="raft: failed to heartbeat to" shard=3 backoff_time="10 ms"`},
 	} {
 		var b bytes.Buffer

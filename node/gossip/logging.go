@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -47,6 +48,9 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	text = strings.TrimPrefix(text, "memberlist: ")
 	if strings.HasPrefix(text, "Refuting a dead message") { // after each restart, the others still say that this node has gone
 		level = slog.LevelInfo
+	}
+	if strings.HasSuffix(text, net.ErrClosed.Error()) { // this node is stopping
+		level = slog.LevelDebug
 	}
 	if level == slog.LevelWarn && w.repeats(text) {
 		level = slog.LevelDebug

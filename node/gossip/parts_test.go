@@ -194,7 +194,7 @@ func TestLogWriter(t *testing.T) {
 		}
 		return out.String()
 	}
-	for _, quiet := range []string{"[DEBUG] memberlist: x\n", "[INFO] memberlist: x\n", "x\n", "\n", "[", "[WARN"} {
+	for _, quiet := range []string{"[DEBUG] memberlist: x\n", "[INFO] memberlist: x\n", "x\n", "\n", "[", "[WARN", "[ERR] Failed to send gossip: use of closed network connection\n"} {
 		if got := write(quiet); got != "" {
 			t.Errorf("%q says %s", quiet, got)
 		}
