@@ -155,7 +155,12 @@ func (o *operator) source(ctx context.Context, cmd *cobra.Command) (backup.Sourc
 func (o *operator) reach(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	return o.with(ctx, func(*admin.Conn) error { return nil })
+	return o.with(ctx, func(c *admin.Conn) error {
+		if _, err := c.Do("PING"); admin.Refused(err, admin.NeedsTLS) { // without a password, nothing has been sent yet
+			return err
+		}
+		return nil // the backup reports all other failures, after its retries
+	})
 }
 
 func backupCreateCommand() *cobra.Command {
@@ -297,7 +302,7 @@ func backupRestoreCommand() *cobra.Command {
 		} else if err != nil {
 			return err
 		}
-		defer in.cmd.PrintErrf("Start millrace server --data %s. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
+		defer in.cmd.PrintErrf("Start millrace server --data %s with your usual settings. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
 		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, restored))
 	})
 	atFlag(cmd, &at)

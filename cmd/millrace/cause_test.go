@@ -51,7 +51,7 @@ func TestConnectionErrorsNameTheCause(t *testing.T) {
 	var running sync.WaitGroup
 	running.Go(func() { n.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	fill := strings.NewReplacer("PLAIN", n.Addresses().Client, "SECURE", n.Addresses().ClientTLS, "HTTP", n.Addresses().HTTP,
+	fill := strings.NewReplacer("PLAIN", n.Addresses().Client, "SECURE", n.Addresses().ClientTLS, "HTTP", n.Addresses().HTTP, "REPO", t.TempDir(),
 		"TRUST", "--tls --cacert "+own.CA, "OWN", "--cert "+own.Cert+" --key "+own.Key, "FOREIGN", "--cert "+foreign.Cert+" --key "+foreign.Key)
 	for _, c := range []struct {
 		line string
@@ -66,6 +66,8 @@ func TestConnectionErrorsNameTheCause(t *testing.T) {
 		{"stream list --addr SECURE TRUST FOREIGN", exitError, "refuses the client certificate"},
 		{"stream list --addr SECURE --tls", exitError, "--cacert"},
 		{"stream list --addr SECURE", exitError, "is for clients with TLS: add --tls"},
+		{"backup init REPO", exitOK, ""},
+		{"backup create REPO --addr SECURE", exitError, "is for clients with TLS: add --tls"},
 		{"stream list --addr PLAIN TRUST", exitError, "does not speak TLS"},
 		{"stream list --addr HTTP", exitError, "not in the Redis protocol"},
 		{"stream list --addr PLAIN --user ann", exitDenied, "The user is ann, and no password was given"},
