@@ -48,16 +48,16 @@ func (w *World) offset(rng *rand.Rand) time.Duration {
 func clockJump(w *World, rng *rand.Rand) (*injury, error) {
 	n, by := w.leader(rng), w.offset(rng)
 	w.Disturbed.beginClock()
-	if err := w.setClock(n, by); err != nil {
-		w.Disturbed.endClock(by)
-		return &injury{what: "a clock that could not be reached", heal: func() error { return nil }}, nil
-	}
-	w.Count("clock jumps", 1)
-	return &injury{what: fmt.Sprintf("the clock of node %d jumps by %v", n+1, by), hold: between(rng, time.Second, 6*time.Second), heal: func() error {
+	heal := func() error {
 		w.rightClock(n)
 		w.Disturbed.endClock(by)
 		return nil
-	}}, nil
+	}
+	if err := w.setClock(n, by); err != nil { // a paused node may still carry it out
+		return &injury{what: "a clock that could not be reached", heal: heal}, nil
+	}
+	w.Count("clock jumps", 1)
+	return &injury{what: fmt.Sprintf("the clock of node %d jumps by %v", n+1, by), hold: between(rng, time.Second, 6*time.Second), heal: heal}, nil
 }
 
 // A strobing clock changes this often between right and wrong.
