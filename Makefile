@@ -75,12 +75,13 @@ test: build ## The tests that need nothing but Go, without the long ones
 	$(GO) test -C examples/gotest -count=1 .
 
 # -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
-# internal/state are of that kind; those of shard run its code in several goroutines.
+# the packages in SEQUENTIAL are of that kind; those of shard and router run their code in several goroutines.
+SEQUENTIAL = state|format|lang|service/(courier|fanout)
 RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
 
 race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
 	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router ./node/... ./raftlog/... ./backup ./mirror \
-		$$($(GO) list ./internal/... | grep -v '^millrace/internal/state')
+		$$($(GO) list ./internal/... | grep -vE '^millrace/internal/($(SEQUENTIAL))')
 	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
 
 RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
