@@ -93,9 +93,11 @@ func (g *group) parked() uint64 {
 func (o *ordering) stopped() bool { return o != nil && o.parked >= maxParked }
 
 // touchStopped wakes the blocked readers of h before a trim that does not look at the groups. It may take the parked entries at which
-// a position has stopped, and only a read finds that out. If nothing is pending, such a group has ready entries, and no reader sleeps.
+// a position has stopped, and only a read finds that out. If nothing is pending, such a group has ready entries, and no reader sleeps,
+// unless its keys are held by an ancestor.
 func (tx *Tx) touchStopped(h *Head) {
-	if tx.Level >= level.Three && h.Pending > 0 {
+	mayHaveHeldKeys := tx.Level >= level.Four && h.isPartition()
+	if tx.Level >= level.Three && h.Pending > 0 || mayHaveHeldKeys {
 		tx.TouchKey(&h.Key)
 	}
 }

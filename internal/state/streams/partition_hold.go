@@ -215,7 +215,7 @@ func (tx *Tx) beginHolds(h *Head, g *group, reached int) (retryMS int64, err err
 	lists, err := b.lists(owed[:reached])
 	g.wait.listed = uint64(reached)
 	tx.changedGroup(h, g)
-	digest := digestOf(lists, len(owed))
+	digest := digestOf(lists, len(owed), len(h.part.family.cuts))
 	if err != nil || len(lists) == 0 || digest == g.wait.sent {
 		return 0, err
 	}
@@ -226,9 +226,9 @@ func (tx *Tx) beginHolds(h *Head, g *group, reached int) (retryMS int64, err err
 	return 0, err
 }
 
-// digestOf returns a hash of the lists for the first of so many owed cuts. It is not zero.
-func digestOf(lists []heldKeys, owed int) uint64 {
-	b := []byte{byte(owed)}
+// digestOf returns a hash of the lists for the first of the owed cuts, which are the last of all cuts. It is not zero.
+func digestOf(lists []heldKeys, owed, all int) uint64 {
+	b := []byte{byte(owed), byte(all)}
 	for _, list := range lists {
 		b = append(binary.AppendUvarint(b, uint64(len(list))), list...)
 	}

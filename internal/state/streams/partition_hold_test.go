@@ -9,6 +9,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
@@ -277,6 +278,49 @@ func TestAllGroupsGetTheirHolds(t *testing.T) {
 	r.change("XPART SCALE s 2")
 	r.settle(time.Second)
 	r.expect(1, "_XSTATUS @s", "0 0")
+}
+
+// The children of the second SCALE get a list that is equal to the last one for those of the first.
+func TestEqualListForALaterCut(t *testing.T) {
+	r, stays := newChangeRig(t), keyIn(0, 4)
+	r.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0 FAIR k KEY-PENDING 2")
+	first := r.add(stays)
+	r.wantRead(0, first)
+	r.change("XPART SCALE s 2")
+	r.wantRead(0, r.add(stays))
+	r.change("XPART SCALE s 4")
+	r.expect(0, "XACK @s g "+first, "1")
+	r.wantRead(2, r.add(keyIn(2, 4)))
+}
+
+func TestRefusedHoldsWait(t *testing.T) {
+	r := newChangeRig(t)
+	r.change("XPART CREATE s 1 BY k")
+	r.add(keyIn(1, 2))
+	for i := range 12 {
+		r.change(fmt.Sprintf("XGROUP CREATE s g%d 0 ORDERED k", i))
+		r.on("s", 0, fmt.Sprintf("XREADGROUP GROUP g%d c STREAMS @s >", i))
+	}
+	r.change("XPART SCALE s 2")
+	slot := kv.Slot(r.layout("s").NameOf(0))
+	for courier.Begin(r, &intent.Intent{Parts: []intent.Part{{Slot: slot, Cmds: [][][]byte{fanouttest.Words("DEL x")}}}}) == nil {
+		continue // until the shard has too many open intents
+	}
+	r.Sleep(200 * time.Millisecond)
+	parent, _ := r.ShardOf(slot)
+	s := r.Shards[parent]
+	for range 10 {
+		var due [][]byte
+		r.View(func(v kv.Reader) (err error) {
+			due, _, err = s.State.Due(v, s.NowMS)
+			return err
+		})
+		if due == nil {
+			return
+		}
+		r.Do([]fanout.Call{{Shard: parent, Kind: call.Write, Cmds: [][][]byte{due}, Proto: 2}})
+	}
+	t.Error("the duty stays due")
 }
 
 // The origin keeps one place for its stuck entry, and retires once that has gone.

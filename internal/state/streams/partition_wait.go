@@ -396,7 +396,10 @@ func releaseChildren(tx *Tx, h *Head, most int) (units int, nextMS int64, err er
 			if err != nil {
 				return 0, 0, err
 			}
-			units, nextMS = units+holdUnits+int(g.order.spiltReady+min(g.order.spiltPending, maxSpiltOld)), keyspace.Earliest(nextMS, retryMS)
+			if retryMS == 0 { // a refusal must not use up the duty, which would then come again at once
+				units += holdUnits + int(g.order.spiltReady+min(g.order.spiltPending, maxSpiltOld))
+			}
+			nextMS = keyspace.Earliest(nextMS, retryMS)
 		}
 	}
 	for i, words := range releases {
