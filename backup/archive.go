@@ -71,15 +71,15 @@ var errOtherCluster = errors.New("another cluster answers at this address")
 // follow writes segments until the cluster refuses its records. A segment that fails for another reason is tried
 // again, because the logs keep their records for a while.
 func (b *run) follow(ctx context.Context, a Archive) error {
-	untilMS, failed := b.m.Time.UnixMilli(), false
+	untilMS, taken, failed := b.m.Time.UnixMilli(), b.m.Taken, false
 	for n := 1; tick.Sleep(ctx, a.Every); {
 		read := maps.Clone(b.read)
-		nowMS, err := b.clusterTime(ctx)
+		cluster, err := b.clusterTime(ctx)
 		if err == nil {
 			if !failed { // a second try ends at the same time, so that it writes the same pieces
-				untilMS = max(untilMS, nowMS)
+				untilMS, taken = max(untilMS, cluster.nowMS), cluster.taken()
 			}
-			err = b.addSegment(ctx, n, untilMS)
+			err = b.addSegment(ctx, n, untilMS, taken)
 			failed = err != nil
 		}
 		switch {
@@ -96,7 +96,7 @@ func (b *run) follow(ctx context.Context, a Archive) error {
 }
 
 // clusterTime returns the present according to a node, which must be of the backup's cluster.
-func (b *run) clusterTime(ctx context.Context) (nowMS int64, err error) {
+func (b *run) clusterTime(ctx context.Context) (overview, error) {
 	cluster, err := b.cluster.overview(ctx)
 	if err == nil && cluster.ClusterID != b.m.Cluster {
 		err = errOtherCluster
@@ -106,15 +106,16 @@ func (b *run) clusterTime(ctx context.Context) (nowMS int64, err error) {
 		defer cancel()
 		_ = b.holdFrom(ctx, 0) // otherwise before the next segment
 	}
-	return cluster.nowMS, err
+	return cluster, err
 }
 
 // addSegment writes the next records up to a time, as the segment with the number n.
-func (b *run) addSegment(ctx context.Context, n int, untilMS int64) error {
+func (b *run) addSegment(ctx context.Context, n int, untilMS int64, taken time.Time) error {
 	s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
 	if err != nil {
 		return err
 	}
+	s.Taken = taken
 	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
 		return err
 	}

@@ -179,7 +179,7 @@ func TestPruneAtEachStep(t *testing.T) {
 	eachStep(t, func(t *testing.T, r *Repository, source Source) {
 		var base *run
 		m := must(r.create(t.Context(), source, func(b *run) { base = b }))
-		if err := base.addSegment(t.Context(), 1, m.Time.UnixMilli()+1); err != nil {
+		if err := base.addSegment(t.Context(), 1, m.Time.UnixMilli()+1, time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		must(r.Create(t.Context(), source))

@@ -45,3 +45,43 @@ func TestFindTime(t *testing.T) {
 		}
 	}
 }
+
+// The archive has a leap of an hour at 12:00:10, and ends at 12:00:30 by the clocks.
+func TestFindTimeWhileMomentsLieAhead(t *testing.T) {
+	ctx := t.Context()
+	r := must(Init(ctx, directory(t.TempDir()), nil))
+	noon := time.Date(2020, 12, 26, 12, 0, 0, 0, time.UTC)
+	id, ahead := noon.Format(idLayout), noon.Add(time.Hour)
+	must(0, r.publish(ctx, manifestFile(id), &Manifest{ID: id, Archived: true, Segment: Segment{Time: noon}}))
+	for i := range time.Duration(3) {
+		must(0, r.publish(ctx, segmentFile(id, int(i)+1), Segment{Time: ahead.Add(i * time.Millisecond), Taken: noon.Add((i + 1) * 10 * time.Second)}))
+	}
+	for name, want := range map[string]string{
+		"2020-12-26 12:00:05":     "12:00:05 12:00:05",
+		"2020-12-26 12:00:15":     "13:00:00 12:00:10",
+		"2020-12-26 12:00:29":     "13:00:00.001 12:00:20",
+		"2020-12-26 12:00:30":     "13:00:00.002 12:00:30",
+		"2020-12-26 13:00:00.002": "13:00:00.002 12:00:30",
+		"latest":                  "13:00:00.002 12:00:30",
+		"2020-12-26 12:30":        "the last moment before it is 2020-12-26 12:00:30 UTC",
+	} {
+		p, err := r.Find(ctx, name)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = p.Time.Format("15:04:05.999") + " " + p.ByClocks().Format(time.TimeOnly)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: %s; want %s", name, got, want)
+		}
+	}
+}
+
+func TestDaysOfBackupsThatLieAhead(t *testing.T) {
+	var all []*Manifest
+	for day := range int64(4) {
+		all = append(all, &Manifest{ID: fmt.Sprint(day), Segment: Segment{Time: time.UnixMilli(100*86400_000 + day).UTC(), Taken: time.Unix(86400*day, 0).UTC()}})
+	}
+	if got := fmt.Sprint(Expired(all, 1, 3)); got != "[0]" {
+		t.Errorf("%s expire", got)
+	}
+}

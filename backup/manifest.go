@@ -32,7 +32,9 @@ type Manifest struct {
 
 // Segment has the records of all shards up to one moment, from the end of the segment before.
 type Segment struct {
-	Time    time.Time          `json:"time"`
+	Time time.Time `json:"time"`
+	// Taken is the time of the clocks at that moment, if the moment was ahead of them; see ahead.go.
+	Taken   time.Time          `json:"taken,omitzero"`
 	Records map[uint32][]Piece `json:"records"` // by shard
 }
 
@@ -172,8 +174,17 @@ func (r *Repository) findTime(ctx context.Context, all []*Manifest, at time.Time
 		}
 		switch until, err := r.ArchivedUntil(ctx, m); {
 		case errors.Is(err, ErrDamaged), err == nil && !at.After(until): // an earlier moment does not need a damaged last segment
-			p, err = r.PointOf(ctx, m, at)
-			return p, "", err
+			if p, err = r.PointOf(ctx, m, at); err != nil {
+				return nil, "", err
+			}
+			switch reached, err := r.moveToClocks(ctx, p, until); {
+			case err != nil:
+				return nil, "", err
+			case reached:
+				return p, "", nil
+			case p.ByClocks().After(before):
+				before = p.ByClocks()
+			}
 		case err != nil:
 			return nil, "", err
 		case until.After(before):

@@ -87,7 +87,7 @@ func Expired(all []*Manifest, last, days int) (ids []string) {
 	day := ""
 	for i, m := range slices.Backward(all) {
 		keep := len(all)-i <= max(last, 1) || m == lastArchived(all)
-		if d := m.Time.Format(time.DateOnly); d != day && days > 0 {
+		if d := m.byClocks().Format(time.DateOnly); d != day && days > 0 {
 			day, days, keep = d, days-1, true
 		}
 		if !keep {

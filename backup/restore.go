@@ -91,6 +91,9 @@ func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error
 		if err := each(records, func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) }); err != nil {
 			return err
 		}
+		if err := keepAhead(db, s, p); err != nil {
+			return err
+		}
 	}
 	return nil
 }

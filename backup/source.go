@@ -127,6 +127,7 @@ type overview struct {
 	*placement.Map
 	encoded []byte // the bytes of Map
 	nowMS   int64  // the present: the node's clock, or the time of a shard that is far ahead
+	clockMS int64  // the node's clock in the second case, and otherwise zero
 }
 
 func (c *client) overview(ctx context.Context) (overview, error) {
@@ -135,7 +136,11 @@ func (c *client) overview(ctx context.Context) (overview, error) {
 		return overview{}, err
 	}
 	m, err := placement.DecodeMap(reply[0].Str)
-	return overview{Map: m, encoded: reply[0].Str, nowMS: reply[1].Int}, err
+	o := overview{Map: m, encoded: reply[0].Str, nowMS: reply[1].Int}
+	if len(reply) > 2 {
+		o.clockMS = reply[2].Int
+	}
+	return o, err
 }
 
 // view is the state of a shard after one record, which a node keeps open.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"time"
 
 	"millrace/admin"
 	"millrace/backup"
@@ -48,8 +47,7 @@ func exportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match 
 	var t Tally
 	var file io.Closer
 	var export func(state kv.Reader, first, last uint16) error
-	asRDB := format != formatLines
-	nowMS := min(p.Time.UnixMilli(), time.Now().UnixMilli()) // a moment lies ahead after clocks were set back, but no key has expired by it
+	asRDB, nowMS := format != formatLines, p.ByClocks().UnixMilli()
 	wanted := func(name []byte) bool {
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}

@@ -17,9 +17,12 @@ func TestArchiveReport(t *testing.T) {
 		{"an older one", 90_000, 150_000, "&{100000 50000 false}"},
 		{"two segments and the slack are over", 100_000, 150_001, "&{100000 50001 true}"},
 		{"it goes on", 150_000, 150_001, "&{150000 1 false}"},
-		{"it is forgotten", 0, 200_000, "<nil>"},
+		{"its moment lies ahead", 9_000_000, 160_000, "&{160000 0 false}"},
+		{"it is stuck there", 9_000_000, 220_000, "&{160000 60000 true}"},
+		{"it goes on there", 9_000_001, 230_000, "&{230000 0 false}"},
+		{"it is forgotten", 0, 240_000, "<nil>"},
 	} {
-		a.note(step.untilMS, 10*time.Second)
+		a.note(step.untilMS, step.nowMS, 10*time.Second)
 		if got := fmt.Sprint(a.status(step.nowMS)); got != step.want {
 			t.Errorf("%s: %s, want %s", step.name, got, step.want)
 		}

@@ -20,7 +20,7 @@ import (
 
 // MILLRACE BACKUP lets package backup read the cluster through one node. Unlike other subcommands, these answer arrays, because pieces are large:
 //
-//	MAP                              the cluster map, the present moment
+//	MAP                              the cluster map, the present moment, this node's time if that is earlier
 //	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
@@ -90,7 +90,12 @@ func (b *backups) clusterMap(ctx context.Context, _ []string) resp.Value {
 	if len(m.Shards) == 0 {
 		return errNotJoined
 	}
-	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(b.momentMS(ctx)))
+	momentMS := b.momentMS(ctx)
+	reply := []resp.Value{resp.Bulk(m.Append(nil)), resp.Int(momentMS)}
+	if nowMS := b.clock.nowMS(); momentMS > nowMS {
+		reply = append(reply, resp.Int(nowMS))
+	}
+	return resp.Array(reply...)
 }
 
 // askLeader writes an empty record, and asks the node that has taken it for a part. So the state there has all
@@ -235,12 +240,18 @@ type archiveReport struct {
 	mu      sync.Mutex
 	untilMS int64         // guarded by mu, as every is; zero: there was none
 	every   time.Duration // between two segments
+	lastMS  int64         // the time in the last report, which may lie ahead
 }
 
 // note takes a report. An older one than the newest changes nothing, and a time of zero forgets the archive.
-func (a *archiveReport) note(untilMS int64, every time.Duration) {
+// A time in the future counts as the present, but only once, because an archive that is stuck repeats it.
+func (a *archiveReport) note(untilMS, nowMS int64, every time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if untilMS == a.lastMS {
+		return
+	}
+	a.lastMS, untilMS = untilMS, min(untilMS, nowMS)
 	if untilMS == 0 || untilMS > a.untilMS {
 		a.untilMS, a.every = untilMS, every
 	}
@@ -270,8 +281,7 @@ func (b *backups) archivedPart(_ context.Context, argv []string) resp.Value {
 	if err != nil || err2 != nil {
 		return command.ErrNotInteger
 	}
-	// A time in the future would make all later reports look older.
-	b.archive.note(min(int64(untilMS), b.clock.nowMS()), time.Duration(everyMS)*time.Millisecond)
+	b.archive.note(int64(untilMS), b.clock.nowMS(), time.Duration(everyMS)*time.Millisecond)
 	return operated(true, nil)
 }
 

@@ -116,20 +116,33 @@ func TestBackupsAfterTheClockWasSetBack(t *testing.T) {
 	stop := background(t, c.bin, "backup", "archive", repo, addrFlag(c), "--every=200ms")
 	eventually(t, "the archive has its backup", func() bool { return strings.Contains(mustExec(t, 0, "backup", "list", repo, "-o", "json"), `"time"`) })
 	mustPlay(t, n, "", "MULTI\nXADD a * f joint\nXADD b * f joint\nEXEC\nXADD a * f last\nXADD b * f last")
-	eventually(t, "the archive has all writes", func() bool {
+	exported := func(args ...string) string {
 		file := filepath.Join(t.TempDir(), "out.jsonl")
-		mustExec(t, 0, "export", file, "--from-backup", repo)
+		mustExec(t, 0, append([]string{"export", file, "--from-backup", repo}, args...)...)
 		lines, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := string(lines)
+		return string(lines)
+	}
+	eventually(t, "the archive has all writes", func() bool {
+		text := exported()
 		if strings.Count(text, `"joint"`) == 1 || !strings.Contains(text, "lock{b}") {
 			t.Fatalf("the moment has half a transaction, or lacks the lock:\n%s", text)
 		}
 		return strings.Count(text, `"last"`) == 2
 	})
 	stop()
+	manifests, err := filepath.Glob(filepath.Join(repo, "*", "*.json"))
+	segments, _ := filepath.Glob(filepath.Join(repo, "*", "*", "*.json"))
+	if err != nil || len(manifests) == 0 || len(segments) == 0 {
+		t.Fatalf("the repository has %v and %v: %v", manifests, segments, err)
+	}
+	for _, file := range []string{manifests[0], segments[0]} {
+		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), `"taken"`) {
+			t.Errorf("%s lacks the time of the clocks: %v", file, err)
+		}
+	}
 	restored, _ := byBackup(t, c)
 	for _, node := range []*Node{n, restored} {
 		mustPlay(t, node, "", "XLEN a => 3\nXLEN b => 3\nTTL lock{b} => [56]\\d\\d")

@@ -70,6 +70,15 @@ func decodeOrphans(key, value []byte) (orphans, error) {
 	return o, r.Err("record of orphans", nil)
 }
 
+// putGarbageNow is putGarbage for an object of h that dies with this call.
+func (tx *Tx) putGarbageNow(h *Head, s *cold.Segment) error {
+	diedMS, err := txn.CutTime(&tx.Tx)
+	if err != nil {
+		return err
+	}
+	return tx.putGarbage(tx.Home(h.Name), s, diedMS)
+}
+
 // putOrphans gives up the manifests of a section with the numbers from first to last.
 func (tx *Tx) putOrphans(home uint16, first, last uint64) error {
 	diedMS, err := txn.CutTime(&tx.Tx)

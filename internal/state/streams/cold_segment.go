@@ -6,7 +6,6 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/state/keyspace"
-	"millrace/internal/state/txn"
 	"millrace/kv"
 )
 
@@ -92,12 +91,8 @@ func (tx *Tx) putSegment(h *Head, s *cold.Segment) error {
 
 // dropSegment moves a segment of h to the garbage list, and deletes the gaps of its blocks.
 func (tx *Tx) dropSegment(h *Head, s *cold.Segment) error {
-	diedMS, err := txn.CutTime(&tx.Tx)
-	if err != nil {
-		return err
-	}
 	h.tier.segments--
-	err = keyspace.FirstError(tx.Batch.Delete(tx.segmentKey(h, lastOf(s))), tx.putGarbage(tx.Home(h.Name), s, diedMS))
+	err := keyspace.FirstError(tx.Batch.Delete(tx.segmentKey(h, lastOf(s))), tx.putGarbageNow(h, s))
 	if err != nil || h.tier.deletedMS == 0 {
 		return err
 	}

@@ -193,7 +193,7 @@ func (tx *Tx) abandonUpload(h *Head) error {
 		return err
 	}
 	h.tier.wanted = true
-	return tx.putGarbage(tx.Home(h.Name), &s, tx.NowMS)
+	return tx.putGarbageNow(h, &s)
 }
 
 // cutUpload abandons the upload of h if its range goes beyond last, the new Head.Last. Otherwise new entries could get
