@@ -53,8 +53,9 @@ func TestFindTimeWhileMomentsLieAhead(t *testing.T) {
 	noon := time.Date(2020, 12, 26, 12, 0, 0, 0, time.UTC)
 	id, ahead := noon.Format(idLayout), noon.Add(time.Hour)
 	must(0, r.publish(ctx, manifestFile(id), &Manifest{ID: id, Archived: true, Segment: Segment{Time: noon}}))
-	for i := range time.Duration(3) {
-		must(0, r.publish(ctx, segmentFile(id, int(i)+1), Segment{Time: ahead.Add(i * time.Millisecond), Taken: noon.Add((i + 1) * 10 * time.Second)}))
+	for i := range 3 {
+		s := Segment{Time: ahead.Add(time.Duration(i) * time.Millisecond), Taken: noon.Add(time.Duration(i+1) * 10 * time.Second)}
+		must(0, r.publish(ctx, segmentFile(id, i+1), s))
 	}
 	for name, want := range map[string]string{
 		"2020-12-26 12:00:05":     "12:00:05 12:00:05",

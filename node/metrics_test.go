@@ -56,7 +56,7 @@ func TestMetrics(t *testing.T) {
 	if v := r.services.mirrors.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.services.mirrors.puller.Progress() != nil }) {
 		t.Fatalf("no mirror: %s", v.Str)
 	}
-	r.services.backups.archive.note(1, 0)
+	r.services.backups.archive.note(1, 1, 0)
 	for range seriesCalls {
 		ask("EVAL return(1) 0")
 	}
