@@ -2,10 +2,12 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state"
 	"millrace/kv/pebblekv"
 	"millrace/placement"
@@ -18,15 +20,21 @@ import (
 //
 // People choose a moment by the clocks, so such a segment also has their time, in Segment.Taken.
 
-// minAhead is how far a moment must be ahead of the clocks for that.
-const minAhead = 10 * time.Second
+const (
+	// minAhead is how far a moment must be ahead of the clocks for that.
+	minAhead = 10 * time.Second
+	// minLeap is more than the time between two segments, unless the clocks have leapt or a segment has failed.
+	minLeap = time.Minute
+)
 
-// taken returns Segment.Taken for a segment that begins now. Two clocks must agree, because either may be wrong.
-func (o overview) taken() time.Time {
-	if o.clockMS == 0 || time.UnixMilli(o.nowMS).Sub(time.UnixMilli(max(o.clockMS, time.Now().UnixMilli()))) < minAhead {
+// taken returns Segment.Taken for a segment whose records have just been copied, so that it has no write from after that time.
+// Two clocks must agree that the moment lies ahead, because either may be wrong.
+func (o overview) taken(moment time.Time) time.Time {
+	clock := time.UnixMilli(o.clockMS + time.Since(o.received).Milliseconds()).UTC()
+	if o.Level < level.Four || min(moment.Sub(clock), time.Until(moment)) < minAhead {
 		return time.Time{}
 	}
-	return time.UnixMilli(o.clockMS).UTC()
+	return clock
 }
 
 // byClocks returns the time of the clocks at the moment of s.
@@ -45,22 +53,37 @@ func (p *Point) ByClocks() time.Time {
 	return p.Time
 }
 
-// moveToClocks takes p.Time for a time of the clocks, and moves p to the last segment that was taken by then. until is the last moment
-// of the archive, which stands for itself. reached is false if the archive has ended before that time.
+// ArchivedByClocks is ArchivedUntil as a time of the clocks.
+func (r *Repository) ArchivedByClocks(ctx context.Context, m *Manifest) (time.Time, error) {
+	last, err := r.lastSegment(ctx, m)
+	return last.byClocks(), err
+}
+
+// moveToClocks takes p.Time for a time of the clocks, and moves p to the last segment that was taken by then. The moment of the backup,
+// and until, the last one of its archive, stand for themselves. reached is false if the archive has ended before that time.
 func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time) (reached bool, err error) {
-	at := p.Time
-	if !p.ByClocks().Before(at) || at.Equal(until) {
+	at, segments, moved := p.Time, p.segments, false
+	if at.Equal(until) || at.Equal(p.Backup.Time) {
 		return true, nil
 	}
 	for {
-		if p.Time = p.segments[len(p.segments)-1].Time; p.Time.Equal(until) {
-			return p.ByClocks().Equal(at), nil
+		s := segments[len(segments)-1]
+		switch ahead := !s.Taken.IsZero(); {
+		case ahead && !s.Taken.After(at):
+			p.Time, p.segments, moved = s.Time, segments, true
+		case ahead, moved, s.Time.Sub(at) < minLeap:
+			return true, nil
+		} // otherwise s may be from the time when the clocks were still wrong
+		if s.Time.Equal(until) {
+			return !moved || s.Taken.Equal(at), nil
 		}
-		next, err := r.segment(ctx, p.Backup, len(p.segments))
-		if err != nil || next.byClocks().After(at) {
-			return true, err
+		next, err := r.segment(ctx, p.Backup, len(segments))
+		if !moved && errors.Is(err, ErrDamaged) { // p does not need it
+			return true, nil
+		} else if err != nil {
+			return false, err
 		}
-		p.segments = append(p.segments, next)
+		segments = append(segments, next)
 	}
 }
 

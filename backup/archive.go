@@ -71,15 +71,15 @@ var errOtherCluster = errors.New("another cluster answers at this address")
 // follow writes segments until the cluster refuses its records. A segment that fails for another reason is tried
 // again, because the logs keep their records for a while.
 func (b *run) follow(ctx context.Context, a Archive) error {
-	untilMS, taken, failed := b.m.Time.UnixMilli(), b.m.Taken, false
+	untilMS, failed := b.m.Time.UnixMilli(), false
 	for n := 1; tick.Sleep(ctx, a.Every); {
 		read := maps.Clone(b.read)
 		cluster, err := b.clusterTime(ctx)
 		if err == nil {
 			if !failed { // a second try ends at the same time, so that it writes the same pieces
-				untilMS, taken = max(untilMS, cluster.nowMS), cluster.taken()
+				untilMS = max(untilMS, cluster.nowMS)
 			}
-			err = b.addSegment(ctx, n, untilMS, taken)
+			err = b.addSegment(ctx, cluster, n, untilMS)
 			failed = err != nil
 		}
 		switch {
@@ -110,12 +110,12 @@ func (b *run) clusterTime(ctx context.Context) (overview, error) {
 }
 
 // addSegment writes the next records up to a time, as the segment with the number n.
-func (b *run) addSegment(ctx context.Context, n int, untilMS int64, taken time.Time) error {
+func (b *run) addSegment(ctx context.Context, cluster overview, n int, untilMS int64) error {
 	s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
 	if err != nil {
 		return err
 	}
-	s.Taken = taken
+	s.Taken = cluster.taken(s.Time)
 	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func (b *run) begin(ctx context.Context) error {
 		momentMS = max(momentMS, v.clockMS)
 	}
 	b.m.Segment, err = b.copySegment(ctx, piecesDir, momentMS)
-	b.m.ID, b.m.Taken = b.m.Time.Format(idLayout), cluster.taken()
+	b.m.ID, b.m.Taken = b.m.Time.Format(idLayout), cluster.taken(b.m.Time)
 	b.m.Cluster = cluster.ClusterID
 	return err
 }

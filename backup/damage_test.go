@@ -17,6 +17,7 @@ import (
 
 	"millrace/node"
 	"millrace/node/offline"
+	"millrace/placement"
 )
 
 // smallArchive fills a store with a backup and a few segments. The stream "b" has one entry in the backup,
@@ -31,7 +32,7 @@ func smallArchive(t *testing.T, store directory, recipients []string) time.Time 
 	for n, key := range []string{"a", "b"} {
 		time.Sleep(time.Until(base.m.Time.Add(time.Millisecond)))
 		at = add(c, key)
-		if err := base.addSegment(t.Context(), n+1, at.UnixMilli(), time.Time{}); err != nil {
+		if err := base.addSegment(t.Context(), overview{Map: new(placement.Map)}, n+1, at.UnixMilli()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -99,16 +99,22 @@ func (r *Repository) segment(ctx context.Context, m *Manifest, n int) (s Segment
 
 // ArchivedUntil returns the last moment that can be restored from m and its archive.
 func (r *Repository) ArchivedUntil(ctx context.Context, m *Manifest) (time.Time, error) {
+	last, err := r.lastSegment(ctx, m)
+	return last.Time, err
+}
+
+// lastSegment returns the last segment of the archive of m. Without one, or with an error, it returns that of m itself.
+func (r *Repository) lastSegment(ctx context.Context, m *Manifest) (Segment, error) {
 	names, err := r.published(ctx, logsDir+"/"+m.ID)
 	if err != nil || len(names) == 0 {
-		return m.Time, err
+		return m.Segment, err
 	}
 	n, _ := strconv.Atoi(names[len(names)-1]) // another name is reported as missing
 	last, err := r.segment(ctx, m, n)
 	if err != nil {
-		return m.Time, err
+		return m.Segment, err
 	}
-	return last.Time, nil
+	return last, nil
 }
 
 // Point is a moment that can be restored.
@@ -168,7 +174,7 @@ func (r *Repository) findTime(ctx context.Context, all []*Manifest, at time.Time
 	var before time.Time
 	var next *Manifest
 	for _, m := range slices.Backward(all) {
-		if at.Before(m.Time) {
+		if at.Before(m.byClocks()) {
 			next = m
 			continue
 		}
@@ -191,7 +197,7 @@ func (r *Repository) findTime(ctx context.Context, all []*Manifest, at time.Time
 			before = until
 		}
 	}
-	if next != nil && next.Time.Truncate(time.Second).Equal(at) {
+	if next != nil && next.byClocks().Truncate(time.Second).Equal(at) {
 		p, err = r.PointOf(ctx, next, next.Time)
 		return p, "", err
 	}
@@ -199,7 +205,7 @@ func (r *Repository) findTime(ctx context.Context, all []*Manifest, at time.Time
 		nearest += ", the last moment before it is " + input.FormatTime(before)
 	}
 	if next != nil {
-		nearest += ", the first moment after it is " + input.FormatTime(next.Time)
+		nearest += ", the first moment after it is " + input.FormatTime(next.byClocks())
 	}
 	return nil, nearest, nil
 }

@@ -125,9 +125,10 @@ func (c *client) hangUp() { takeLink(c.idle, -1) }
 // overview is the cluster as a node knows it.
 type overview struct {
 	*placement.Map
-	encoded []byte // the bytes of Map
-	nowMS   int64  // the present: the node's clock, or the time of a shard that is far ahead
-	clockMS int64  // the node's clock in the second case, and otherwise zero
+	encoded  []byte // the bytes of Map
+	nowMS    int64  // the present: the node's clock, or the time of a shard that is far ahead
+	clockMS  int64  // the node's clock
+	received time.Time
 }
 
 func (c *client) overview(ctx context.Context) (overview, error) {
@@ -136,7 +137,7 @@ func (c *client) overview(ctx context.Context) (overview, error) {
 		return overview{}, err
 	}
 	m, err := placement.DecodeMap(reply[0].Str)
-	o := overview{Map: m, encoded: reply[0].Str, nowMS: reply[1].Int}
+	o := overview{Map: m, encoded: reply[0].Str, nowMS: reply[1].Int, clockMS: reply[1].Int, received: time.Now()}
 	if len(reply) > 2 {
 		o.clockMS = reply[2].Int
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"time"
 
 	"millrace/admin"
 	"millrace/backup"
@@ -47,7 +48,8 @@ func exportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match 
 	var t Tally
 	var file io.Closer
 	var export func(state kv.Reader, first, last uint16) error
-	asRDB, nowMS := format != formatLines, p.ByClocks().UnixMilli()
+	asRDB := format != formatLines
+	nowMS := min(p.ByClocks().UnixMilli(), time.Now().UnixMilli()) // an older tool's backup may lie ahead without saying so
 	wanted := func(name []byte) bool {
 		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
 	}

@@ -20,6 +20,8 @@ func TestArchiveReport(t *testing.T) {
 		{"its moment lies ahead", 9_000_000, 160_000, "&{160000 0 false}"},
 		{"it is stuck there", 9_000_000, 220_000, "&{160000 60000 true}"},
 		{"it goes on there", 9_000_001, 230_000, "&{230000 0 false}"},
+		{"the clock is an hour ahead", 9_000_002, 3_830_000, "&{3830000 0 false}"},
+		{"the clock is set back", 9_000_003, 235_000, "&{235000 0 false}"},
 		{"it is forgotten", 0, 240_000, "<nil>"},
 	} {
 		a.note(step.untilMS, step.nowMS, 10*time.Second)

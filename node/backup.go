@@ -252,7 +252,7 @@ func (a *archiveReport) note(untilMS, nowMS int64, every time.Duration) {
 		return
 	}
 	a.lastMS, untilMS = untilMS, min(untilMS, nowMS)
-	if untilMS == 0 || untilMS > a.untilMS {
+	if untilMS == 0 || untilMS > a.untilMS || a.untilMS > nowMS { // the last: this node's clock was set back
 		a.untilMS, a.every = untilMS, every
 	}
 }

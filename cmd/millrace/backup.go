@@ -120,7 +120,7 @@ type backupRow struct {
 }
 
 func rowOf(m *backup.Manifest, until time.Time) backupRow {
-	return backupRow{m.ID, m.Time, until, m.Bytes, m.NewBytes}
+	return backupRow{m.ID, cmp.Or(m.Taken, m.Time), until, m.Bytes, m.NewBytes}
 }
 
 func (o *operator) printBackups(w io.Writer, rows ...backupRow) error {
@@ -176,7 +176,7 @@ func backupCreateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return o.printBackups(in.out, rowOf(m, m.Time))
+		return o.printBackups(in.out, rowOf(m, cmp.Or(m.Taken, m.Time)))
 	}))
 }
 
@@ -208,7 +208,7 @@ func backupListCommand() *cobra.Command {
 		all, err := r.Backups(in.ctx)
 		var rows []backupRow
 		for _, m := range all {
-			until, e := r.ArchivedUntil(in.ctx, m)
+			until, e := r.ArchivedByClocks(in.ctx, m)
 			rows, err = append(rows, rowOf(m, until)), errors.Join(err, e)
 		}
 		if maxAge > 0 && !slices.ContainsFunc(rows, func(b backupRow) bool { return time.Since(b.Until) < maxAge }) {
@@ -264,7 +264,7 @@ func backupPruneCommand() *cobra.Command {
 		var rows []backupRow
 		for _, m := range all {
 			if slices.Contains(ids, m.ID) {
-				until, _ := r.ArchivedUntil(in.ctx, m) // a damaged archive may go too
+				until, _ := r.ArchivedByClocks(in.ctx, m) // a damaged archive may go too
 				rows = append(rows, rowOf(m, until))
 			}
 		}

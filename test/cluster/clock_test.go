@@ -132,17 +132,15 @@ func TestBackupsAfterTheClockWasSetBack(t *testing.T) {
 		}
 		return strings.Count(text, `"last"`) == 2
 	})
+	between := time.Now()
+	time.Sleep(300 * time.Millisecond) // the archive learns the time from a reply of the node, so it may be a little behind
+	mustPlay(t, n, "", "SET later{a} v")
+	eventually(t, "the archive has the later write", func() bool { return strings.Contains(exported(), "later{a}") })
 	stop()
-	manifests, err := filepath.Glob(filepath.Join(repo, "*", "*.json"))
-	segments, _ := filepath.Glob(filepath.Join(repo, "*", "*", "*.json"))
-	if err != nil || len(manifests) == 0 || len(segments) == 0 {
-		t.Fatalf("the repository has %v and %v: %v", manifests, segments, err)
+	if text := exported("--at", fmt.Sprint(between.UnixMilli())); strings.Count(text, `"last"`) != 2 || strings.Contains(text, "later{a}") {
+		t.Errorf("at a time of the clocks, the archive has:\n%s", text)
 	}
-	for _, file := range []string{manifests[0], segments[0]} {
-		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), `"taken"`) {
-			t.Errorf("%s lacks the time of the clocks: %v", file, err)
-		}
-	}
+	mustExec(t, 10, "backup", "list", repo, "--max-age=1ms")
 	restored, _ := byBackup(t, c)
 	for _, node := range []*Node{n, restored} {
 		mustPlay(t, node, "", "XLEN a => 3\nXLEN b => 3\nTTL lock{b} => [56]\\d\\d")
