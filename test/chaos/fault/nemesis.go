@@ -266,6 +266,7 @@ func (w *World) awaitHealthy(due time.Duration, what string) error {
 	if err := w.Cluster.AwaitHealthy(due - w.Problems.Now()); err != nil {
 		w.Problems.Add("L3", "the cluster is not healthy %v after %s: %v", healthyWithin, what, err)
 		if err := w.Cluster.AwaitHealthy(hopelessAfter); err != nil {
+			w.Problems.Add("L5", "the cluster does not heal after %s: %v", what, err)
 			return fmt.Errorf("after %s: %w", what, err)
 		}
 	}

@@ -89,7 +89,7 @@ func (l *Lock) Read(look Look) {
 	switch age := look.Sent - b.seen; {
 	case b.lost:
 		l.problems.Add("V2", "%v has %s, whose SET NX was refused or has found another value", l.key, look.Value)
-	case age > l.ttl+l.slack(b):
+	case age > l.ttl+wrongSlack, look.Sent-max(b.seen, l.rightSince) > l.ttl+rightSlack:
 		l.problems.Add("V2", "%v still has %s after at least %v; its time to live is %v", l.key, look.Value, age, l.ttl)
 	case l.ttl > wrongSlack:
 		l.tally.Add(SawKept, 1)

@@ -67,6 +67,7 @@ func TestLock(t *testing.T) {
 		}},
 		{"V2", "stays", 8 * time.Second, func(l *Lock, bad bool) { keep(l, 2, pick(bad, 13, 15)) }},
 		{"V2", "stays, unless nobody looked at the clocks", 8 * time.Second, func(l *Lock, bad bool) { keep(l, pick(bad, 9, 2), 15) }},
+		{"V2", "stays after an outage", 8 * time.Second, func(l *Lock, bad bool) { keep(l, 9, pick(bad, 22, 23)) }},
 		{"V2", "an unknown SET runs late", 8 * time.Second, func(l *Lock, bad bool) {
 			value := l.Begin(2 * time.Second)
 			keep(l, 2, 9)

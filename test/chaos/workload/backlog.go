@@ -124,12 +124,39 @@ func (b *backlogLoad) tend(ctx context.Context, s *session) {
 	}
 }
 
+// drain resumes the group for good, and acknowledges all that it delivers. Nothing may stay pending: a rejected task must get its letter.
+func (b *backlogLoad) drain(ctx context.Context, s *session) error {
+	if _, err := b.ask(ctx, s, "XGROUP", "CFGSET", b.name, groupName, "DEAD-PAUSE", "OFF", "PAUSED", "NO"); err != nil {
+		return err
+	}
+	for deadline := time.Now().Add(drainPatience / 2); ; sleep(ctx, backlogEvery/4) {
+		for _, from := range []string{"0", ">"} {
+			r, _ := s.try(ctx, "XREADGROUP", "GROUP", groupName, "worker", "STREAMS", b.name, from)
+			for _, e := range r.at(0).at(1).keyedEntries() {
+				b.model.Answering(e, false)
+				s.try(ctx, "XACK", b.name, groupName, e.ID.String())
+			}
+		}
+		pending, err := b.ask(ctx, s, "XPENDING", b.name, groupName)
+		if err != nil || pending.at(0).int() == 0 {
+			return err
+		}
+		if time.Now().After(deadline) {
+			b.env.Book.Add("P2", "%s: the group runs, but these tasks stay pending: %v", b.name, pending.v)
+			return nil
+		}
+	}
+}
+
 // finish checks the tasks and their letters, and deletes both streams.
 func (b *backlogLoad) finish() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainPatience)
 	defer cancel()
 	s := b.env.session(20, b.number)
 	defer s.drop()
+	if err := b.drain(ctx, s); err != nil {
+		return err
+	}
 	entries, err := b.ask(ctx, s, "XRANGE", b.name, "-", "+")
 	if err != nil {
 		return err
