@@ -289,7 +289,7 @@ func (s *stillReplica) replay(log LogStore) (term, last uint64, err error) {
 		}
 		s.applier.ApplyBatch([]*raft.Log{l})
 		if s.applier.halted.Load() {
-			return 0, 0, fmt.Errorf("%w: at record %d", errHalted, i)
+			return 0, 0, fmt.Errorf("%w at record %d: %w", errHalted, i, *s.haltErr.Load())
 		}
 	}
 	var l raft.Log

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
@@ -76,6 +77,7 @@ type doctor struct {
 	m      *placement.Map // nil if there is none, or it cannot be read
 	noLogs bool           // the logs cannot be read
 	noMap  bool           // the map cannot be read
+	misfit error          // the cluster has a level that this version does not serve, although the identity does not say so yet
 
 	lossIsFine bool // a log that has only lost its end is no problem
 	recovering bool // a recovery was cut short, so logs, states and map need not agree
@@ -112,6 +114,9 @@ func diagnose(dir string, progress func(check string, keys int), lossIsFine bool
 	}
 	if err := d.open("state", o.openState, d.state); err != nil {
 		return d.out, errors.Join(err, o.lock.Close())
+	}
+	if !d.broken && d.misfit != nil {
+		return d.out, errors.Join(d.misfit, o.close())
 	}
 	readable := d.o.log != nil && d.o.state != nil && !d.broken && !d.noLogs
 	if readable && !d.recovering { // otherwise these would report the same fault again
@@ -219,7 +224,10 @@ func (d *doctor) logs(c *CheckResult) error {
 func (d *doctor) state(c *CheckResult) error {
 	if d.o.log != nil && !d.noLogs && !d.recovering {
 		var err error
-		if d.m, err = d.o.readMap(); err != nil {
+		if d.m, err = d.o.readMap(); errors.Is(err, level.ErrMisfit) {
+			d.misfit = err
+			return err
+		} else if err != nil {
 			c.problem("the cluster map: %v", err)
 			d.noMap = true
 		}
