@@ -66,7 +66,7 @@ WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|
 # All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,
 # so four packages run at once, and four tests in each. The slowest packages start first.
-test cover test-long: export TEST_SERVER = $(CURDIR)/bin/millrace
+test cover test-all: export TEST_SERVER = $(CURDIR)/bin/millrace
 ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./internal/state/streams ./internal/state ./test/compat/... ./shard ./...
 
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
@@ -119,14 +119,16 @@ help: ## Show the targets
 
 ##@ More tests
 
-# With TEST_LONG, some tests make more rounds.
-test-long: build ## All that the gate leaves out: long tests, more seeds, race-all, cross, mutants, chaos-short, abuse-short
-	TEST_LONG=1 $(RUNNER) -- $(ALL_TESTS)
-	$(MAKE) race-all
-	$(MAKE) cross
-	$(MAKE) mutants
-	$(MAKE) chaos-short
-	$(MAKE) abuse-short
+test-long: ## All that the gate leaves out: test-all, race-all, cross, mutants, chaos-short, abuse-short; goes on after a failure
+	$(MAKE) -j1 --keep-going test-all race-all cross mutants chaos-short abuse-short
+
+# With TEST_LONG, some tests make more rounds. test/cluster runs alone, because its long tests send gigabytes,
+# and require that no node is starved until it loses a leadership.
+LONG_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 1h
+
+test-all: build ## make test with the long tests and more seeds
+	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) ./test/cluster; failed=$$?; \
+	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) $$($(GO) list ./... | grep -vx millrace/test/cluster) && exit $$failed
 
 race-all: ## The race detector on all packages and all clusters
 	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|internal/state)(/|$$)')

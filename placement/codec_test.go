@@ -171,9 +171,16 @@ func TestMapRoundTrip(t *testing.T) {
 		if c := m.Clone(); !reflect.DeepEqual(c, m) {
 			t.Fatalf("clone:\n%s\nwant:\n%s", c, m)
 		}
-		// Every proper prefix is refused, and so is an additional byte.
+		// An additional byte is refused. So is every proper prefix, unless it is the map without its optional parts.
+		short := m.Clone()
+		short.Settings.leaderLocality = Settings{}.leaderLocality
+		withTier := short.Append(nil)
+		short.Tier, short.Settings.TierGraceMS = Tier{}, 0
 		cut := rapid.IntRange(0, len(b)-1).Draw(t, "cut")
 		for _, bad := range [][]byte{b[:cut], append(bytes.Clone(b), 0)} {
+			if bytes.Equal(bad, withTier) || bytes.Equal(bad, short.Append(nil)) {
+				continue
+			}
 			if _, err := DecodeMap(bad); !errors.Is(err, ErrFormat) {
 				t.Fatalf("%d of %d bytes: %v, want ErrFormat", len(bad), len(b), err)
 			}

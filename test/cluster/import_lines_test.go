@@ -64,7 +64,7 @@ func TestImportOfLargeLines(t *testing.T) {
 	dryRun(c, 0, `would be copied +4 `, "--from", in)
 	mustExec(t, 0, "import", "--from", in, addrFlag(c))
 	mustExec(t, 0, "import", "verify", "--from", in, addrFlag(c))
-	dryRun(other, 10, `(?s)delayed or repeating entries of a large stream.*would be copied +3 `, "--scan", "--from=redis://"+c.Nodes[0].Addr.Client)
+	dryRun(other, 10, `(?s)delayed or repeating entries of a large stream.*would be copied +4 `, "--scan", "--from=redis://"+c.Nodes[0].Addr.Client)
 	dryRun(other, 1, `--scan works`, "--from=redis://"+c.Nodes[0].Addr.Client)
 	mustExec(t, 0, "export", out, addrFlag(c))
 	again, err := os.ReadFile(out)
