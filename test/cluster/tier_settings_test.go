@@ -48,7 +48,13 @@ func TestTierSettingsNodeByNode(t *testing.T) {
 	want(true)
 
 	fillCold(t, c.Nodes[0], "events", 512)
-	follower := c.Nodes[(slices.Index(c.Nodes, c.Leader(c.Nodes[0], 1))+1)%3]
+	tier, err := adminConn(t, c.Nodes[0]).Tier()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The node that has uploaded may no longer lead. It must keep running, because only its count shows that a segment is encrypted.
+	writer, leader := tier.Nodes[slices.IndexFunc(tier.Nodes, func(n admin.TierNode) bool { return n.Uploads > 0 })].Node, c.Leader(c.Nodes[0], 1)
+	follower := c.Nodes[slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leader && n.ID() != writer })]
 	restart(follower, bucket)
 	want(false, admin.TierIdentityMissing)
 	restart(follower)
