@@ -55,6 +55,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}
+	slices.Concat(logs, h.logs.own()).unconfirmed(&problems)
 	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	st.Problems, st.Healthy = problems, problems.Healthy()
 	return st

@@ -161,6 +161,19 @@ func (all logReports) problems(to *admin.Problems) {
 	}
 }
 
+// unconfirmed adds the nodes that cannot yet stand in for another one after their crash, although their replicas are hardly behind.
+// It adds nothing to an unhealthy cluster, whose problems are then the likely cause.
+func (all logReports) unconfirmed(to *admin.Problems) {
+	if !to.Healthy() {
+		return
+	}
+	for _, r := range all {
+		if r.Unconfirmed {
+			to.Add(admin.ReplicaBehind, admin.OfNode(r.node), "node %.8s has crashed, and has not yet caught up with all its leaders", r.node)
+		}
+	}
+}
+
 // inConflict reports whether a node has reported a conflict of its replica of a shard.
 func (all logReports) inConflict(node string, shard uint32) bool {
 	for _, r := range all {

@@ -134,7 +134,8 @@ func (w *Witness) Doubt() *Doubt { return w.doubt.Load() }
 func (w *Witness) Report() Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Report{Forgot: w.state.Forgot, Mended: w.state.Mended, MaybeLost: w.state.MaybeLost}
+	d := w.Doubt()
+	return Report{Forgot: w.state.Forgot, Mended: w.state.Mended, MaybeLost: w.state.MaybeLost, Unconfirmed: d != nil && d.Cause == Crashed}
 }
 
 // Tell returns the message for a peer. Its first message on a connection must go without Own. Otherwise the peer

@@ -83,7 +83,13 @@ func TestFindings(t *testing.T) {
 			if got := b.Doubt().Cause; got != tc.want || a.Doubt().Cause == Forgot {
 				t.Fatalf("b has the cause %d, want %d; a says %+v", got, tc.want, a.Report())
 			}
+			if b.Report().Unconfirmed != (tc.want == Crashed) {
+				t.Errorf("after the start: %+v", b.Report())
+			}
 			if tc.want != Forgot {
+				if b.Confirm(b.Doubt()); b.Report().Unconfirmed {
+					t.Errorf("after the confirmation: %+v", b.Report())
+				}
 				return
 			}
 			b.Stop()
