@@ -4,7 +4,7 @@
 //
 // Each framework has a small application in testdata. It finds the server in REDIS_URL and a directory in RUNS:
 //
-//   - Its producer reads lines such as "17 delayed", enqueues that job, and prints "acked 17" or "refused 17".
+//   - Its producer reads lines such as "17 delayed", enqueues that job, and prints "acked 17" or "refused 17" and the error.
 //   - Its worker is the framework's own. A job appends its number to RUNS/done. A delayed job waits a second.
 //     A failing job fails if it can create RUNS/17.failed, and the framework has to repeat it.
 //

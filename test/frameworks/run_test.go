@@ -174,6 +174,7 @@ func (r *run) collect(n int, within time.Duration) int {
 				r.acked = append(r.acked, number)
 			} else if strings.HasPrefix(line, "refused ") {
 				r.refused++
+				r.t.Log(time.Now().Format("15:04:05.000"), line)
 			} else {
 				r.t.Fatalf("the producer has ended, or said %q", line)
 			}

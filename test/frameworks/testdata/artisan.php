@@ -42,8 +42,7 @@ class Kernel extends Illuminate\Foundation\Console\Kernel
                     $kind === 'delayed' ? app('queue')->later(1, $job) : app('queue')->push($job);
                     echo "acked $number\n";
                 } catch (RedisException $e) {
-                    report($e);
-                    echo "refused $number\n";
+                    echo "refused $number ", json_encode($e->getMessage()), "\n";
                 }
             }
         });

@@ -23,8 +23,7 @@ if __name__ == "__main__":
         try:
             result = work.apply_async((number, kind), countdown=1 if kind == "delayed" else None)
         except Exception as e:
-            print(repr(e), file=sys.stderr)
-            print("refused", number, flush=True)
+            print("refused", number, repr(e), flush=True)
             continue
         # The first job also shows that results come back, which takes pub/sub.
         if number == "0" and result.get(timeout=120) != number:

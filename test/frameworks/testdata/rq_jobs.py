@@ -16,5 +16,4 @@ for line in sys.stdin:
             queue.enqueue("job.run", number, kind, retry=Retry(max=3, interval=1))
         print("acked", number, flush=True)
     except Exception as e:
-        print(repr(e), file=sys.stderr)
-        print("refused", number, flush=True)
+        print("refused", number, repr(e), flush=True)

@@ -24,7 +24,6 @@ if $PROGRAM_NAME == __FILE__
     kind == "delayed" ? Work.perform_in(1, number, kind) : Work.perform_async(number, kind)
     puts "acked #{number}"
   rescue Redis::BaseError => e
-    warn e.inspect
-    puts "refused #{number}"
+    puts "refused #{number} #{e.inspect}"
   end
 end

@@ -37,8 +37,7 @@ func Produce(enqueue func(number, kind string) error) {
 			err = enqueue(number, kind)
 		}
 		if err != nil {
-			log.Print(err)
-			fmt.Println("refused", number)
+			fmt.Printf("refused %v %q\n", number, err)
 		} else {
 			fmt.Println("acked", number)
 		}
