@@ -95,7 +95,7 @@ var (
 		"remove the rule, or limit it to another prefix; nodes read the rules again within a minute. Let retention delete old entries")
 	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
 		"start its node, or take the node out with millrace node decommission")
-	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one.",
+	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one, or its node has not caught up since a crash.",
 		"wait until it has caught up, and stop no other node before")
 	ReplicaMissing = kind("replica-missing", Warning, "A shard or the cluster map has fewer complete copies or fewer voters than it should. If the cluster lacks nodes for them, see few-replicas.",
 		"wait until it has its copy, and stop no other node before")

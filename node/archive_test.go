@@ -22,7 +22,10 @@ func TestArchiveReport(t *testing.T) {
 		{"it goes on there", 9_000_001, 230_000, "&{230000 0 false}"},
 		{"the clock is an hour ahead", 9_000_002, 3_830_000, "&{3830000 0 false}"},
 		{"the clock is set back", 9_000_003, 235_000, "&{235000 0 false}"},
-		{"it is forgotten", 0, 240_000, "<nil>"},
+		{"the clock is ahead again", 9_000_004, 3_836_000, "&{3836000 0 false}"},
+		{"it is stuck, and the clock is set back", 9_000_004, 237_000, "&{237000 0 false}"},
+		{"it is still stuck", 9_000_004, 297_000, "&{237000 60000 true}"},
+		{"it is forgotten", 0, 300_000, "<nil>"},
 	} {
 		a.note(step.untilMS, step.nowMS, 10*time.Second)
 		if got := fmt.Sprint(a.status(step.nowMS)); got != step.want {

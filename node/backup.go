@@ -264,7 +264,8 @@ func (a *archiveReport) status(nowMS int64) *admin.ArchiveStatus {
 	if a.untilMS == 0 {
 		return nil
 	}
-	lagMS := max(nowMS-a.untilMS, 0)
+	a.untilMS = min(a.untilMS, nowMS) // this node's clock may have been set back
+	lagMS := nowMS - a.untilMS
 	return &admin.ArchiveStatus{UntilMS: a.untilMS, LagMS: lagMS, Behind: lagMS > (2*a.every + archiveSlack).Milliseconds()}
 }
 

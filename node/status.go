@@ -35,6 +35,9 @@ func (h *health) status(ctx context.Context) admin.Status {
 	}
 	h.ownProblems(unled != "", &problems)
 	logs.problems(&problems)
+	if unled == "" { // otherwise that is the cause
+		slices.Concat(logs, h.logs.own()).unconfirmed(&problems)
+	}
 	problems = append(problems, oldFigures...)
 	for i := range st.Shards {
 		s := &st.Shards[i]
@@ -55,7 +58,6 @@ func (h *health) status(ctx context.Context) admin.Status {
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}
-	slices.Concat(logs, h.logs.own()).unconfirmed(&problems)
 	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	st.Problems, st.Healthy = problems, problems.Healthy()
 	return st

@@ -107,6 +107,7 @@ const maxConflicts = 256
 // Report implements witness.Party.
 func (w *logWitness) Report() witness.Report {
 	r := w.Witness.Report()
+	r.Unconfirmed = r.Unconfirmed && w.votesLate()
 	for _, h := range w.replicas.halted() {
 		s := w.replicas.get(h.shard)
 		if s == nil {
@@ -117,6 +118,17 @@ func (w *logWitness) Report() witness.Report {
 		}
 	}
 	return r
+}
+
+// votesLate reports whether the node's doubt still restricts the votes of a replica. The doubt itself may last much longer,
+// because it also waits for the snapshot of a new replica.
+func (w *logWitness) votesLate() bool {
+	for _, r := range w.replicas.all() {
+		if v := r.LogView(); v.Doubts && slices.Contains(v.Voters, w.members.id) {
+			return true
+		}
+	}
+	return false
 }
 
 // reports asks the other nodes about their logs. A node that does not answer has an empty report; the status says elsewhere that it is silent.
@@ -162,14 +174,10 @@ func (all logReports) problems(to *admin.Problems) {
 }
 
 // unconfirmed adds the nodes that cannot yet stand in for another one after their crash, although their replicas are hardly behind.
-// It adds nothing to an unhealthy cluster, whose problems are then the likely cause.
 func (all logReports) unconfirmed(to *admin.Problems) {
-	if !to.Healthy() {
-		return
-	}
 	for _, r := range all {
 		if r.Unconfirmed {
-			to.Add(admin.ReplicaBehind, admin.OfNode(r.node), "node %.8s has crashed, and has not yet caught up with all its leaders", r.node)
+			to.Add(admin.ReplicaBehind, admin.OfNode(r.node), "node %.8s has not yet caught up with all its leaders since its start", r.node)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type Report struct {
 	Mended string `json:"mended,omitempty"`
 	// MaybeLost says why acknowledged writes may be gone. It is empty after an orderly stop.
 	MaybeLost string `json:"maybe_lost,omitempty"`
-	// Unconfirmed is set from a crash until leaders have confirmed all its replicas. Meanwhile these vote late if another voter is silent.
+	// Unconfirmed is set from a crash until leaders have confirmed the logs of its voters. Meanwhile these vote late if another voter is silent.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Conflicts are the replicas that have halted because a leader lacks their committed records.
 	Conflicts []Conflict `json:"conflicts,omitempty"`
