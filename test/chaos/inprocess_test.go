@@ -78,14 +78,14 @@ const healthyIn = 90 * time.Second
 func awaitHealthy(t *testing.T, servers []*server) {
 	t.Helper()
 	for deadline := time.Now().Add(healthyIn); ; time.Sleep(20 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second)
 		wrong := ""
 		for i, s := range servers {
+			ctx, cancel := context.WithTimeout(context.Background(), 4*time.Second) // each its own: with a spent one, a node finds no leader
 			if st := s.n.Status(ctx); !st.Healthy {
-				wrong = fmt.Sprintf("node %d: %v", i+1, st.Problems)
+				wrong += fmt.Sprintf("\nnode %d: %v", i+1, st.Problems)
 			}
+			cancel()
 		}
-		cancel()
 		if wrong == "" {
 			return
 		}
