@@ -2,7 +2,9 @@ package rdb
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -67,8 +69,13 @@ func FuzzListpack(f *testing.F) {
 	f.Add(listpackOf())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := openListpack(b)
-		if err != nil {
-			return
+		if err != nil { // hardly any input has the right length in its header, so the others get a frame
+			b = slices.Concat(make([]byte, listpackHeader), b, []byte{listpackEnd})
+			binary.LittleEndian.PutUint32(b, uint32(len(b)))
+			binary.LittleEndian.PutUint16(b[4:], listpackMany)
+			if l, err = openListpack(b); err != nil {
+				t.Fatal(err)
+			}
 		}
 		w := beginListpack(nil)
 		var elems []element
