@@ -235,7 +235,7 @@ func (w *waits) ran(wt *waiter, v resp.Value, err error) {
 // restLocked lets a waiter wait whose command has found nothing, and sees to it that it is looked at once more.
 func (w *waits) restLocked(wt *waiter) {
 	aged := wt.aged
-	wt.state, wt.looked, wt.aged, wt.coldUntilNS = waiterIdle, true, false, 0
+	wt.state, wt.looked, wt.waited, wt.aged, wt.coldUntilNS = waiterIdle, true, true, false, 0
 	for _, q := range wt.queues {
 		w.recountLocked(q)
 	}

@@ -163,6 +163,20 @@ func TestPopOutlastsOtherTypes(t *testing.T) {
 	p.gets(next, "elem")
 }
 
+// A pop has still waited if its record is cut before it, so that it is proposed again.
+func TestPopOutlastsOtherTypeInCutRecord(t *testing.T) {
+	t.Parallel()
+	p := newPopper(t)
+	done := p.wait("BLPOP k 0", 1)
+	cl, dear := newCall(call.Write, p.n.shard.lead.leads(), "LPUSH", "k", "gone")
+	cl.Cmds, cl.Multi = append(cl.Cmds, words("_EVAL", "for i = 1, 70000 do redis.call('SET', KEYS[1], i) end", "1", "k", "")), true
+	p.n.shard.Submit(cl)
+	p.gets(dear, ":1")
+	p.gets(p.submit("SET other v"), "OK") // its record has the pop, or follows that record
+	p.submit("DEL k; LPUSH k elem")
+	p.gets(done, "elem")
+}
+
 func TestNewLeaderWaitsForConfirmations(t *testing.T) {
 	t.Parallel()
 	for _, grace := range []time.Duration{time.Hour, time.Millisecond} {

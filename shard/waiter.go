@@ -47,6 +47,7 @@ type waiter struct {
 
 	state      waiterState
 	looked     bool  // its command or a look has found nothing since its arrival
+	waited     bool  // its command has once found nothing; unlike looked, this is never reset
 	ready      bool  // it is in waits.ready
 	late       bool  // it is a pop that was made ready for a push of the record that is being made
 	aged       bool  // a look has found that time made it ready
@@ -70,7 +71,7 @@ func (wt *waiter) alone() bool {
 }
 
 // ignores reports whether the waiter has found nothing although v is not null.
-func (wt *waiter) ignores(v resp.Value) bool { return wt.pop != nil && wt.looked && wt.pop.Ignores(v) }
+func (wt *waiter) ignores(v resp.Value) bool { return wt.pop != nil && wt.waited && wt.pop.Ignores(v) }
 
 // null returns the reply for a waiter that has found nothing in its time.
 func (wt *waiter) null() []byte {
