@@ -66,12 +66,14 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 	if at.Equal(until) || at.Equal(p.Backup.Time) {
 		return true, nil
 	}
+	// Even wrong clocks show how much time passes between two leaps. So only the segments within left can have been taken by at.
+	left := at.Sub(segments[max(len(segments)-2, 0)].byClocks()) + minLeap
 	for {
 		s := segments[len(segments)-1]
 		switch ahead := !s.Taken.IsZero(); {
 		case ahead && !s.Taken.After(at):
 			p.Time, p.segments, moved = s.Time, segments, true
-		case ahead, moved, s.Time.Sub(at) < minLeap:
+		case ahead, moved, s.Time.Sub(at) < minLeap, left < 0:
 			return true, nil
 		} // otherwise s may be from the time when the clocks were still wrong
 		if s.Time.Equal(until) {
@@ -83,7 +85,7 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 		} else if err != nil {
 			return false, err
 		}
-		segments = append(segments, next)
+		segments, left = append(segments, next), left-min(next.Time.Sub(s.Time), minLeap)
 	}
 }
 

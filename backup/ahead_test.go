@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -67,6 +68,23 @@ func TestFindTimeWhileMomentsLieAhead(t *testing.T) {
 		if listed, latest := must(r.ArchivedByClocks(ctx, m)), must(r.Find(ctx, "latest")).ByClocks(); !listed.Equal(end) || !latest.Equal(end) {
 			t.Errorf("%s: the list ends at %v, and the latest moment is %v", c.archive, listed, latest)
 		}
+	}
+}
+
+// A gap looks like a leap of the clocks, but an ordinary restore must not read the rest of the archive for that.
+func TestFindTimeInGapReadsLittle(t *testing.T) {
+	ctx, store := t.Context(), directory(t.TempDir())
+	r := must(Init(ctx, store, nil))
+	begin := time.Date(2020, 12, 26, 12, 0, 0, 0, time.UTC)
+	m := &Manifest{ID: begin.Format(idLayout), Archived: true, Segment: Segment{Time: begin}}
+	must(0, r.publish(ctx, manifestFile(m.ID), m))
+	for n := 1; n <= 100; n++ {
+		must(0, r.publish(ctx, segmentFile(m.ID, n), Segment{Time: begin.Add(5*time.Minute + time.Duration(n)*10*time.Second)}))
+	}
+	var calls atomic.Int64
+	r.store = hooked{store, func(_, _ string, do func() error) error { calls.Add(1); return do() }}
+	if p := must(r.Find(ctx, "2020-12-26 12:01")); !p.Time.Equal(begin.Add(time.Minute)) || calls.Load() > 30 {
+		t.Errorf("found %v with %d calls", p.Time, calls.Load())
 	}
 }
 
