@@ -66,7 +66,8 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 	if at.Equal(until) || at.Equal(p.Backup.Time) {
 		return true, nil
 	}
-	// Even wrong clocks show how much time passes between two leaps. So only the segments within left can have been taken by at.
+	// left is the time from the last segment before at until at, with a margin. Even wrong clocks show how much time passes
+	// between two segments, unless they leap. Once that has used left up, no later segment can have been taken by at.
 	left := at.Sub(segments[max(len(segments)-2, 0)].byClocks()) + minLeap
 	for {
 		s := segments[len(segments)-1]
@@ -85,7 +86,10 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 		} else if err != nil {
 			return false, err
 		}
-		segments, left = append(segments, next), left-min(next.Time.Sub(s.Time), minLeap)
+		if step := next.Time.Sub(s.Time); step < minLeap {
+			left -= step
+		}
+		segments = append(segments, next)
 	}
 }
 
