@@ -169,9 +169,10 @@ func TestPopOutlastsOtherTypeInCutRecord(t *testing.T) {
 	p := newPopper(t)
 	done := p.wait("BLPOP k 0", 1)
 	cl, dear := newCall(call.Write, p.n.shard.lead.leads(), "LPUSH", "k", "gone")
-	cl.Cmds, cl.Multi = append(cl.Cmds, words("_EVAL", "for i = 1, 70000 do redis.call('SET', KEYS[1], i) end", "1", "k", "")), true
+	script := fmt.Sprintf("for i = 0, %d do redis.call('SET', KEYS[1], i) end return 'spent'", maxRecordCost)
+	cl.Cmds, cl.Multi = append(cl.Cmds, words("_EVAL", script, "1", "k", "")), true
 	p.n.shard.Submit(cl)
-	p.gets(dear, ":1")
+	p.gets(dear, "spent")
 	p.gets(p.submit("SET other v"), "OK") // its record has the pop, or follows that record
 	p.submit("DEL k; LPUSH k elem")
 	p.gets(done, "elem")
