@@ -97,18 +97,21 @@ func (w *World) await(except int, within time.Duration, goal string, done func(a
 // Operate sends a command to the nodes, until one accepts it.
 func (w *World) Operate(words ...string) error { return w.operate(-1, words...) }
 
-// operate sends a command to the nodes other than except, until one accepts it.
+// operate sends a command to the nodes other than except, until one accepts it. The first wait for a reply is short, because
+// a node may be paused. Later ones are longer, because an operation asks all nodes twice, which takes seconds on a busy machine.
 func (w *World) operate(except int, words ...string) error {
 	var last error
+	wait := commandTimeout
 	for deadline := time.Now().Add(goneWithin); time.Now().Before(deadline); time.Sleep(memberPoll) {
 		for i, n := range w.Cluster.Nodes {
 			if i == except || !n.Running() {
 				continue
 			}
-			if _, last = w.command(i, words...); last == nil {
+			if _, last = w.commandWithin(wait, i, words...); last == nil {
 				return nil
 			}
 		}
+		wait = min(2*wait, 4*commandTimeout)
 	}
 	return fmt.Errorf("no node accepted %v within %v: %w", words, goneWithin, last)
 }

@@ -332,7 +332,12 @@ func (w *World) debug(node int, words ...string) (resp.Value, error) {
 
 // command sends a command to a node. It returns an error reply as an error.
 func (w *World) command(node int, words ...string) (resp.Value, error) {
-	c, err := client.Dial(node, w.Cluster.Nodes[node].Addr.Client, client.Options{Password: w.Password, Dial: commandTimeout, Reply: commandTimeout})
+	return w.commandWithin(commandTimeout, node, words...)
+}
+
+// commandWithin is command with another wait for the reply.
+func (w *World) commandWithin(wait time.Duration, node int, words ...string) (resp.Value, error) {
+	c, err := client.Dial(node, w.Cluster.Nodes[node].Addr.Client, client.Options{Password: w.Password, Dial: commandTimeout, Reply: wait})
 	if err != nil {
 		return resp.Value{}, err
 	}
