@@ -40,6 +40,9 @@ func TestConsoleBlocks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the pages start real clusters")
 	}
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("the pages are not followed: they need bash")
+	}
 	binary := filepath.Join(t.TempDir(), "millrace")
 	if err := cluster.Build(binary); err != nil {
 		t.Fatal(err)
