@@ -1,10 +1,17 @@
 package packages
 
-import "testing"
+import (
+	"os/exec"
+	"testing"
+)
 
 // TestMakeInstall runs the recipes in a copy of the Makefile with a stand-in for the program, because other tests run bin/millrace meanwhile.
 func TestMakeInstall(t *testing.T) {
-	need(t, "make", "make")
+	for _, program := range []string{"bash", "make"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip("needs " + program)
+		}
+	}
 	dir := t.TempDir()
 	sh := shell{t: t, dir: root, env: []string{"DIR=" + dir, "HOME=" + dir + "/my home", "MAKEFLAGS="}}
 	sh.run(`mkdir $DIR/tools $DIR/test $DIR/bin; cp Makefile $DIR; cp test/drills.mk $DIR/test; cp tools/install.sh $DIR/tools`)
