@@ -66,8 +66,8 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 	if at.Equal(until) || at.Equal(p.Backup.Time) {
 		return true, nil
 	}
-	// left is the time from the last segment before at until at, with a margin. Even wrong clocks show how much time passes
-	// between two segments, unless they leap. Once that has used left up, no later segment can have been taken by at.
+	// left is how much time may still pass in the archive before its segments are certainly later than at. Each step to
+	// the next segment counts against it, because even wrong clocks measure a step correctly. A leap does not count.
 	left := at.Sub(segments[max(len(segments)-2, 0)].byClocks()) + minLeap
 	for {
 		s := segments[len(segments)-1]
