@@ -42,7 +42,7 @@ func failoverRow(key, fault string, sig syscall.Signal) row {
 		return sample{Value: ms(gap)}, err
 	}
 	return row{
-		key: key, title: fmt.Sprintf("gap in writes after %s; Redis has Sentinel with down-after %v", fault, sentinelDownAfter),
+		key: key, title: fmt.Sprintf("gap in writes after %s; Redis has WAIT, and Sentinel with down-after %v", fault, sentinelDownAfter),
 		unit: " ms", less: true, slow: true, long: true, several: true,
 		load: on(load{turn: turn}, millrace, redis3, nats),
 	}
@@ -72,6 +72,7 @@ var errLeaderMoved = errors.New("the leader has changed before the fault")
 func (s *system) prepareFailover(ctx context.Context, dir string) error {
 	switch s.key {
 	case redis3:
+		s.confirmInMemory() // a single client gets its reply to WAITAOF only once a second, which would count as part of the gap
 		return s.startSentinels(ctx, dir)
 	case nats:
 		_, err := s.js.home(ctx, failoverStream)

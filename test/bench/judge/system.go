@@ -236,7 +236,7 @@ func (s *system) copied(ctx context.Context, replicas int) error {
 	case err != nil:
 		return err
 	case v.IsErr():
-		s.confirm, s.confirmed = wire.Request(nil, "WAIT", "1", "10000"), []string{":1\r\n", ":2\r\n"}
+		s.confirmInMemory()
 		s.name += " (WAIT)"
 		return nil
 	case len(v.Elems) != 2 || v.Elems[1].Int < 1:
@@ -246,4 +246,9 @@ func (s *system) copied(ctx context.Context, replicas int) error {
 	s.confirmed = []string{"*2\r\n:1\r\n:1\r\n", "*2\r\n:1\r\n:2\r\n"}
 	s.name += " (WAITAOF)"
 	return nil
+}
+
+// confirmInMemory lets a write count once a replica of Redis has it, synced or not.
+func (s *system) confirmInMemory() {
+	s.confirm, s.confirmed = wire.Request(nil, "WAIT", "1", "10000"), []string{":1\r\n", ":2\r\n"}
 }
