@@ -63,16 +63,19 @@ const warmUp = 0.15
 
 // drive repeats the steps of all lanes for d, and measures the batches that begin after the
 // warm-up. It ends early when a lane has nothing left to read. It does not close the lanes.
+//
+// Each lane's rate covers its own time, because the last batch of the last lane may be slow: Redis answers a lone WAITAOF only once a second.
 func drive(ctx context.Context, pids []int, lanes []lane, d time.Duration) (sample, error) {
 	began := time.Now()
 	begin, end := began.Add(time.Duration(float64(d)*warmUp)), began.Add(d)
 	var over atomic.Bool
 	var wg sync.WaitGroup
 	ops, took, errs := make([]int, len(lanes)), make([]times, len(lanes)), make([]error, len(lanes))
+	ended := make([]time.Time, len(lanes))
 	for i, l := range lanes {
 		wg.Go(func() { // ends when the time is over, or after the first lane that fails or is empty
 			n, mine := 0, make(times, 0, 1<<12)
-			defer func() { ops[i], took[i] = n, mine }()
+			defer func() { ops[i], took[i], ended[i] = n, mine, time.Now() }()
 			for now := time.Now(); now.Before(end) && !over.Load(); {
 				done, err := l.step()
 				if err != nil {
@@ -93,13 +96,15 @@ func drive(ctx context.Context, pids []int, lanes []lane, d time.Duration) (samp
 	_ = pause(ctx, time.Until(begin))
 	before := usedWithKernel(pids)
 	wg.Wait()
-	elapsed, use := time.Since(begin), usedWithKernel(pids).since(before)
+	use := usedWithKernel(pids).since(before)
 	if err := context.Cause(ctx); err != nil {
 		return sample{}, err
 	}
-	total := 0
+	total, rate := 0, 0.0
 	for i, err := range errs {
-		total += ops[i]
+		if ops[i] > 0 {
+			total, rate = total+ops[i], rate+float64(ops[i])/ended[i].Sub(begin).Seconds()
+		}
 		if err != nil && !errors.Is(err, errEmpty) {
 			return sample{}, err
 		}
@@ -107,7 +112,7 @@ func drive(ctx context.Context, pids []int, lanes []lane, d time.Duration) (samp
 	if total == 0 {
 		return sample{}, errors.New("no batch was measured; use a longer -duration")
 	}
-	s := sample{Value: float64(total) / elapsed.Seconds(), CPUUS: us(use.cpu) / float64(total), WrittenB: float64(use.written) / float64(total)}
+	s := sample{Value: rate, CPUUS: us(use.cpu) / float64(total), WrittenB: float64(use.written) / float64(total)}
 	s.KernelUS = us(use.kernel) / float64(total)
 	s.quantiles(took)
 	return s, nil
