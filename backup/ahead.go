@@ -66,8 +66,8 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, until time.Time
 	if at.Equal(until) || at.Equal(p.Backup.Time) {
 		return true, nil
 	}
-	// left is how much time may still pass in the archive before its segments are certainly later than at. Each step to
-	// the next segment counts against it, because even wrong clocks measure a step correctly. A leap does not count.
+	// left is how much time may still pass in the archive before its segments are certainly past the wanted time, with a margin.
+	// Even wrong clocks measure the step to the next segment correctly, so each step counts against it, unless it may be a leap.
 	left := at.Sub(segments[max(len(segments)-2, 0)].byClocks()) + minLeap
 	for {
 		s := segments[len(segments)-1]

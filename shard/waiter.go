@@ -46,7 +46,7 @@ type waiter struct {
 	places  []*list.Element // places[i] is its place in queues[i]
 
 	state      waiterState
-	looked     bool  // its command or a look has found nothing; reset when the next one is put off
+	looked     bool  // its command or a look has found nothing; reset while it waits for cold blocks, for its turn, or to be proposed again
 	waited     bool  // its command has once found nothing; unlike looked, this is never reset
 	ready      bool  // it is in waits.ready
 	late       bool  // it is a pop that was made ready for a push of the record that is being made

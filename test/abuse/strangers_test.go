@@ -27,8 +27,8 @@ const (
 	strangerCount = 10_000
 	// strangerBytes is how much of their commands arrives, the most that a node accepts of such clients.
 	strangerBytes = 60_000
-	// strangerCost is how much memory they may take, on each node. Most of it is garbage: the buffers of those that were closed.
-	// A collection counts all that is allocated during it as live, so a slow one lets the heap grow to more than twice its usual size.
+	// strangerCost is how much memory they may take, on each node. Most of it is garbage: the buffers of closed connections.
+	// A garbage collection counts all that is allocated during it as live, so a slow one lets the heap grow to more than twice its usual size.
 	strangerCost = 100 << 20
 	strangersKey = "a password of a test"
 )
