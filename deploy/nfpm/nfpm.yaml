@@ -27,6 +27,9 @@ contents:
   - {src: deploy/systemd/millrace.yaml, dst: /etc/millrace/millrace.yaml, type: config|noreplace, file_info: &plain {mode: 0644}}
   - {src: deploy/systemd/millrace.service, dst: /usr/lib/systemd/system/millrace.service, file_info: *plain}
   - {src: deploy/systemd/millrace.sysusers, dst: /usr/lib/sysusers.d/millrace.conf, file_info: *plain}
+  - {dst: /usr/share/millrace, type: dir}
+  - {src: deploy/prometheus/millrace.rules.yml, dst: /usr/share/millrace/millrace.rules.yml, file_info: *plain}
+  - {src: deploy/prometheus/millrace.alerts.yml, dst: /usr/share/millrace/millrace.alerts.yml, file_info: *plain}
   - {src: bin/files/archive/man/*, dst: /usr/share/man/man1/}
   - {src: bin/files/archive/completions/millrace.bash, dst: /usr/share/bash-completion/completions/millrace}
   - {src: bin/files/archive/completions/millrace.fish, dst: /usr/share/fish/vendor_completions.d/millrace.fish}

@@ -57,6 +57,7 @@ func checkLife(sh shell, tool packageTool) {
 	sh.run(tool.install, "Millrace is not started")
 	sh.run(show("ActiveState,UnitFileState"), "ActiveState=inactive", "UnitFileState=disabled")
 	sh.prints(`systemd-analyze verify --man=no millrace.service`, "")
+	sh.run(`ls /usr/share/millrace/millrace.rules.yml /usr/share/millrace/millrace.alerts.yml`)
 	sh.run(`ls /usr/share/man/man1/millrace-server.1.gz; bash -n /usr/share/bash-completion/completions/millrace`)
 
 	sh.run(`systemctl enable --now millrace; millrace status --wait`)
