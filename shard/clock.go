@@ -111,10 +111,12 @@ func (c *shardClock) observe(ms int64) int64 {
 // compareClocks notes the median of the voters' clocks. Of an even number, it is the lower one of the two in the
 // middle, because a late expiry does less harm than an early one. The supervisor calls it before a term opens,
 // and each time that it looks at the shard.
-func (sh *shared) compareClocks() {
+//
+// conf is Raft's latest configuration, because a replica can be elected before it has applied any.
+func (sh *shared) compareClocks(conf raft.Configuration) {
 	var clocks []int64
 	others := 0
-	for _, s := range sh.configs.last().Servers {
+	for _, s := range conf.Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}

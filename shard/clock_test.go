@@ -39,8 +39,7 @@ func TestMedianOfClocks(t *testing.T) {
 					return others[node] + time.Since(start).Milliseconds(), others[node] != unknown
 				},
 			})
-			sh.configs.set(1, raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "learner", Suffrage: raft.Nonvoter}}})
-			sh.compareClocks()
+			sh.compareClocks(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "learner", Suffrage: raft.Nonvoter}}})
 			if got := sh.clock.now(); got != tc.want {
 				t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
 			}
@@ -105,6 +104,20 @@ func TestLeaderWithAWrongClock(t *testing.T) {
 		t.Errorf("the clock of c is ahead by %v", skew)
 	}
 	c.converge()
+}
+
+// A replica may be elected before it has applied the record that names the voters. Their clocks hold it back all the same.
+func TestWrongClockBeforeTheFirstRecord(t *testing.T) {
+	s := newEarlyShard(t)
+	s.cfg.Clock = func() int64 { return hourMS }
+	s.cfg.ClockOf = func(string) (int64, bool) { return 0, true }
+	s.clock.node = s.cfg.Clock
+	s.become(5, raft.Leader, "a")
+	s.role.conf = raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
+	s.lead.update(s.role)
+	if got, most := s.clock.now(), maxSkewMS+s.watch.now()/1e6; got > most {
+		t.Errorf("the clock shows %d, want at most %d", got, most)
+	}
 }
 
 // A wrong clock that was read before the median was known must not reach the records of a later term.

@@ -168,7 +168,7 @@ func (l *leadership) update(r raftLeader) {
 // begin opens a term.
 func (l *leadership) begin(term uint64, r raftLeader) {
 	l.term = term
-	l.compareClocks()
+	l.compareClocks(r.GetConfiguration().Configuration())
 	l.clock.recall()
 	l.refuseEarly(term, l.hint())
 	type refused struct {

@@ -302,7 +302,7 @@ func (s *supervisor) watchOver(inst *instance) cause {
 				s.takeSnapshot(inst)
 			}
 		case <-next.C:
-			s.compareClocks()
+			s.compareClocks(inst.raft.GetConfiguration().Configuration())
 			s.measureTrip()
 			if why, bad := s.examine(inst); bad {
 				return why
