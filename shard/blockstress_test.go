@@ -164,7 +164,7 @@ func (s *blockStress) checkValues() {
 	t := s.t
 	left := map[string]bool{}
 	for k := range blockStressKeys {
-		for _, v := range values(s.c.leader().mustDo(t, call.Read, "RANGE", fmt.Sprint("k", k))) {
+		for _, v := range values(s.c.read("RANGE", fmt.Sprint("k", k))) {
 			left[v] = true
 		}
 	}

@@ -269,7 +269,7 @@ func TestWriteOrder(t *testing.T) {
 	c.leader()
 	c.converge()
 	for w := range callers {
-		checkOrder(t, values(c.leader().mustDo(t, call.Read, "RANGE", fmt.Sprint("k", w))))
+		checkOrder(t, values(c.read("RANGE", fmt.Sprint("k", w))))
 	}
 }
 

@@ -3,6 +3,7 @@ package shard
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -294,6 +295,22 @@ func (c *testCluster) steady() {
 		}
 		cfg.Timing.Heartbeat = 2 * time.Second
 	}
+}
+
+// read runs a read on the leader. It follows a change of leader, as a router does, because a
+// leader can lose its term at any time on a busy machine. Any other error ends the test.
+func (c *testCluster) read(argv ...string) (reply string) {
+	c.t.Helper()
+	c.eventually(fmt.Sprint(argv, " is answered"), func() bool {
+		var err error
+		var moved *call.NotLeader
+		reply, err = c.leader().do(c.t, call.Read, argv...)
+		if err != nil && !errors.As(err, &moved) {
+			c.t.Fatalf("%v: %v", argv, err)
+		}
+		return err == nil
+	})
+	return reply
 }
 
 func (n *testNode) mustDo(t testing.TB, kind call.Kind, argv ...string) string {

@@ -252,7 +252,7 @@ func TestColdFilterWaits(t *testing.T) {
 }
 
 func TestColdWrites(t *testing.T) {
-	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Heartbeat = time.Second }, "a", "b", "c")
+	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Heartbeat = testPatience }, "a", "b", "c")
 	s.want(call.Write, "XDEL s 100-0 140-0", call.ErrCold.Error())
 	s.want(call.Read, "XLEN s", ":200")
 	s.want(call.Write, "XDEL s 100-0 140-0", ":2")

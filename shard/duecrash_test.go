@@ -31,11 +31,10 @@ func TestDuePowerCut(t *testing.T) {
 		return c
 	}
 	finish := func(t *testing.T, c *testCluster) {
-		read := func(argv ...string) string { return c.leader().mustDo(t, call.Read, argv...) }
 		c.eventually("nothing is pending or scheduled", func() bool {
-			return read("XPENDING", key, "g", "-", "+", "1")+read("XSCHED", "LIST", key) == "*0\r\n*0\r\n"
+			return c.read("XPENDING", key, "g", "-", "+", "1")+c.read("XSCHED", "LIST", key) == "*0\r\n*0\r\n"
 		})
-		if got := read("XLEN", key) + read("XLEN", dead); got != fmt.Sprintf(":%d\r\n:%d\r\n", 2*entries, entries) {
+		if got := c.read("XLEN", key) + c.read("XLEN", dead); got != fmt.Sprintf(":%d\r\n:%d\r\n", 2*entries, entries) {
 			t.Errorf("entries and letters: %q", got)
 		}
 	}

@@ -201,7 +201,7 @@ func (w *tally) check(f *family) {
 	f.t.Helper()
 	w.wg.Wait()
 	for i, key := range w.keys {
-		reply := f.of(key).leader().mustDo(f.t, call.Read, "GET", key)
+		reply := f.of(key).read("GET", key)
 		v, _, err := resp.ParseValue([]byte(reply))
 		if err != nil {
 			f.t.Fatal(err)
@@ -246,7 +246,7 @@ func TestSplit(t *testing.T) {
 	}
 	names := int64(0)
 	for i, h := range f.heirs {
-		reply := h.leader().mustDo(t, call.Read, "_DBSIZE")
+		reply := h.read("_DBSIZE")
 		var n int64
 		_, _ = fmt.Sscanf(reply, ":%d", &n)
 		names += n
@@ -513,7 +513,7 @@ func TestRecordBehindTheEnd(t *testing.T) {
 		t.Fatalf("the slots belong to shard %d: %v", owner, err)
 	}
 	f.succeed("a")
-	if got := f.of("x").leader().mustDo(t, call.Read, "EXISTS", "x"); !strings.HasPrefix(got, ":0") {
+	if got := f.of("x").read("EXISTS", "x"); !strings.HasPrefix(got, ":0") {
 		t.Errorf("EXISTS answers %q", got)
 	}
 }

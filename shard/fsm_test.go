@@ -27,6 +27,7 @@ func TestFollowersApplyTogether(t *testing.T) {
 		counts[id] = &applyBatches{}
 		cfg.Metrics = counts[id]
 	}
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	follower := counts[c.others(n.id)[0]]

@@ -181,7 +181,7 @@ func TestTransfer(t *testing.T) {
 	if acked.Load() == 0 {
 		t.Fatal("nothing was written meanwhile")
 	}
-	got := c.leader().mustDo(t, call.Read, "LEN", "k")
+	got := c.read("LEN", "k")
 	if want := fmt.Sprintf(":%d\r\n", acked.Load()); got != want {
 		t.Fatalf("length %q, acked %q, refused %d", got, want, refused.Load())
 	}
@@ -299,7 +299,7 @@ func TestPartition(t *testing.T) {
 	}
 	c.net.isolate(old.id, c.ids, false, true)
 	c.converge()
-	if got := values(c.leader().mustDo(t, call.Read, "RANGE", "k")); fmt.Sprint(got) != "[before after]" {
+	if got := values(c.read("RANGE", "k")); fmt.Sprint(got) != "[before after]" {
 		t.Fatalf("values %v", got)
 	}
 	if p := raftPreVote(n); !p {
@@ -529,7 +529,7 @@ func TestRestartInstance(t *testing.T) {
 			t.Fatalf("the restart took %v", took)
 		}
 	}
-	if got := c.leader().mustDo(t, call.Read, "LEN", "k"); got != ":5\r\n" {
+	if got := c.read("LEN", "k"); got != ":5\r\n" {
 		t.Fatalf("reply %q", got)
 	}
 	c.converge()

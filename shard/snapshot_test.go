@@ -256,7 +256,7 @@ func TestDivergentSuffixThenSnapshot(t *testing.T) {
 	c.net.isolate(old.id, c.ids, false, true)
 	c.eventually("the instance was replaced", func() bool { return old.shard.Status().Restarts > 0 })
 	c.converge()
-	got := values(c.leader().mustDo(t, call.Read, "RANGE", "k"))
+	got := values(c.read("RANGE", "k"))
 	if len(got) != 1 {
 		t.Fatalf("values %v", got)
 	}

@@ -78,7 +78,7 @@ func TestGroupsOnAllReplicas(t *testing.T) {
 	for ; round <= 22; round++ {
 		pending += c.work(round)
 	}
-	got := c.leader().mustDo(t, call.Read, "XPENDING", "s", "g")
+	got := c.read("XPENDING", "s", "g")
 	if want := fmt.Sprintf("*4\r\n:%d\r\n", pending); len(got) < len(want) || got[:len(want)] != want {
 		t.Errorf("XPENDING: %q, want %d pending", got, pending)
 	}

@@ -54,7 +54,7 @@ func TestWatchContended(t *testing.T) {
 	}
 	close(stop)
 	wg.Wait()
-	reply := c.leader().mustDo(t, call.Read, "GET", key)
+	reply := c.read("GET", key)
 	got, err := strconv.ParseInt(strings.Split(reply, "\r\n")[1], 10, 64)
 	acked, unknown := steps.acked.Load(), steps.unknown.Load()
 	if err != nil || got < acked || got > acked+unknown {
