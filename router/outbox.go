@@ -180,7 +180,8 @@ func (w *writer) relieve() {
 }
 
 // post puts replies into the outbox, and reports whether more may follow. Like a write to the socket, it waits while the
-// client is too far behind.
+// client is too far behind. All replies of the connection count for that, also those that wait behind an unanswered request.
+// An empty outbox ends the wait, because then only that request can make room.
 func (w *writer) post(o *output) bool {
 	p, b := w.pipe, &w.box
 	p.mu.Lock()
@@ -189,7 +190,7 @@ func (w *writer) post(o *output) bool {
 	b.unsent += o.freed
 	b.filled.Send()
 	p.room.Signal()
-	for !p.dead && b.unsent >= p.outputRoom() {
+	for !p.dead && b.unsent > 0 && p.mem.outBytes >= p.outputRoom() {
 		p.work.Wait()
 	}
 	return !o.last

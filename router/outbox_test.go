@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -59,6 +60,51 @@ func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 	c.want("PING", "+PONG")
 	if m, _ := g.r.clients()[0].pipe.usage(); m.spooledBytes != 0 {
 		t.Errorf("%d bytes of the spool still count", m.spooledBytes)
+	}
+}
+
+// The replies outside the outbox count against the room of the second writer. Otherwise all replies together
+// would pass the hard limit, and the client would be closed.
+func TestClientSendsFirstBehindReads(t *testing.T) {
+	t.Parallel()
+	const entries, reads, rest = 24, 32, 256
+	for _, test := range []struct {
+		name, first string
+		ready       int // replies that wait behind the reads
+	}{
+		{"a large reply is being sent", "XRANGE s - +", 0},
+		{"later replies are ready", "XLEN s", 128},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			g := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes = 2 << 20 })
+			c := g.dial()
+			for i := 1; i <= entries; i++ {
+				c.want(fmt.Sprintf("XADD s %d-0 f %s", i, strings.Repeat("x", 64<<10)), fmt.Sprintf(`"%d-0"`, i))
+			}
+			served := g.r.clients()[0]
+			for _, end := range []*net.TCPConn{c.nc.(*net.TCPConn), served.sock.nc.(*net.TCPConn)} {
+				if err := errors.Join(end.SetReadBuffer(128<<10), end.SetWriteBuffer(128<<10)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.nc.SetWriteDeadline(time.Now().Add(patience))
+			g.cl.hold(0, true)
+			c.raw([]byte(test.first + "\r\n" + strings.Repeat("XRANGE s 1 1\r\n", reads)))
+			c.raw(echoes(test.ready))
+			g.underWay(1 + reads + test.ready)
+			g.cl.hold(0, false)
+			eventually(t, "the writer is stuck", func() bool { return served.out.box.state.Load() == writerStalled })
+			c.raw(echoes(rest))
+			if served.out.box.state.Load() != writerRelieved {
+				t.Error("the pipeline needed no second writer")
+			}
+			for i := range 1 + reads + test.ready + rest {
+				if v, err := c.read(); err != nil || v.IsErr() {
+					t.Fatalf("reply %d: %q, %v", i, v.Str, err)
+				}
+			}
+			c.want("PING", "+PONG")
+		})
 	}
 }
 
