@@ -95,6 +95,7 @@ func TestBlockAheadOfLostClient(t *testing.T) {
 		o.pipe.kill()
 	}
 	g.blocked(0, 0)
+	eventually(t, "the connections have ended", func() bool { return len(g.r.clients()) == 0 })
 	g.cl.setFault(nil)
 	c = g.dial()
 	c.want("XREADGROUP GROUP g c BLOCK 1 STREAMS "+key+" >", "nilarray")

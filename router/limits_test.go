@@ -156,7 +156,6 @@ func TestOutputHardLimit(t *testing.T) {
 	for range 20 {
 		lines = append(lines, "XRANGE "+a+" - +")
 	}
-	c.want("PING", "+PONG") // its writer has begun
 	c.sendWhole(lines...)
 	g.underWay(len(lines))
 	g.cl.hold(0, false)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"millrace/call"
 	"millrace/internal/format/intent"
@@ -108,7 +107,8 @@ func TestExecOverShardsFaults(t *testing.T) {
 		{"the end gets no answer", intent.CmdEnd, fault{silent: true}, 1, `["1-1", "1-1"]`, ":1"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			g := newRig(t, 2, func(cfg *Config) { cfg.Limits.Patience = 50 * time.Millisecond })
+			t.Parallel()
+			g := newRig(t, 2, func(cfg *Config) { cfg.Limits.Patience = shortPatience })
 			var met atomic.Int32
 			g.cl.setFault(func(_ string, c *call.Call) fault {
 				if c.Shard == g.cl.shards[0].id && isCommand(c, tc.at) && met.Add(1) <= tc.times {

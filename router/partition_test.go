@@ -336,7 +336,7 @@ func TestTicketsAndStaleLayouts(t *testing.T) {
 func TestPartlyDone(t *testing.T) {
 	redirect := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}).Text())
 	for _, stepIDs := range []int{0, 3} {
-		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs, c.Limits.Patience = stepIDs, 200*time.Millisecond })
+		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs, c.Limits.Patience = stepIDs, shortPatience })
 		c := g.dial()
 		ids := c.ids(adds(0, 64, false))
 		last := "XDEL {p" + strconv.Itoa(partition.OfKey([]byte("c5"), 4))
@@ -436,7 +436,8 @@ func TestRedirectBeforeLargeReplies(t *testing.T) {
 }
 
 func TestClosedStream(t *testing.T) {
-	g := newPartRig(t, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+	t.Parallel()
+	g := newPartRig(t, func(c *Config) { c.Limits.Patience = shortPatience })
 	c := g.dial()
 	busy := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}, Busy: true}).Text())
 	g.tap.answerFor("_XLAYOUT", -1, busy)

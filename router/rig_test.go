@@ -77,6 +77,10 @@ type client struct {
 // patience is the longest wait of a test. Only a test that fails waits so long.
 const patience = 20 * time.Second
 
+// shortPatience is the Limits.Patience of a test in which some commands must use it up, and others must succeed within it
+// even on a busy machine.
+const shortPatience = time.Second
+
 func (g *rig) dial() *client {
 	g.t.Helper()
 	nc, err := net.Dial("tcp", g.r.Addr().String())
@@ -148,6 +152,7 @@ func (c *client) ended() {
 // because one that is still awake may submit the first commands before the reader has queued the others.
 func (c *client) sendWhole(lines ...string) {
 	c.t.Helper()
+	c.want("PING", "+PONG") // its own writer has begun
 	eventually(c.t, "the writers sleep", func() bool {
 		for stack := range strings.SplitSeq(allStacks(), "\n\n") {
 			if strings.Contains(stack, "router.(*writer).run(") && !strings.Contains(stack, "[sync.Cond.Wait") {
