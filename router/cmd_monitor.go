@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/acl"
+	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/resp"
 )
@@ -27,18 +29,36 @@ func runMonitor(c *conn, q *request, _ [][]byte) {
 		return
 	}
 	c.r.monitors.add(c.pipe, func(ok bool) {
-		if !ok {
+		switch {
+		case !ok:
 			c.refuse(q, fmt.Sprintf("ERR Too many connections are in MONITOR: a node allows %d", maxMonitors))
-			return
+		case c.monitorRevoked(c.session.current()): // Router.review may have run just before the monitor was listed
+			c.pipe.kill()
+		default:
+			c.answer(q, resp.OK)
 		}
-		c.answer(q, resp.OK)
 	})
+}
+
+// monitorRevoked reports whether the connection is in MONITOR although the rules of u forbid that.
+// It is false for a nil u, because Router.review ends all connections of a deleted user.
+func (c *conn) monitorRevoked(u *acl.User) bool {
+	return u != nil && c.r.monitors.has(c.pipe) && u.Check(c.r.table["monitor"], [][]byte{[]byte("MONITOR")}).Reason != acl.Allowed
+}
+
+// showQueued shows the commands of a transaction to the monitors, except those with the flag Admin.
+func (c *conn) showQueued(db database.Number, queue ...queued) {
+	for _, it := range queue {
+		if !it.cmd.Is(command.Admin) {
+			c.r.monitors.show(db, c.sock.addr, it.sent)
+		}
+	}
 }
 
 // monitors are the connections in MONITOR. Mostly there are none, and then they cost a
 // command one look at a pointer.
 type monitors struct {
-	mu   sync.Mutex
+	mu   sync.Mutex                  // held while a line is pushed, so that no push overlaps add or remove
 	list atomic.Pointer[[]*pipeline] // replaced as a whole, under mu; nil if it is empty
 }
 
@@ -55,19 +75,23 @@ func (m *monitors) all() []*pipeline {
 func (m *monitors) has(p *pipeline) bool { return slices.Contains(m.all(), p) }
 
 // add makes p a monitor if there is room for one more. It calls said with the answer
-// before the first line can reach p.
+// after p is listed, so that p misses no later command, and before the first line can reach p.
+// said runs with m.mu held.
 func (m *monitors) add(p *pipeline, said func(ok bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known, room := m.has(p), len(m.all()) < maxMonitors
-	said(known || room)
 	if !known && room {
 		m.list.Store(new(append(slices.Clone(m.all()), p)))
 	}
+	said(known || room)
 }
 
-// remove takes p out of the monitors, if it is one.
+// remove takes p out of the monitors, if it is one. No line reaches p afterwards.
 func (m *monitors) remove(p *pipeline) {
+	if !m.has(p) { // every connection ends here, and need not wait for the pushes
+		return
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if list := slices.DeleteFunc(slices.Clone(m.all()), func(o *pipeline) bool { return o == p }); len(list) > 0 {
@@ -77,13 +101,16 @@ func (m *monitors) remove(p *pipeline) {
 	}
 }
 
-// show sends the monitors a command from addr that is about to run.
+// show sends the monitors a command of the client at addr.
 func (m *monitors) show(db database.Number, addr string, argv [][]byte) {
-	if list := m.all(); list != nil {
-		line := monitorLine(time.Now(), db, addr, withoutSecrets(argv))
-		for _, p := range list {
-			p.push(line)
-		}
+	if m.all() == nil {
+		return
+	}
+	line := monitorLine(time.Now(), db, addr, withoutSecrets(argv))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.all() {
+		p.push(line)
 	}
 }
 

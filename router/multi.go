@@ -150,7 +150,12 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	}
 	q.memory += c.session.kept()
 	c.session.endTx()
-	defer c.r.monitors.show(q.db, c.sock.addr, q.argv)
+	inWriter := false // execWatched then shows the EXEC, behind its commands
+	defer func(db database.Number, argv [][]byte) {
+		if !inWriter {
+			c.r.monitors.show(db, c.sock.addr, argv)
+		}
+	}(q.db, q.argv)
 	if tx.broken {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
@@ -175,6 +180,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			c.sealScript(q, it)
 			c.sealNames(q, it, keysLimit)
 		}
+		inWriter = true
 		c.serially(q, func() ([]byte, error) { return c.execWatched(q, tx.queue, watched) })
 		return
 	}
@@ -190,9 +196,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		}
 		it.denied = c.session.deniedLater(q, it.cmd, it.sent)
 		c.r.stats.executed(it.cmd)
-		if !it.cmd.Is(command.Admin) {
-			c.r.monitors.show(q.db, c.sock.addr, it.sent)
-		}
+		c.showQueued(q.db, it)
 		c.sealScript(q, &it)
 		c.sealNames(q, &it, keysLimit)
 		if tx.queue[i], local[i] = it, c.runLocally(q, it); local[i] == nil {

@@ -356,7 +356,6 @@ func TestMonitor(t *testing.T) {
 	m, c := g.dial(), g.dial()
 	m.want("AUTH secret", "+OK")
 	m.want("MONITOR", "+OK")
-	eventually(t, "the monitor is listed", func() bool { return g.r.monitors.list.Load() != nil })
 	c.want("AUTH secret", "+OK")
 	c.want("CONFIG GET nosuch", "[]") // a command for administrators is not shown
 	c.do("NOSUCH")                    // nor an unknown command
@@ -399,7 +398,6 @@ func TestSlowMonitor(t *testing.T) {
 	})
 	m, c := g.dial(), g.dial()
 	m.want("MONITOR", "+OK")
-	eventually(t, "the monitor is listed", func() bool { return g.r.monitors.list.Load() != nil })
 	word := strings.Repeat("x", 100_000)
 	eventually(t, "the monitor is dropped", func() bool {
 		if got := c.do("ECHO " + word); len(got) != len(word)+2 {

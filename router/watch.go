@@ -113,10 +113,15 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]by
 		}
 	}
 	raw, err := q.execOnShards(cmds)
+	aborted := err == nil && isNull(raw[0])
+	if !aborted { // after an error, the commands may have run
+		c.showQueued(q.db, queue...)
+	}
+	c.r.monitors.show(q.db, c.sock.addr, q.argv)
 	switch {
 	case err != nil:
 		return nil, err
-	case isNull(raw[0]):
+	case aborted:
 		return encode(resp.NullArray(), q.proto), nil
 	}
 	local := make([][]byte, len(queue))
