@@ -186,6 +186,10 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		}
 		b.unblock = make(chan unblockMode, 1)
 		b.q.c.pipe.unblock.Store(&b.unblock)
+		if !b.q.c.session.stillPermits(b.q) { // Router.review sees the read only from now on
+			b.q.c.pipe.kill()
+			return nil, errGone
+		}
 		if b.end == 0 { // the time begins when the commands that were pipelined before have ended
 			b.end = b.blockEnd()
 		}

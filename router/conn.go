@@ -15,7 +15,7 @@ import (
 // handler answers a request or sends it to shards. The reader goroutine owns the connection. It
 // starts the writer, and ends after it.
 //
-// Locks are taken in this order: rerouter.gate, that of the pubsub.Hub, Router.mu, session.mu, pipeline.mu.
+// Locks are taken in this order: rerouter.gate, monitors.mu or that of the pubsub.Hub, Router.mu, session.mu, pipeline.mu.
 type conn struct {
 	r       *Router
 	sock    *socket
@@ -34,7 +34,6 @@ type conn struct {
 func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c := &conn{r: r, sock: newSocket(nc, r.stats)}
 	c.session = newSession(r.access, c, c.sock, id, open)
-	c.session.early = r.topology().Version() == 0
 	c.scope = &scope{cluster: r, sock: c.sock, user: c.session.clientUser, setting: &r.settings.scope}
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}

@@ -130,7 +130,7 @@ func TestUserLimitOfBytesOnPartitions(t *testing.T) {
 		g, _ := newLimitsRig(t, nil)
 		g.admin.ids([]string{large})
 		joe := g.asUser("bytes=1000")
-		if got := joe.do(line); got[0] == '-' {
+		if got := joe.do(line); got[0] == '-' || len(line)+len(got) < 100_000 {
 			t.Errorf("%.50s: %s", line, got)
 		}
 		if got := joe.do("XLEN orders"); !strings.HasPrefix(got, "-OVERLOADED") {

@@ -313,7 +313,7 @@ func (r *Router) admit(nc net.Conn) {
 	r.stats.connections.Add(1)
 	if !open || secure || fromLoopback(nc) {
 		var c *conn
-		if c, refusal = r.register(nc, open); c != nil {
+		if c, refusal = r.register(nc, func() bool { return open && r.Open() }); c != nil {
 			r.launch(c)
 			return
 		}
@@ -328,9 +328,9 @@ func (r *Router) admit(nc net.Conn) {
 	nc.Close()
 }
 
-// register returns a new connection, which the caller has to launch. It needs no password if open is true. If there is
+// register returns a new connection, which the caller has to launch. It needs no password if isOpen returns true. If there is
 // no room, register returns a refusal, and if the router ends, nothing.
-func (r *Router) register(nc net.Conn, open bool) (c *conn, refusal string) {
+func (r *Router) register(nc net.Conn, isOpen func() bool) (c *conn, refusal string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -340,7 +340,11 @@ func (r *Router) register(nc net.Conn, open bool) (c *conn, refusal string) {
 		return nil, textMaxClients
 	}
 	r.nextID++
+	// In this order, either isOpen knows the cluster's password, or review checks the connection again.
+	early := r.topology().Version() == 0
+	open := isOpen()
 	c = newConn(r, nc, r.nextID, open)
+	c.session.early = early
 	r.conns[c.session.id] = c
 	if !open || c.session.unverified {
 		r.crowd()

@@ -262,6 +262,14 @@ func (s *session) permit(q *request) (refusal string) {
 	return ""
 }
 
+// stillPermits reports whether the user may run the command of q by the newest rules. Any goroutine may call it.
+func (s *session) stillPermits(q *request) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	u := s.userIn(s.access.users())
+	return u != nil && (u.Unlimited() || u.Check(q.cmd, q.argv).Reason == acl.Allowed)
+}
+
 // takeQuota charges a command to its user, or returns a refusal if the user has reached a limit. Commands
 // that log in are free, so that a limit of the default user does not keep others out.
 func (s *session) takeQuota(q *request) (refusal string) {

@@ -77,7 +77,18 @@ func (u *usersInMemory) Change(_ context.Context, version uint64, rules map[stri
 // accessList is the users in one version.
 type accessList struct {
 	version uint64
+	rules   map[string]acl.Rules // from which users were parsed
 	users   *acl.Users
+}
+
+// keepQuotas gives each user whose rules are unchanged its quota from old, with the allowance that is left.
+// l is not shared yet.
+func (l *accessList) keepQuotas(old *accessList) {
+	for name, rules := range l.rules {
+		if before, found := old.rules[name]; found && before == rules {
+			l.users.Get(name).Quota = old.users.Get(name).Quota
+		}
+	}
 }
 
 // access knows the users, checks their passwords, and keeps the logs of what they did and were
@@ -92,7 +103,9 @@ type access struct {
 
 	otherForm map[string]string // see otherForms
 
-	list     atomic.Pointer[accessList]
+	loading sync.Mutex // held while list is replaced, so that each version is parsed once
+	list    atomic.Pointer[accessList]
+
 	replaced sync.Once // done once the log says that the password of first is not valid any more
 	logins   logins    // wrong passwords
 	seats    seats
@@ -103,16 +116,31 @@ type access struct {
 // users returns the users as they are now. A user whose rules cannot be read, which only damage
 // explains, cannot log in.
 func (a *access) users() *acl.Users {
+	if list := a.list.Load(); list != nil && list.version == a.source.Version() {
+		return list.users
+	}
+	return a.load()
+}
+
+// load parses the rules of the source, unless another goroutine has just done so, and returns the users.
+func (a *access) load() *acl.Users {
+	a.loading.Lock()
+	defer a.loading.Unlock()
 	version := a.source.Version()
 	old := a.list.Load()
 	if old != nil && old.version == version {
 		return old.users
 	}
-	users, err := acl.Parse(a.table, a.source.Rules(), a.first)
+	rules := a.source.Rules()
+	users, err := acl.Parse(a.table, rules, a.first)
 	if err != nil {
 		a.log.Error("some users cannot log in: make them again with ACL SETUSER name reset …", "error", err)
 	}
-	a.list.Store(&accessList{version, users})
+	list := &accessList{version, rules, users}
+	if old != nil {
+		list.keepQuotas(old)
+	}
+	a.list.Store(list)
 	isGiven := func(hash string) bool { return hash == a.first.Passwords[0] || a.otherForm[hash] != "" }
 	if d := users.Get(acl.Default); len(a.first.Passwords) > 0 && !slices.ContainsFunc(d.Passwords, isGiven) {
 		a.replaced.Do(func() {
@@ -255,17 +283,16 @@ func (r *Router) changeUsers(change func(*acl.Users) (rules map[string]string, e
 // in MONITOR, which their user may not run any more, or that have a subscription which it may not have. It also ends
 // those that came before this node knew the cluster's users, if they would need a password now.
 func (r *Router) review() {
-	users, open := r.access.users(), r.Open()
-	changed, mapped := r.access.source.Version() > 0, r.topology().Version() > 0
-	monitor := r.table["monitor"]
+	mapped := r.topology().Version() > 0 // read first: if the node has a cluster map, the users below come from one
+	changed, open := r.access.source.Version() > 0, r.Open()
 	for _, c := range r.clients() {
 		var u *acl.User
 		c.session.update(func(s *session) {
-			u = s.userIn(users)
+			u = s.userIn(r.access.users()) // a list from before the session's log-in may lack its user
 			blocked, early := c.pipe.blocked(), s.early
 			s.early = early && !mapped
 			if u == nil && !s.leaves || early && changed && !open ||
-				u != nil && r.monitors.has(c.pipe) && u.Check(monitor, [][]byte{[]byte("MONITOR")}).Reason != acl.Allowed ||
+				c.monitorRevoked(u) ||
 				u != nil && blocked != nil && u.Check(blocked.cmd, blocked.argv).Reason != acl.Allowed {
 				c.pipe.kill()
 			}
