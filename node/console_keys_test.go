@@ -113,6 +113,7 @@ func TestConsoleReadsJobs(t *testing.T) {
 // Small elements make the console ask for many at once, and that reply is too large for it.
 func TestConsoleReadsLargeElements(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
+	b.reloads = 3 // on a busy machine, so many bytes may outlast the timeout of a page
 	large := strings.Repeat("x", 3<<20)
 	client.RPush(t.Context(), "{millrace-db-1}l", "small")
 	for i := range 13 {

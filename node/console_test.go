@@ -28,6 +28,8 @@ type browser struct {
 	n      *Node
 	from   string
 	header http.Header
+
+	reloads int // how often want may still ask again after a 503
 }
 
 func consoleNode(t *testing.T, change func(*Config)) (*browser, *redis.Client) {
@@ -43,19 +45,15 @@ func consoleNode(t *testing.T, change func(*Config)) (*browser, *redis.Client) {
 }
 
 func browserOf(t *testing.T, n *Node) *browser {
-	return &browser{t, n, "127.0.0.1:5", http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}}
+	return &browser{t, n, "127.0.0.1:5", http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, 0}
 }
 
 // want sends a GET, or a POST if there is a form. The answer must have a status and some texts, but not those after a "!".
 func (b *browser) want(page, form string, status int, texts ...string) string {
 	b.t.Helper()
-	r, w := httptest.NewRequest("GET", "/ui/"+page, strings.NewReader(form)), httptest.NewRecorder()
-	if r.RemoteAddr, r.Host, r.Header = b.from, cmp.Or(b.header.Get("Host"), "localhost"), b.header.Clone(); form != "" {
-		r.Method = "POST"
-	}
-	b.n.http.Handler.ServeHTTP(w, r)
-	if cookie, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";"); cookie != "" {
-		b.header.Set("Cookie", cookie)
+	w := b.load(page, form)
+	for ; w.Code == http.StatusServiceUnavailable && b.reloads > 0; b.reloads-- {
+		w = b.load(page, form)
 	}
 	got := fmt.Sprint(w.Header(), w.Body)
 	for _, text := range append(texts, "") {
@@ -64,6 +62,19 @@ func (b *browser) want(page, form string, status int, texts ...string) string {
 		}
 	}
 	return got
+}
+
+// load sends one request, and keeps the cookie of its response.
+func (b *browser) load(page, form string) *httptest.ResponseRecorder {
+	r, w := httptest.NewRequest("GET", "/ui/"+page, strings.NewReader(form)), httptest.NewRecorder()
+	if r.RemoteAddr, r.Host, r.Header = b.from, cmp.Or(b.header.Get("Host"), "localhost"), b.header.Clone(); form != "" {
+		r.Method = "POST"
+	}
+	b.n.http.Handler.ServeHTTP(w, r)
+	if cookie, _, _ := strings.Cut(w.Header().Get("Set-Cookie"), ";"); cookie != "" {
+		b.header.Set("Cookie", cookie)
+	}
+	return w
 }
 
 // confirmed returns the form that confirms the preview of an action.

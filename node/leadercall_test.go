@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -109,7 +110,7 @@ func TestLeaderCaller(t *testing.T) {
 	for _, tc := range leaderCallerCases {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				nodes := &scripted{answers: tc.answers}
+				nodes := &scripted{answers: maps.Clone(tc.answers)} // it uses them up
 				leaders := placement.NewLeaders()
 				if tc.leader != "" {
 					leaders.Learn(1, tc.leader, 1)

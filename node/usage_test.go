@@ -37,7 +37,7 @@ func TestUsage(t *testing.T) {
 	do(2, "EVAL", "-- <b>dear</b>\nfor i = 1, 1e4 do end", "0")
 	do(1, "SET", "open\x1b", string(noise))
 	do(400, "GET", "private")
-	do(200, "GET", "open\x1b")
+	do(200, "EXISTS", "open\x1b") // with GET, 200 MiB of replies could outlast the time for which keys are counted
 
 	if s, err := conn.Scripts(); err != nil || len(s.Rows) != 2 || s.Rows[0].Calls != 2 || s.Rows[0].Excerpt != "<b>dear</b> for i = 1, 1e4 do end" {
 		t.Errorf("scripts: %+v, %v", s, err)

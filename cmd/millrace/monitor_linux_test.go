@@ -25,15 +25,15 @@ func init() {
 		fmt.Println("cgo")
 		os.Exit(0)
 	}
+	all, _ := threads() // a later thread may be started by the monitor, and then inherits its slack
 	err := relaxMonitor()
-	all, _ := threads()
 	fmt.Println(err, strings.Trim(fmt.Sprint(all), "[]"))
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 	}
 	os.Exit(0)
 }
 
-// relaxMonitor changes the thread that sleeps between its looks, and no other.
+// relaxMonitor changes the thread that sleeps between its looks, and no other that was there before.
 func TestRelaxMonitor(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), relaxVar+"=1")

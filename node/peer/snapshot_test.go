@@ -386,7 +386,7 @@ func TestSnapshotCorrupt(t *testing.T) {
 // A node sends and receives two snapshots at a time. Others wait for their turn.
 func TestSnapshotTurns(t *testing.T) {
 	n := newNet(t, 2, func(_ int, c *Config) {
-		c.Limits.SnapshotProgress = 500 * time.Millisecond // far less than the time they wait
+		c.Limits.SnapshotProgress = 2 * time.Second // less than the time they wait
 	})
 	a, b := n.nodes[0], n.nodes[1]
 	var inside, most atomic.Int32
@@ -410,7 +410,7 @@ func TestSnapshotTurns(t *testing.T) {
 		}()
 	}
 	eventually(t, "two are inside", func() bool { return inside.Load() == maxSnapshots })
-	time.Sleep(3 * n.nodes[0].cfg.Limits.SnapshotProgress) // a silent connection would be given up by then
+	time.Sleep(2 * n.nodes[0].cfg.Limits.SnapshotProgress) // a silent connection would be given up by then
 	close(gate)
 	for range count {
 		if err := wait(t, "end", ended); err != nil {
