@@ -69,6 +69,27 @@ func TestLostPopReturns(t *testing.T) {
 	eventually(t, "the return is counted", func() bool { return hasMetric(c, survivor, `millrace_pops_returned_total 1\n`) })
 }
 
+// A blocked pop is a new call for the next leader, so it no longer ignores a key that has changed its type.
+func TestPopFindsOtherTypeAfterLeaderKill(t *testing.T) {
+	t.Parallel()
+	skipIfShort(t)
+	c := Start(t, Options{Shards: 1})
+	waitReplicas(t, c, 3)
+	leader := c.Leader(c.Nodes[0], 1)
+	cl := client(others(c, leader)[0].Addr.Client)
+	defer cl.Close()
+	answer := make(chan error, 1)
+	go func() { answer <- cl.BLPop(t.Context(), HealthyTimeout, "jobs").Err() }()
+	eventually(t, "the pop waits", func() bool { return hasMetric(c, leader, `millrace_shard_blocked_calls\{shard="1"\} 1`) })
+	if err := cl.Set(t.Context(), "jobs", "text", 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	c.Kill(leader)
+	if err := <-answer; !redis.HasErrorPrefix(err, "WRONGTYPE") {
+		t.Errorf("BLPOP: %v, want WRONGTYPE", err)
+	}
+}
+
 // TestPopsAcrossLeaderKill has workers on a node that stays, while the leader is killed. Each element comes exactly once.
 func TestPopsAcrossLeaderKill(t *testing.T) {
 	t.Parallel()
