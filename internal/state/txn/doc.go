@@ -1,13 +1,13 @@
 // Package txn is a shard's part in transactions over several shards. Package intent defines the protocol, and package courier
 // drives it.
 //
-// A transaction commits when one shard, its coordinator, stores an intent: the commands for each shard, called parts. Nothing is
+// A transaction commits when one shard, its coordinator, stores an intent: its commands, divided into parts by slot. Nothing is
 // locked, and nothing is rolled back. Each part runs exactly once, because the shard that runs it stores the result as a receipt,
-// and answers a repeated delivery from that. For an EXEC of INCR a and INCR b, where the shards A and B hold these keys:
+// and answers a repeated delivery from that. For an EXEC of XADD a and XADD b, where the shards A and B hold these keys:
 //
 //	A  _BEGIN      stores intent 7 with both parts; this is the commit
-//	A  _DELIVER    runs INCR a, and stores a receipt
-//	B  _DELIVER    runs INCR b, and stores a receipt
+//	A  _DELIVER    runs XADD a, and stores a receipt
+//	B  _DELIVER    runs XADD b, and stores a receipt
 //	A  _END        deletes intent 7
 //	A  _FLOORS     answers, 30 seconds later, that all intents below 8 have ended
 //	B  _FORGET     deletes the receipt, and refuses parts of intents below 8 from now on; so does A
