@@ -42,7 +42,7 @@ func failoverRow(key, fault string, sig syscall.Signal) row {
 		return sample{Value: ms(gap)}, err
 	}
 	return row{
-		key: key, title: fmt.Sprintf("gap in writes after %s; Redis has WAIT, and Sentinel with down-after %v", fault, sentinelDownAfter),
+		key: key, title: fmt.Sprintf("gap in writes after %s; here Redis always confirms with WAIT, and has Sentinel with down-after %v", fault, sentinelDownAfter),
 		unit: " ms", less: true, slow: true, long: true, several: true,
 		load: on(load{turn: turn}, millrace, redis3, nats),
 	}
