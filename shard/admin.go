@@ -271,6 +271,10 @@ func (a *admin) addNonvoter(ctx context.Context, term uint64, id string, index u
 
 // addVoter gives a caught-up non-voter a vote. Raft itself would make an empty replica a
 // voter at once, and then the loss of one more replica would stop the shard.
+//
+// Raft sends the record of the change before it counts the new voter. It drops an acknowledgement that comes
+// in between, and gets no other until there is a new record. If another voter is down, nothing would be committed
+// any more. So an empty record follows the change.
 func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint64) error {
 	inst, err := a.begin(ctx, term, index)
 	if err != nil {
@@ -288,6 +292,7 @@ func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint
 		return err
 	}
 	return a.change(ctx, term, inst, func(r *raft.Raft, d time.Duration) raft.IndexFuture {
+		defer a.writes.proposeEmpty(term)
 		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, d)
 	}, func() bool { s, ok := a.member(id); return ok && s.Suffrage == raft.Voter })
 }

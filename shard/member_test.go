@@ -110,7 +110,9 @@ func TestMembersAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range c.ids {
-		c.eventually(id+" has applied the change", func() bool { return c.nodes[id].shard.Applied() >= n.shard.Status().ConfigurationIndex })
+		c.eventually(id+" has applied the change, and the empty record behind it", func() bool {
+			return c.nodes[id].shard.Applied() > n.shard.Status().ConfigurationIndex
+		})
 	}
 	for _, id := range c.ids {
 		c.stop(id)

@@ -41,6 +41,7 @@ type proposer struct {
 	opened  bool       // the term's first record was handed to Raft
 	ready   bool       // the term's first record was applied, so writes go out
 	paused  bool       // a leadership transfer is under way
+	empty   bool       // a record without calls is due; see proposeEmpty
 	stopped error      // why no more calls are taken; nil while they are
 	seq     uint64     // of the last record
 	settled bool       // since the last record was applied, it is known which blocked calls wait
@@ -89,7 +90,7 @@ func (p *proposer) open(term uint64, r raftApply) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.term, p.raft, p.opened, p.ready, p.paused = term, r, false, false, false
-	p.settled, p.serve = true, false
+	p.settled, p.serve, p.empty = true, false, false
 	p.pace, p.window = pace{}, newWindow(p.cfg.Limits.fullRecord())
 	p.idle = false
 	p.wake.Send()
@@ -162,6 +163,17 @@ func (p *proposer) resume(term uint64) {
 	p.wake.Send()
 }
 
+// proposeEmpty proposes a record without calls in term. It does not wait for the record that is under way.
+func (p *proposer) proposeEmpty(term uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.term == term {
+		p.empty = true
+		p.idle = false
+		p.wake.Send()
+	}
+}
+
 // run proposes until end is called.
 func (p *proposer) run() {
 	defer close(p.done)
@@ -209,6 +221,9 @@ func (p *proposer) next() (_ *proposal, _ raftApply, wait time.Duration) {
 	case !p.opened && !p.paused:
 		p.opened = true
 		prop = &proposal{opening: true, bytes: format.RecordHeaderLen}
+	case p.empty && !p.paused:
+		p.empty = false
+		prop = &proposal{bytes: format.RecordHeaderLen}
 	case p.ready && !p.paused && p.roomLocked():
 		if hold = p.holdLocked(now); hold <= 0 {
 			prop = p.recordLocked()
