@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"io"
+	"net/netip"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -73,6 +75,9 @@ type Node struct {
 	id   string        // its present node ID
 	proc *exec.Cmd     // nil while no process runs
 	done chan struct{} // closed once proc has ended
+
+	listened []string                     // the addresses that its last process reported; guarded by mu
+	reserved map[netip.AddrPort]io.Closer // see reservePorts; guarded by mu
 }
 
 // New returns a cluster with the server binary bin and its files below dir. It starts no
@@ -171,14 +176,16 @@ func (c *Cluster) Close() {
 		n.signal(syscall.SIGCONT)
 		n.end(syscall.SIGKILL)
 	}
+	for _, n := range c.Nodes {
+		n.releasePorts()
+	}
 }
 
 // stop kills all processes, and shows their logs if the test has failed. It looks for data
 // races in the logs, because a killed process cannot report them by its exit code.
 func (c *Cluster) stop() {
+	c.Close()
 	for _, n := range c.Nodes {
-		n.signal(syscall.SIGCONT)
-		n.end(syscall.SIGKILL)
 		if log := c.LogTail(n, 1<<20); len(raceFlags) > 0 && strings.Contains(log, "WARNING: DATA RACE") {
 			c.tb.Errorf("node %d has a data race:\n%s", n.Index+1, log[strings.Index(log, "WARNING: DATA RACE"):])
 		}

@@ -3,8 +3,10 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 )
 
 // FreePort returns a port of the loopback address on which nobody listens, for a server that cannot choose one itself. The
@@ -18,4 +20,35 @@ func FreePort() (string, error) {
 		}
 	}
 	return "", errors.New("no port is free")
+}
+
+// reservePorts keeps the ports of a process that has ended from the servers of other tests. If one of them got such a port,
+// the node could not start again, and its peers would draw that server into their cluster.
+func (n *Node) reservePorts() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, text := range n.listened {
+		addr, err := netip.ParseAddrPort(text)
+		if err != nil || !addr.Addr().Is4() || n.reserved[addr] != nil {
+			continue
+		}
+		socket, err := reservePort(addr)
+		if err != nil {
+			continue // the address may be in another namespace; Launch waits if the port is taken
+		}
+		if n.reserved == nil {
+			n.reserved = make(map[netip.AddrPort]io.Closer)
+		}
+		n.reserved[addr] = socket
+	}
+}
+
+// releasePorts ends the reservations of reservePorts.
+func (n *Node) releasePorts() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, socket := range n.reserved {
+		socket.Close()
+	}
+	n.reserved = nil
 }

@@ -15,8 +15,8 @@ import (
 )
 
 // Launch starts n's process and waits until it has reported its listen addresses. At the
-// first launch the system chooses the ports; later launches keep them. While n was down,
-// the system may have given one of its ports to an outgoing connection of some process. In
+// first launch the system chooses the ports; later launches keep them. A port that could not
+// be reserved while n was down may have gone to an outgoing connection of some process. In
 // that case Launch tries again until the port is free. Different nodes may be launched at
 // the same time.
 func (c *Cluster) Launch(n *Node) error {
@@ -46,7 +46,7 @@ func (c *Cluster) launchOnce(n *Node) error {
 		return err
 	}
 	done := make(chan struct{})
-	go func() { _ = proc.Wait(); close(done) }() // ends with the process, which stop kills at the latest
+	go func() { _ = proc.Wait(); n.reservePorts(); close(done) }() // ends with the process, which stop kills at the latest
 	n.mu.Lock()
 	n.proc, n.done = proc, done
 	n.mu.Unlock()
@@ -78,6 +78,7 @@ func (c *Cluster) awaitAddresses(n *Node, proc *exec.Cmd, done <-chan struct{}) 
 		if err == nil && json.Unmarshal(b, &a) == nil && a.PID == proc.Process.Pid {
 			n.mu.Lock()
 			n.Addr, n.id = a, a.NodeID
+			n.listened = []string{a.Client, a.Peer, a.Gossip, a.HTTP}
 			n.mu.Unlock()
 			return nil
 		}
