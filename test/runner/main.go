@@ -141,11 +141,28 @@ func (r *report) endPackage(e event, output map[string][]string) {
 // logLine matches the first line of a message of a test. The last message of a skipped test is its reason.
 var logLine = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: (.*)$`)
 
+// A failed test with more than longOutput lines gets its first causeLines repeated.
+const (
+	longOutput = 40
+	causeLines = 6
+)
+
+// withCause repeats the beginning of a long output before its last line, which names the failed test.
+// The cause is mostly there, and the logs of servers follow it.
+func withCause(output string) string {
+	lines := slices.Collect(strings.Lines(output))
+	if len(lines) <= longOutput {
+		return output
+	}
+	last := len(lines) - 1
+	return strings.Join(slices.Concat(lines[:last], []string{"    The output of this test began with:\n"}, lines[:causeLines], lines[last:]), "")
+}
+
 func (r *report) endTest(e event, output string) {
 	r.counts[e.Action]++
 	switch e.Action {
 	case "fail":
-		fmt.Fprint(r.w, output)
+		fmt.Fprint(r.w, withCause(output))
 	case "skip":
 		reason := "no reason given"
 		for _, m := range logLine.FindAllStringSubmatch(output, -1) {

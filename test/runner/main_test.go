@@ -49,6 +49,16 @@ SKIPPED: a: no redis-server (TestOne and 1 more)
 	}
 }
 
+// The end of a long output shows the cause of the failure.
+func TestCauseIsRepeated(t *testing.T) {
+	const cause, line, verdict = "a_test.go:1: the cause\n", "a server's log\n", "--- FAIL: TestBad\n"
+	logs := cause + strings.Repeat(line, longOutput)
+	want := logs + "    The output of this test began with:\n" + cause + strings.Repeat(line, causeLines-1) + verdict
+	if got := withCause(logs + verdict); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
 // TestListsNameOneTestEach fails if a list names a test that is gone, or a name that two packages
 // have. go test takes one pattern for all packages, so it would leave out both tests.
 func TestListsNameOneTestEach(t *testing.T) {
