@@ -273,8 +273,8 @@ func (a *admin) addNonvoter(ctx context.Context, term uint64, id string, index u
 // voter at once, and then the loss of one more replica would stop the shard.
 //
 // Raft sends the record of the change before it counts the new voter. It drops an acknowledgement that comes
-// in between, and gets no other until there is a new record. If another voter is down, nothing would be committed
-// any more. So an empty record follows the change.
+// in between, and gets no other until there is a new record. If another voter is down, the change would wait for
+// the next write, which itself may wait for an uncommitted one. So an empty record follows the change.
 func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint64) error {
 	inst, err := a.begin(ctx, term, index)
 	if err != nil {
@@ -292,8 +292,9 @@ func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint
 		return err
 	}
 	return a.change(ctx, term, inst, func(r *raft.Raft, d time.Duration) raft.IndexFuture {
-		defer a.writes.proposeEmpty(term)
-		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, d)
+		future := r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, d)
+		a.writes.proposeEmpty() // Raft's main loop has taken the change, so this record comes behind it
+		return future
 	}, func() bool { s, ok := a.member(id); return ok && s.Suffrage == raft.Voter })
 }
 

@@ -109,7 +109,7 @@ func TestMembersAtStart(t *testing.T) {
 	if err := n.shard.AddVoter(ctx, "b", 0); err != nil {
 		t.Fatal(err)
 	}
-	for _, id := range c.ids {
+	for _, id := range c.ids { // a replica that starts with unapplied records refuses stale reads
 		c.eventually(id+" has applied the change, and the empty record behind it", func() bool {
 			return c.nodes[id].shard.Applied() > n.shard.Status().ConfigurationIndex
 		})

@@ -163,15 +163,13 @@ func (p *proposer) resume(term uint64) {
 	p.wake.Send()
 }
 
-// proposeEmpty proposes a record without calls in term. It does not wait for the record that is under way.
-func (p *proposer) proposeEmpty(term uint64) {
+// proposeEmpty proposes a record without calls, if this replica leads. It does not wait for the record that is under way.
+func (p *proposer) proposeEmpty() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.term == term {
-		p.empty = true
-		p.idle = false
-		p.wake.Send()
-	}
+	p.empty = true
+	p.idle = false
+	p.wake.Send()
 }
 
 // run proposes until end is called.
