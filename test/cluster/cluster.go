@@ -170,7 +170,7 @@ func (c *Cluster) Add() *Node {
 // its last value.
 func (c *Cluster) AddArgs(args ...string) { c.opt.Args = append(c.opt.Args, args...) }
 
-// Close kills all processes.
+// Close kills all processes, and releases their ports.
 func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
 		n.signal(syscall.SIGCONT)

@@ -22,8 +22,8 @@ func FreePort() (string, error) {
 	return "", errors.New("no port is free")
 }
 
-// reservePorts keeps the ports of a process that has ended from the servers of other tests. If one of them got such a port,
-// the node could not start again, and its peers would draw that server into their cluster.
+// reservePorts keeps the TCP ports of a process that has ended from the servers of other tests. If one of them got such a port,
+// the node could not start again, and its peers would draw that server into their cluster. The reservation lasts until Close.
 func (n *Node) reservePorts() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
