@@ -152,7 +152,8 @@ func TestAlteredBytes(t *testing.T) {
 	if r := wait(t, "answer", send(a.Peers, b.id, writeCall(1, string(payload)))); !errors.Is(r.Err, call.ErrInDoubt) {
 		t.Errorf("the call: %v", r.Err)
 	}
-	eventually(t, "logged", func() bool { return strings.Contains(b.logs.String(), "bad record MAC") })
+	// TLS alerts a before b sees the error. If a connects again in between, only a logs the cause.
+	eventually(t, "logged", func() bool { return strings.Contains(a.logs.String()+b.logs.String(), "bad record MAC") })
 }
 
 // flipper changes one bit of a stream, after a number of bytes.
