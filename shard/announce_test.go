@@ -16,6 +16,7 @@ import (
 func TestFollowersLearnCommit(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.CommitTimeout = time.Hour }
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	for i := range 3 {

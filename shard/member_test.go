@@ -17,6 +17,7 @@ import (
 func TestMembership(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c", "d")
 	c.founders = []string{"a", "b", "c"}
+	c.steady()
 	for _, id := range c.founders {
 		c.start(id)
 	}
@@ -154,6 +155,7 @@ func TestReadsCountVotersOnly(t *testing.T) {
 func TestAdminCalls(t *testing.T) {
 	c := newTestCluster(t, "a", "b")
 	c.founders = []string{"a"}
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	for _, step := range []struct {

@@ -249,6 +249,7 @@ func TestTransferRefused(t *testing.T) {
 // an election when it stops.
 func TestTransferToDraining(t *testing.T) {
 	c := newTestCluster(t, "a", "b")
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	other := c.ids[0]

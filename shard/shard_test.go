@@ -39,6 +39,7 @@ func TestSingle(t *testing.T) {
 // Three voters elect one leader. Its writes reach all, and the others name it.
 func TestElectApply(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	var wg sync.WaitGroup

@@ -109,6 +109,7 @@ func (s *watchedSteps) step(c *testCluster, key string) error {
 func TestFlushWakes(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)} }
+	c.steady()
 	c.startAll()
 	n := c.leader()
 	key := keyBelow(99)
