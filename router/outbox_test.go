@@ -50,7 +50,7 @@ func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes = 4 << 20 })
 	c := g.dial()
 	const n = 6000
-	c.nc.SetWriteDeadline(time.Now().Add(patience))
+	c.nc.SetWriteDeadline(time.Now().Add(5 * patience)) // the race detector is slow with 47 MiB
 	c.raw(echoes(n))
 	for i := range n {
 		if v, err := c.read(); err != nil || strings.TrimSpace(string(v.Str)) != fmt.Sprint(i) {
