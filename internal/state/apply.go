@@ -44,7 +44,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, nil, err
 	}
 	early := tx.Level < level.Three && slices.ContainsFunc(cmds, needsLevelThree) ||
-		tx.Level < level.Four && slices.ContainsFunc(cmds, needsLevelFour)
+		tx.Level < level.Served.Max && slices.ContainsFunc(cmds, tx.needsLaterLevel)
 	if early {
 		return nil, &keyspace.ErrEarly, nil
 	}
@@ -281,8 +281,8 @@ func needsLevelThree(argv [][]byte) bool {
 	return !c.Is(command.Internal) || c.Group != "stream" && c.Group != "transactions" && !c.Is(command.Guard)
 }
 
-// needsLevelFour is needsLevelThree for level 4. Internal commands check this level themselves.
-func needsLevelFour(argv [][]byte) bool {
+// needsLaterLevel is needsLevelThree for the levels from 4 on. Internal commands check these levels themselves.
+func (tx *call) needsLaterLevel(argv [][]byte) bool {
 	c := invoke(argv).Cmd
-	return c != nil && c.Level >= level.Four && !c.Is(command.Internal)
+	return c != nil && c.Level >= level.Four && c.Level > tx.Level && !c.Is(command.Internal)
 }

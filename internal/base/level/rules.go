@@ -1,0 +1,22 @@
+package level
+
+// Five is the level after release 1.0. A check names one of the rules below instead, so that its reader learns what changes.
+const Five = 5
+
+// The rules that level 5 brings.
+const (
+	// LargeMembers lets a member of a set or a sorted set, and a field of a hash, be as large as a value.
+	LargeMembers = Five
+
+	// StoreCommands brings SUNIONSTORE, SINTERSTORE, SDIFFSTORE, ZUNIONSTORE and ZINTERSTORE.
+	StoreCommands = Five
+
+	// HyperLogLog brings PFADD, PFCOUNT and PFMERGE.
+	HyperLogLog = Five
+
+	// RefusalsUndo undoes a whole script or EXEC if one of its commands meets a refusal that Redis does not have.
+	RefusalsUndo = Five
+
+	// TakingStopsFirst lets a nearly full disk refuse the commands that take a job before those that keep one.
+	TakingStopsFirst = Five
+)
