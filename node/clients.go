@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 
 	"millrace/placement"
 	"millrace/resp"
@@ -22,6 +23,27 @@ func clientsPart(r *router.Router) runFunc {
 
 // clientListParts implements router.Config.ClientListParts.
 func (g *gatherer) clientListParts(ctx context.Context, words []string) resp.Value {
-	others := slices.DeleteFunc(slices.Clone(g.members.maps.Table().Nodes()), func(n *placement.Node) bool { return n.ID == g.members.id })
-	return g.arrays(ctx, others, "clients", words)
+	return g.arrays(ctx, g.others(), "clients", words)
+}
+
+// others returns all nodes but this one.
+func (g *gatherer) others() []*placement.Node {
+	return slices.DeleteFunc(slices.Clone(g.members.maps.Table().Nodes()), func(n *placement.Node) bool { return n.ID == g.members.id })
+}
+
+// reviewPart returns the function that answers the request "review version user …" of reviewOthers.
+func reviewPart(r *router.Router) runFunc {
+	return func(ctx context.Context, words []string) resp.Value {
+		version, err := strconv.ParseUint(words[0], 10, 64)
+		if err != nil {
+			return errSyntax
+		}
+		r.ReviewClients(ctx, version, words[1:])
+		return resp.Array()
+	}
+}
+
+// reviewOthers implements router.Config.ReviewOthers.
+func (g *gatherer) reviewOthers(ctx context.Context, version uint64, users []string) {
+	g.arrays(ctx, g.others(), "review", append([]string{strconv.FormatUint(version, 10)}, users...))
 }

@@ -360,6 +360,9 @@ func (n *Node) startRouter() (err error) {
 		ClientListParts: func(ctx context.Context, words []string) resp.Value {
 			return n.services.gatherer.clientListParts(ctx, words)
 		},
+		ReviewOthers: func(ctx context.Context, version uint64, users []string) {
+			n.services.gatherer.reviewOthers(ctx, version, users)
+		},
 		ClientIDBase: clientIDBase(),
 		Limits: router.Limits{
 			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),

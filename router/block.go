@@ -22,9 +22,9 @@ import (
 // The fields belong to the reader until the request is in the list, and then to the writer.
 type blockedRead struct {
 	*xread
-	admitted bool             // it counts in Router.blocked
-	end      int64            // of the BLOCK time; zero until that has begun
-	unblock  chan unblockMode // nil before the first step
+	admitted bool       // it counts in Router.blocked
+	end      int64      // of the BLOCK time; zero until that has begun
+	unblock  *unblocker // nil before the first step
 
 	jobs    round
 	since   int64       // when the jobs were started; zero: not yet
@@ -39,14 +39,6 @@ type blockedRead struct {
 	pop   [][]byte   // the words of _POP; nil unless it is a pop
 }
 
-// unblockMode is the way in which CLIENT UNBLOCK ends a call.
-type unblockMode uint8
-
-const (
-	unblockTimeout unblockMode = iota + 1
-	unblockError
-)
-
 // ending is a reason why a blocked read ends without an answer; zero is none.
 type ending uint8
 
@@ -57,6 +49,9 @@ const (
 	endUnblocked                   // CLIENT UNBLOCK
 	endError                       // CLIENT UNBLOCK with ERROR
 )
+
+// byUnblock reports whether the reason is CLIENT UNBLOCK.
+func (e ending) byUnblock() bool { return e == endUnblocked || e == endError }
 
 // A blocked read ends within its BLOCK time plus two seconds. A pop has longer; see deadline. A call whose command has yet
 // to run behind other work of its shard waits for it, because null would be a guess and an error would refuse it.
@@ -184,8 +179,7 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		if !b.admit() {
 			return nil, errManyBlocked(b.r.lim.Blocked)
 		}
-		b.unblock = make(chan unblockMode, 1)
-		b.q.c.pipe.unblock.Store(&b.unblock)
+		b.unblock = b.q.c.pipe.beginBlocking()
 		if !b.q.c.session.stillPermits(b.q) { // Router.review sees the read only from now on
 			b.q.c.pipe.kill()
 			return nil, errGone
@@ -228,7 +222,7 @@ func (b *blockedRead) advance() (reply []byte, err error) {
 // close gives back all that the read holds, also if its connection has ended while it waited.
 func (b *blockedRead) close() {
 	b.dropJobs()
-	b.q.c.pipe.unblock.Store(nil)
+	b.q.c.pipe.endBlocking()
 	b.q.c.blocked = nil
 	if b.mixed != nil {
 		b.r.groups.queues.leave(&b.mixed.queued, false)
@@ -288,9 +282,9 @@ func (b *blockedRead) interrupted() ending {
 		return endTime
 	case p.readerDone:
 		return endDrained
-	case len(b.unblock) == 0:
+	case len(b.unblock.mode) == 0:
 		return 0
-	case <-b.unblock == unblockError:
+	case <-b.unblock.mode == unblockError:
 		return endError
 	}
 	return endUnblocked
@@ -298,6 +292,9 @@ func (b *blockedRead) interrupted() ending {
 
 // endReply returns the reply of a read that has ended without entries.
 func (b *blockedRead) endReply(why ending) ([]byte, error) {
+	if why.byUnblock() {
+		b.unblock.result = unblockDone
+	}
 	switch why {
 	case endGone:
 		return nil, errGone
@@ -330,7 +327,7 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 			return nil, errGone
 		}
 		j.canceled = true
-		b.waitUntil(b.r.now() + int64(settleTime))
+		b.waitUntil(b.settleEnd())
 		p.calls.Cancel(&j.Job)
 		p.calls.Flush()
 	}
@@ -342,7 +339,13 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 		return b.endReply(b.stopped)
 	case j.done && j.res.Err == nil, errors.Is(j.res.Err, errOutput): // the shard has answered
 		return j.res.Reply, err
-	case (b.Grouped || b.pop != nil) && j.MayHaveRun(): // entries may have been delivered
+	case b.takes() && j.MayHaveRun(): // entries may have been delivered
+		if b.stopped.byUnblock() {
+			b.unblock.result = unblockInDoubt
+			if j.done {
+				b.unblock.result = unblockDone
+			}
+		}
 		return nil, call.ErrInDoubt
 	case interrupted:
 		return b.endReply(b.stopped)
@@ -350,6 +353,19 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 		return nil, call.ErrTimeout
 	}
 	return nil, err
+}
+
+// takes reports whether the call takes the entries or elements that it finds.
+func (b *blockedRead) takes() bool { return b.Grouped || b.pop != nil }
+
+// settleEnd returns until when the answer to a call is awaited that is canceled now. CLIENT UNBLOCK has to tell
+// whether the call has taken anything, so it may use the time that the call had left.
+func (b *blockedRead) settleEnd() int64 {
+	now := b.r.now()
+	if b.stopped.byUnblock() && b.takes() {
+		return max(now+int64(settleTime), min(now+int64(b.r.lim.Patience), b.until))
+	}
+	return now + int64(settleTime)
 }
 
 // eagerRounds is how many rounds of onShards follow each other without a pause.

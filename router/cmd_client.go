@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -276,12 +277,12 @@ func (c *conn) describe() string {
 // options spares it unless SKIPME NO is among them.
 func runClientKill(c *conn, q *request, argv [][]byte) {
 	if len(argv) == 3 {
-		n := c.killMatching(q, []clientFilter{func(o *conn) bool { return o.sock.addr == string(argv[2]) }}, false)
-		if n == 0 {
-			c.refuse(q, "ERR No such client")
-			return
-		}
-		c.answer(q, resp.OK)
+		c.killMatching(q, []clientFilter{func(o *conn) bool { return o.sock.addr == string(argv[2]) }}, false, func(n int64) resp.Value {
+			if n == 0 {
+				return resp.Err("ERR No such client")
+			}
+			return resp.OK
+		})
 		return
 	}
 	if len(argv)%2 != 0 {
@@ -307,7 +308,7 @@ func runClientKill(c *conn, q *request, argv [][]byte) {
 		}
 		filters = append(filters, f)
 	}
-	c.answer(q, resp.Int(int64(c.killMatching(q, filters, skipMe))))
+	c.killMatching(q, filters, skipMe, resp.Int)
 }
 
 // A clientFilter reports whether a connection matches one option of CLIENT KILL.
@@ -351,20 +352,29 @@ func (r *Router) killFilter(opt, val []byte) (f clientFilter, refused string) {
 	return nil, textSyntax
 }
 
-// killMatching ends the connections that match all filters, and returns their number.
+// killMatching ends the connections that match all filters, and answers q with the reply for their number.
 // This connection ends after its reply, or not at all with skipMe.
-func (c *conn) killMatching(q *request, filters []clientFilter, skipMe bool) (n int) {
-	for _, o := range c.r.clients() {
-		switch {
-		case o == c && skipMe, slices.ContainsFunc(filters, func(f clientFilter) bool { return !f(o) }):
-		case o == c:
-			q.last = true
-			n++
-		case o.pipe.kill():
-			n++
-		}
+func (c *conn) killMatching(q *request, filters []clientFilter, skipMe bool, reply func(n int64) resp.Value) {
+	match := func(o *conn) bool { return !slices.ContainsFunc(filters, func(f clientFilter) bool { return !f(o) }) }
+	var n int64
+	if !skipMe && match(c) {
+		q.last = true
+		n++
 	}
-	return n
+	c.inTurn(q, func() ([]byte, error) {
+		others := slices.DeleteFunc(c.r.clients(), func(o *conn) bool { return o == c || !match(o) })
+		for _, o := range others {
+			if o.pipe.kill() {
+				n++
+			}
+		}
+		ctx, cancel := context.WithTimeout(c.r.ctx, c.r.lim.Patience)
+		defer cancel()
+		if !awaitKilled(ctx, others) {
+			return nil, errWaitInDoubt
+		}
+		return encode(reply(n), q.proto), nil
+	})
 }
 
 // CLIENT UNBLOCK client-id [TIMEOUT|ERROR]
@@ -385,21 +395,7 @@ func runClientUnblock(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, textNotInt)
 		return
 	}
-	c.r.mu.Lock()
-	o := c.r.conns[uint64(id)]
-	c.r.mu.Unlock()
-	if o != nil {
-		if ch := o.pipe.unblock.Load(); ch != nil {
-			select {
-			case *ch <- mode:
-				o.pipe.wake()
-				c.answer(q, resp.Int(1))
-				return
-			default: // another CLIENT UNBLOCK came first
-			}
-		}
-	}
-	c.answer(q, resp.Int(0))
+	c.inTurn(q, func() ([]byte, error) { return q.count(c.r.unblockClient(uint64(id), mode)) })
 }
 
 // CLIENT PAUSE timeout [WRITE|ALL]

@@ -107,9 +107,8 @@ func (c *conn) waitFor(q *request, n, timeoutMS int64, reply func(others int) re
 			return nil, errManyBlocked(c.r.lim.Blocked)
 		}
 		defer c.r.leaveBlocked()
-		unblock := make(chan unblockMode, 1)
-		c.pipe.unblock.Store(&unblock)
-		defer c.pipe.unblock.Store(nil)
+		unblock := c.pipe.beginBlocking()
+		defer c.pipe.endBlocking()
 		return c.askReplicas(q, c.written(), n, end, unblock, reply)
 	})
 }
@@ -137,7 +136,7 @@ const (
 // askReplicas asks the leaders until n replicas of every shard have the log on disk up to
 // the shard's goal, which is the commit index of the leader's first answer. All acknowledged writes of
 // this connection are at or below it.
-func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-chan unblockMode, reply func(int) resp.Value) ([]byte, error) {
+func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock *unblocker, reply func(int) resp.Value) ([]byte, error) {
 	goals := make(map[uint32]uint64)
 	best := make(map[uint32]int) // the largest number yet, by shard: a replica loses no write
 	wait := progressMin
@@ -164,7 +163,8 @@ func (c *conn) askReplicas(q *request, shards []uint32, n, end int64, unblock <-
 		case <-timer.C:
 		case <-c.pipe.gone:
 			return nil, errGone
-		case mode := <-unblock:
+		case mode := <-unblock.mode:
+			unblock.result = unblockDone
 			if mode == unblockError {
 				return nil, fanout.Refusal(textUnblocked)
 			}

@@ -72,6 +72,9 @@ type Config struct {
 	// ClientListParts returns an array with the result of Router.ClientListPart on each other node that answers, or an error reply.
 	// Default: CLIENT LIST covers only this node.
 	ClientListParts func(ctx context.Context, words []string) resp.Value
+	// ReviewOthers runs Router.ReviewClients on each other node that answers. Default: other nodes notice a change of
+	// the users by themselves, a moment after its reply.
+	ReviewOthers func(ctx context.Context, version uint64, users []string)
 	// ClientIDBase is added to the IDs of clients, which otherwise count from 1. It keeps those of different nodes apart.
 	ClientIDBase uint64
 	// Progress returns how far the replicas of a shard are, as its leader knows. Default:

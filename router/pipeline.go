@@ -20,10 +20,10 @@ type pipeline struct {
 	*shared
 	sock *socket
 
-	lastSeen atomic.Int64                     // now() of the last command or reply
-	unblock  atomic.Pointer[chan unblockMode] // of the blocking call that runs
-	gone     chan struct{}                    // closed once the client has left, or the reader has ended
-	ending   chan struct{}                    // closed once the connection is drained or dead
+	lastSeen atomic.Int64              // now() of the last command or reply
+	unblock  atomic.Pointer[unblocker] // of the blocking call that runs
+	gone     chan struct{}             // closed once the client has left, or the reader has ended
+	ending   chan struct{}             // closed once the connection is drained or dead
 
 	mu   sync.Mutex
 	work sync.Cond // wakes the writer: a reply is ready, or a job may be sent

@@ -98,6 +98,8 @@ type Router struct {
 	pubsubParts func(context.Context, []string) resp.Value // see Config; may be nil
 	clientParts func(context.Context, []string) resp.Value // Config.ClientListParts; may be nil
 
+	reviewOthers func(context.Context, uint64, []string) // see Config; may be nil
+
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper
 
@@ -122,6 +124,7 @@ func New(cfg Config) (*Router, error) {
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
 		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,
+		reviewOthers: cfg.ReviewOthers,
 	}
 	memory := cmp.Or(cfg.Account, account.New(defaultAccount))
 	r.sizes, r.sizesBeforeFour = newSizeLimits(level.Four, cfg.Limits, memory.Limit()), newSizeLimits(level.Three, cfg.Limits, memory.Limit())

@@ -13,6 +13,7 @@ import (
 
 	"millrace/acl"
 	"millrace/command"
+	"millrace/internal/base/tick"
 )
 
 // Users keeps the rules of the cluster's users. Package acl reads them.
@@ -263,20 +264,56 @@ func (r *Router) changeUsers(change func(*acl.Users) (rules map[string]string, e
 	defer stop()
 	for {
 		version := r.access.source.Version()
-		rules, err := change(r.access.users())
+		before := r.access.users()
+		rules, err := change(before)
 		if err != nil || len(rules) == 0 {
 			return err
 		}
 		err = r.access.source.Change(ctx, version, rules)
 		switch {
 		case err == nil:
-			r.review()
+			existed := slices.DeleteFunc(slices.Collect(maps.Keys(rules)), func(name string) bool { return before.Get(name) == nil })
+			r.reviewEverywhere(ctx, existed)
 			return nil
 		case errors.Is(err, ErrStaleUsers) && ctx.Err() == nil:
 			continue
 		}
 		return err
 	}
+}
+
+// reviewEverywhere runs ReviewClients on all nodes, for users that have just been changed or deleted. The
+// change holds even if a node or a shard does not answer in time, so there is no error.
+func (r *Router) reviewEverywhere(ctx context.Context, users []string) {
+	if len(users) == 0 {
+		return
+	}
+	version := r.access.source.Version()
+	var others sync.WaitGroup
+	if r.reviewOthers != nil {
+		others.Go(func() { r.reviewOthers(ctx, version, users) })
+	}
+	r.ReviewClients(ctx, version, users)
+	others.Wait()
+}
+
+// usersTick is the time between two checks whether a change of the users has reached this node.
+const usersTick = 2 * time.Millisecond
+
+// ReviewClients applies a change of some users to their clients on this node. version is that of Users after the change.
+// It returns when the clients that the change ends can take no more jobs, or when ctx ends.
+func (r *Router) ReviewClients(ctx context.Context, version uint64, users []string) {
+	clients := slices.DeleteFunc(r.clients(), func(c *conn) bool { return !slices.Contains(users, c.session.userName()) })
+	if len(clients) == 0 {
+		return
+	}
+	for r.access.source.Version() < version {
+		if !tick.Sleep(ctx, usersTick) {
+			return
+		}
+	}
+	r.review()
+	awaitKilled(ctx, clients)
 }
 
 // review ends the connections whose user was deleted, and those that are in a blocking command or

@@ -99,6 +99,9 @@ func (a *attempt) done(p *Pipeline, res call.Result) {
 	p.d.learn(a.call.Shard, res.Err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if mayChange(a.call.Kind) {
+		p.endChange()
+	}
 	if p.inquires(a, res.Err) {
 		return
 	}

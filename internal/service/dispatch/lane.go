@@ -253,6 +253,9 @@ func (l *lane) prepare() *call.Call {
 	if j.Stale {
 		a.call.Kind = call.ReadStale
 	}
+	if mayChange(a.call.Kind) {
+		p.changing++
+	}
 	if j.blocks() && l.limits.BlockUntil != Forever {
 		a.call.BlockMS = uint64(max(l.limits.BlockUntil-now, 1)+1e6-1) / 1e6 // rounded up: never answered early
 	}

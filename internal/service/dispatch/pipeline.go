@@ -28,6 +28,9 @@ type Pipeline struct {
 	paused  bool                // a lane waits for Resume
 	closed  bool
 
+	changing int           // attempts in flight for which mayChange holds, abandoned ones too
+	settled  chan struct{} // closed when changing comes to zero; nil while nobody waits for that
+
 	floors       map[uint32]*floor // see stale.go; nil until another node has answered
 	expectsStale bool
 
@@ -58,10 +61,13 @@ func (p *Pipeline) Add(j *Job, arrived int64) {
 func (p *Pipeline) admit(j *Job, arrived int64) {
 	p.seq++
 	j.seq, j.retryUntil = p.seq, arrived+int64(p.d.cfg.RetryTimeout)
-	if j.Kind == call.Write || j.Kind == call.Block {
+	if mayChange(j.Kind) {
 		p.written[j.Shard] = struct{}{}
 	}
 }
+
+// mayChange reports whether a call of a kind may change the state of its shard.
+func mayChange(kind call.Kind) bool { return kind == call.Write || kind == call.Block }
 
 // laneTo returns the lane of the ordered jobs for a shard.
 func (p *Pipeline) laneTo(shard uint32) *lane {
@@ -189,3 +195,20 @@ func (p *Pipeline) Written() []uint32 { return slices.Collect(maps.Keys(p.writte
 
 // Close stops all sending. Cancel and Flush still withdraw calls.
 func (p *Pipeline) Close() { p.closed = true }
+
+// Settled returns a channel that is closed once every Write and Block call that was submitted has its answer. After
+// Close, no call of the pipeline changes anything from then on. Settled returns nil if there is no such call.
+func (p *Pipeline) Settled() <-chan struct{} {
+	if p.changing > 0 && p.settled == nil {
+		p.settled = make(chan struct{})
+	}
+	return p.settled
+}
+
+// endChange notes the answer to a Write or Block call.
+func (p *Pipeline) endChange() {
+	if p.changing--; p.changing == 0 && p.settled != nil {
+		close(p.settled)
+		p.settled = nil
+	}
+}
