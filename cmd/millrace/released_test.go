@@ -48,11 +48,12 @@ var outputs = map[string]any{
 	"status": admin.Status{}, "bench": bench.Report{}, "doctor-data": offline.Checkup{}, "survey": offline.Survey{}, "plan": offline.RecoveryPlan{}, "addresses": node.Addresses{},
 	"stream": admin.Stream{}, "stream-info": admin.StreamInfo{}, "group": admin.Group{}, "group-info": admin.GroupInfo{}, "entry": admin.Entry{},
 	"pending": admin.Pending{}, "consumer": admin.Consumer{}, "client": admin.Client{}, "slowlog": admin.Slow{}, "setting": admin.Setting{}, "user": admin.User{},
-	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": node.Cluster{}, "upgrade": node.Upgrade{},
+	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": clusterReport{}, "upgrade": node.Upgrade{},
 	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": outcome{}, "doctor": finding{}, "context": contextRow{}, "bundle": bundle{}, "backup": backupRow{},
 	"retention": admin.Retention{}, "rule": admin.Rule{}, "retry": admin.Retry{}, "schedule": admin.Scheduled{}, "dlq": admin.DeadGroup{},
 	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
 	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": queueInfo{},
+	"scripts": admin.Scripts{}, "hotkeys": admin.HotKeys{}, "databases": admin.Databases{},
 }
 
 func TestReleasedJSON(t *testing.T) {
