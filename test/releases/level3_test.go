@@ -14,7 +14,7 @@ const (
 	identityFile = "tier.key"
 )
 
-// exportKinds are the extensions of the exports of level 3.
+// exportKinds are the extensions of the exports from level 3 on.
 var exportKinds = []string{"rdb", "jsonl"}
 
 // tierFlags returns the flags that name the bucket and the identity in dir.

@@ -50,7 +50,7 @@ func TestMakeLevel3(t *testing.T) {
 	run(t, c, []int{0}, "backup", "create", repository, addr)
 	pack(t, repository, "testdata/level3/backup.tar.zst")
 	record(t, n, "testdata/level3/backup.json", level3Reads...)
-	makeLevel3Exports(t, c, tier)
+	makeExports(t, c, "testdata/level3", tierFlags(tier))
 
 	restart(c)
 	c.Terminate(c.Nodes[2])
@@ -75,17 +75,17 @@ func awaitCold(t *testing.T, n *cluster.Node) {
 	})
 }
 
-// makeLevel3Exports writes both kinds of export, each with the replies of a cluster that has imported it.
-func makeLevel3Exports(t *testing.T, c *cluster.Cluster, tier string) {
+// makeExports writes both kinds of export to dir, each with the replies of a cluster that has imported it.
+func makeExports(t *testing.T, c *cluster.Cluster, dir string, flags []string, more ...string) {
 	exports := t.TempDir()
 	for _, kind := range exportKinds {
 		file := filepath.Join(exports, "export."+kind)
-		run(t, c, []int{0, 10}, append([]string{"export", file, "--addr", c.Nodes[0].Addr.Client}, tierFlags(tier)...)...)
+		run(t, c, []int{0, 10}, append([]string{"export", file, "--addr", c.Nodes[0].Addr.Client}, flags...)...)
 		other := startRelease(t, cluster.Options{Nodes: 1}).Nodes[0]
 		run(t, c, []int{0}, "import", "--from", file, "--all-databases", "--addr", other.Addr.Client)
-		record(t, other, "testdata/level3/export-"+kind+".json")
+		record(t, other, dir+"/export-"+kind+".json", more...)
 	}
-	pack(t, exports, "testdata/level3/export.tar.zst")
+	pack(t, exports, dir+"/export.tar.zst")
 }
 
 // startArchive runs the archive of the release until it has its backup. stop ends it, once it has the last write of tail.txt.

@@ -29,14 +29,14 @@ func startRelease(t *testing.T, o cluster.Options) *cluster.Cluster {
 	return cluster.Start(t, o)
 }
 
-// play runs the commands of a script in testdata on the first node. LARGE stands for 64 KiB. A line that begins with "other"
+// play runs the commands of a script in testdata on the first node. A line that begins with "other"
 // runs on a second connection, and DEBUG runs on each node.
 func play(t *testing.T, nodes *cluster.Cluster, script string) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("testdata", script))
 	must(t, err)
 	first, second := connect(t, nodes.Nodes[0]), connect(t, nodes.Nodes[0])
-	for line := range strings.Lines(strings.ReplaceAll(string(b), "LARGE", strings.Repeat("x", 64<<10))) {
+	for line := range strings.Lines(string(b)) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -37,11 +37,18 @@ func connect(t *testing.T, n *cluster.Node) *admin.Conn {
 	return c
 }
 
-// do runs a command that must succeed. It waits for a shard that has no leader yet.
+// long keeps scripts and files of replies short. LARGE stands for 64 KiB. NEAR and one more byte are the longest member of level 4.
+var long = strings.NewReplacer("LARGE", strings.Repeat("x", 64<<10), "NEAR", strings.Repeat("x", 64<<10-2))
+
+// do runs a command that must succeed, with the replacements of long. It waits for a shard that has no leader yet.
 func do(t *testing.T, c *admin.Conn, words ...string) resp.Value {
 	t.Helper()
+	args := make([]string, len(words))
+	for i, word := range words {
+		args[i] = long.Replace(word)
+	}
 	for deadline := time.Now().Add(cluster.HealthyTimeout); ; time.Sleep(50 * time.Millisecond) {
-		v, err := c.Do(words...)
+		v, err := c.Do(args...)
 		if err == nil {
 			return v
 		}
@@ -62,13 +69,22 @@ type exchange struct {
 // volatile are the fields that depend on the present time or on the layout of the data.
 var volatile = []string{"radix-tree-keys", "radix-tree-nodes", "pids-tracked", "iids-tracked"}
 
+// maxPlain is the length of the longest string that a file of replies has in full.
+const maxPlain = 100
+
+func digest(b []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(b)) }
+
 // plain converts a reply to the types of JSON. A long string becomes its hash.
 func plain(v resp.Value) any {
 	switch {
 	case v.Kind == resp.KindMap:
 		fields := map[string]any{}
 		for pair := range slices.Chunk(v.Elems, 2) {
-			if name := string(pair[0].Str); !slices.Contains(volatile, name) {
+			name := string(pair[0].Str)
+			if len(name) > maxPlain {
+				name = digest(pair[0].Str)
+			}
+			if !slices.Contains(volatile, name) {
 				fields[name] = plain(pair[1])
 			}
 		}
@@ -83,8 +99,8 @@ func plain(v resp.Value) any {
 		return nil
 	case v.Kind == resp.KindDouble:
 		return fmt.Sprint(v.Float)
-	case len(v.Str) > 100:
-		return fmt.Sprintf("sha256:%x", sha256.Sum256(v.Str))
+	case len(v.Str) > maxPlain:
+		return digest(v.Str)
 	}
 	return strings.Trim(fmt.Sprintf("%+q", admin.Plain(v)), `"`)
 }
