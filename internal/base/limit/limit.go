@@ -6,7 +6,7 @@ import "millrace/internal/base/level"
 
 // The limits from feature level 4 on. Each leaves room for the one before it, with keys and framing.
 const (
-	// ValueBytes bounds a string, an element of a list and a value of a hash.
+	// ValueBytes bounds a string, an element of a list and a value of a hash; from level.LargeMembers on also a field and a member.
 	ValueBytes = 16 << 20
 	// CommandBytes bounds all arguments of a command together.
 	CommandBytes = ValueBytes + 1<<20

@@ -18,6 +18,9 @@ func (m *meta) OldestMS(tx *keyspace.Tx) (sinceMS int64, size int, err error) {
 	if m.Type != keyspace.TypeZSet {
 		return 0, 0, nil
 	}
-	first, _, err := endMember(tx, m, false)
-	return score.TimeMS(first.score), len(first.name), err
+	_, err = eachPlace(tx, m, scoreRange{}, false, func(least float64, member storedName) (bool, error) {
+		sinceMS, size = score.TimeMS(least), len(member.inline)
+		return false, nil
+	})
+	return sinceMS, size, err
 }

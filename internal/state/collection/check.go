@@ -15,31 +15,22 @@ type checker struct {
 	seqs    map[uint64]bool    // of fields
 	members map[string]float64 // scores by the members' records
 	scored  map[string]float64 // scores by the keys in the order of scores
+	long    longChecker
 	err     keyspace.Findings
 }
 
 // Add takes one key of an element: its kind and the rest, and its value.
 func (c *checker) Add(kind byte, rest, value []byte) error {
 	m := c.m
-	if kind == kindScore {
-		if len(rest) < scoreBytes || len(value) != 0 {
-			return fmt.Errorf("stream: the key of a score has %d bytes and a value of %d", len(rest), len(value))
-		}
-		if c.scored == nil {
-			c.scored = make(map[string]float64)
-		}
-		member := string(rest[scoreBytes:])
-		_, twice := c.scored[member]
-		c.err.That(!twice, "%q has two places in the order of scores", member)
-		c.scored[member] = scoreOf(binary.BigEndian.Uint64(rest))
-		lo, hi := m.scoreBounds(nil, nil)
-		key := append(append(slices.Clip(m.Prefix), kind), rest...)
-		c.err.That(string(lo) <= string(key) && string(key) < string(hi), "%q is outside of the bounds", member)
-		return nil
+	switch kind {
+	case kindFieldChunk, kindMemberChunk:
+		return c.long.addChunk(rest, value)
+	case kindScore:
+		return c.addScore(rest, value)
 	}
-	hash, name, ok := parseElementKey(rest)
-	if !ok || hash != elementHash(name) {
-		return fmt.Errorf("stream: the key of an element has another hash than its name")
+	name, err := c.nameOf(kind, rest, value)
+	if err != nil {
+		return err
 	}
 	if kind == kindMember {
 		score, err := decodeScore(value)
@@ -64,6 +55,44 @@ func (c *checker) Add(kind byte, rest, value []byte) error {
 	return err
 }
 
+// nameOf returns the name of the element with a key and a record. A long name is given by its label.
+func (c *checker) nameOf(kind byte, rest, record []byte) ([]byte, error) {
+	if hasLongName(record) {
+		number, err := decodeNumber(kind, record)
+		return []byte(longLabel(number)), keyspace.FirstError(err, c.long.addElement(number, rest))
+	}
+	hash, name, ok := parseElementKey(rest)
+	if !ok || hash != elementHash(name) || isLong(name) {
+		return nil, fmt.Errorf("stream: the key of an element has another hash than its name")
+	}
+	return name, nil
+}
+
+// addScore takes a key in the order of scores.
+func (c *checker) addScore(rest, value []byte) (err error) {
+	var members []string
+	switch {
+	case len(rest) == bucketKeyBytes:
+		members, err = c.long.addBucket(rest, value)
+	case len(rest) < scoreBytes || len(value) != 0:
+		err = fmt.Errorf("stream: the key of a score has %d bytes and a value of %d", len(rest), len(value))
+	default:
+		members = []string{string(rest[scoreBytes:])}
+	}
+	if c.scored == nil {
+		c.scored = make(map[string]float64)
+	}
+	lo, hi := c.m.scoreBounds(nil, nil)
+	key := append(append(slices.Clip(c.m.Prefix), kindScore), rest...)
+	for _, member := range members {
+		_, twice := c.scored[member]
+		c.err.That(!twice, "%q has two places in the order of scores", member)
+		c.scored[member] = scoreOf(binary.BigEndian.Uint64(rest))
+		c.err.That(string(lo) <= string(key) && string(key) < string(hi), "%q is outside of the bounds", member)
+	}
+	return err
+}
+
 // Finish verifies the collected elements of the hash, set or sorted set m.
 func (c *checker) Finish() error {
 	m, err := c.m, c.err
@@ -76,6 +105,7 @@ func (c *checker) Finish() error {
 		err.Count("members in the order of scores", m.Length, uint64(len(c.scored)))
 		err.That(m.loose < keyspace.MaxLoose, "%d removals since the bounds were exact", m.loose)
 	}
+	c.long.finish(m, &err)
 	most := compactFields
 	if m.Type != keyspace.TypeHash && !m.isIntset() {
 		most = compactMembers

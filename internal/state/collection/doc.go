@@ -15,6 +15,7 @@
 // therefore tracks that form, although the records are the same in all of them. A collection is never empty: the command that
 // removes the last element removes the key.
 //
-// format.go draws the records, and element.go has the code that all three types use. The commands are in scan.go and in the files
+// format.go draws the records, long.go those of names that are too long for a key, and
+// element.go has the code that all three types use. The commands are in scan.go and in the files
 // that are named after their type.
 package collection

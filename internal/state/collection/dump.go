@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -75,37 +77,53 @@ func (m *meta) Export(tx *keyspace.Tx, k *rdb.Key, _ *error) error {
 	}
 }
 
-// maxRestoreElements bounds the work of one RESTORE, whose payload may be far smaller than the records that it
-// becomes. A member of a sorted set has two records.
-const maxRestoreElements = keyspace.MaxRestoreRecords / 2
+// maxRestoreAtLevel4 bounds the elements of one RESTORE below level.LargeMembers. From then on, it takes as many as for a list.
+const maxRestoreAtLevel4 = keyspace.MaxRestoreRecords / 2
 
-var errRestoreElements = resp.Err(fmt.Sprintf("ERR the value has more than %d elements, too many for one RESTORE", maxRestoreElements))
+const textRestoreElements = "ERR the value has more than %d elements, too many for one RESTORE"
+
+var (
+	errRestoreElements = resp.Err(fmt.Sprintf(textRestoreElements, keyspace.MaxRestoreRecords))
+	errRestoreAtLevel4 = resp.Err(fmt.Sprintf(textRestoreElements, maxRestoreAtLevel4))
+)
 
 // checkRestored refuses hashes, sets and sorted sets that commands could not have made, or that
 // are too many records for one step.
-func checkRestored(v *rdb.Value, maxString int) *resp.Value {
-	if len(v.Hash)+len(v.Set)+len(v.ZSet) > maxRestoreElements {
-		return &errRestoreElements
+func checkRestored(featureLevel uint8, v *rdb.Value) *resp.Value {
+	most, tooMany := keyspace.MaxRestoreRecords, &errRestoreElements
+	if featureLevel < level.LargeMembers {
+		most, tooMany = maxRestoreAtLevel4, &errRestoreAtLevel4
+	}
+	if len(v.Hash)+len(v.Set)+len(v.ZSet) > most {
+		return tooMany
 	}
 	for _, f := range v.Hash {
-		if len(f.Name) > maxElementBytes {
-			return &errElementTooLong
+		if refusal := checkName(featureLevel, f.Name); refusal != nil {
+			return refusal
 		}
-		if len(f.Value) > maxString {
+		if len(f.Value) > limit.At(featureLevel).ValueBytes {
 			return &keyspace.ErrStringTooLong
 		}
 	}
 	for _, member := range v.Set {
-		if len(member) > maxElementBytes {
-			return &errSetMemberTooLong
+		if refusal := checkName(featureLevel, member); refusal != nil {
+			return ofSet(refusal)
 		}
 	}
 	for _, member := range v.ZSet {
-		if len(member.Name) > maxElementBytes {
-			return &errElementTooLong
+		if refusal := checkName(featureLevel, member.Name); refusal != nil {
+			return refusal
 		}
 	}
 	return nil
+}
+
+// admitRestored implements keyspace.Restorer.Admit. The payload was checked by the rules of the newest level.
+func admitRestored(tx *keyspace.Tx, _ []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error) {
+	if tx.Level < level.LargeMembers {
+		return checkRestored(tx.Level, v), nil
+	}
+	return checked, nil
 }
 
 // restore creates a collection of type t from a payload of RESTORE, in which no element occurs twice.
@@ -118,9 +136,8 @@ func restore(tx *keyspace.Tx, key []byte, t keyspace.Type, v *rdb.Value, expireA
 		m.added++
 		m.Length++
 		m.grew(max(len(f.Name), len(f.Value)))
-		tx.ValueBuf = appendField(tx.ValueBuf[:0], m.added, f.Value)
-		if err := putElement(tx, m, f.Name, tx.ValueBuf); err != nil {
-			return fmt.Errorf("put the field %q: %w", f.Name, err)
+		if err := writeField(tx, m, f.Name, m.added, f.Value, true); err != nil {
+			return fmt.Errorf("put the field %.64q: %w", f.Name, err)
 		}
 	}
 	for _, member := range v.Set {

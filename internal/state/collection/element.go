@@ -6,14 +6,26 @@ import (
 	"slices"
 
 	"millrace/internal/base/level"
+	"millrace/internal/base/limit"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
 const textManyElements = "ERR the command names more than %d elements; send it in parts"
 
+// maxStepBytes bounds the members that one command removes below level.LargeMembers.
+const maxStepBytes = 16 << 20
+
+// stepBytes bounds the members that a single write removes, with their keys. It has room for the longest member.
+func stepBytes(tx *keyspace.Tx) int {
+	if tx.Level < level.LargeMembers {
+		return maxStepBytes
+	}
+	return limit.CommandBytes
+}
+
 var (
-	errElementTooLong = resp.Err(fmt.Sprintf("ERR a field of a hash or a member of a sorted set has at most %d bytes", maxElementBytes))
+	errElementTooLong = resp.Err(fmt.Sprintf("ERR a field of a hash or a member of a sorted set has at most %d bytes", maxInlineBytes))
 	errManyElements   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxNamed))
 	errManyAtLevel3   = resp.Err(fmt.Sprintf(textManyElements, keyspace.MaxElements))
 	errStepAtLevel3   = resp.Err(fmt.Sprintf("ERR the step would go over more than %d elements of hashes and sorted sets, or %d MiB of their keys; take fewer at a time, and read large ones without MULTI", keyspace.MaxElements, maxStepBytes>>20))
@@ -30,26 +42,39 @@ func longWalk(tx *keyspace.Tx, m *meta) *resp.Value {
 	return tx.Reworded(new(resp.Err(text)), &errStepAtLevel3)
 }
 
-// largeRemoval refuses a command that would remove more than maxStepBytes of m.
-func largeRemoval(tx *keyspace.Tx, m *meta) *resp.Value {
-	text := fmt.Sprintf("ERR the command would remove more than %d MiB of %s; take fewer at a time", maxStepBytes>>20, elementsOf[m.Type])
+// largeRemoval refuses a command that would remove more than so many bytes of m.
+func largeRemoval(tx *keyspace.Tx, m *meta, mostBytes int) *resp.Value {
+	text := fmt.Sprintf("ERR the command would remove more than %d MiB of %s; take fewer at a time", mostBytes>>20, elementsOf[m.Type])
 	return tx.Reworded(new(resp.Err(text)), &errStepAtLevel3)
 }
 
 // checkNames is checkElements for a command whose arguments after the key are all names.
-func checkNames(argv [][]byte) *resp.Value { return checkElements(argv[2:], 0, 1) }
+func checkNames(featureLevel uint8, argv [][]byte) *resp.Value {
+	return checkElements(featureLevel, argv[2:], 0, 1)
+}
 
 // checkElements refuses arguments that name too many elements, or too long ones. args
 // follow the options of a command; every step-th of them, from first on, is a field
 // or a member.
-func checkElements(args [][]byte, first, step int) *resp.Value {
+func checkElements(featureLevel uint8, args [][]byte, first, step int) *resp.Value {
 	if len(args)/step > keyspace.MaxNamed {
 		return &errManyElements
 	}
 	for i := first; i < len(args); i += step {
-		if len(args[i]) > maxElementBytes {
-			return &errElementTooLong
+		if refusal := checkName(featureLevel, args[i]); refusal != nil {
+			return refusal
 		}
+	}
+	return nil
+}
+
+// checkName refuses a field or a member that is too long.
+func checkName(featureLevel uint8, name []byte) *resp.Value {
+	switch {
+	case featureLevel < level.LargeMembers && isLong(name):
+		return &errElementTooLong
+	case len(name) > keyspace.MaxStringBytes:
+		return &keyspace.ErrStringTooLong
 	}
 	return nil
 }
@@ -131,7 +156,11 @@ func lookupNamed(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (*meta, *resp.
 	if t == keyspace.TypeSet {
 		check = checkSetMembers
 	}
-	if refusal := check(argv); refusal != nil {
+	featureLevel := tx.Level
+	if tx.Batch == nil { // a read changes nothing, and its level may lag behind that of the cluster
+		featureLevel = level.LargeMembers
+	}
+	if refusal := check(featureLevel, argv); refusal != nil {
 		return nil, refusal, nil
 	}
 	return lookupAhead(tx, argv[1], t, argv[2:], 1)
@@ -163,7 +192,7 @@ func (m *meta) grew(size int) {
 // eachElement calls f for the elements of m from a hash on, in the order of their hashes,
 // until f returns false or an error. name and record are valid during the call only. It
 // does not count its elements as walked over.
-func eachElement(tx *keyspace.Tx, m *meta, from uint64, f func(hash uint64, name, record []byte) (bool, error)) error {
+func eachElement(tx *keyspace.Tx, m *meta, from uint64, f func(hash uint64, name storedName, record []byte) (bool, error)) error {
 	if m.Length == 0 || from > keyspace.HashMask {
 		return nil
 	}
@@ -177,7 +206,14 @@ func eachElement(tx *keyspace.Tx, m *meta, from uint64, f func(hash uint64, name
 		if err := tx.StepRead(len(value)); err != nil {
 			return false, err
 		}
-		return f(hash, name, value)
+		if !hasLongName(value) {
+			return f(hash, storedName{inline: name}, value)
+		}
+		number, err := decodeNumber(m.elementKind(), value)
+		if err != nil {
+			return false, err
+		}
+		return f(hash, storedName{number: number}, value)
 	})
 }
 
@@ -189,10 +225,14 @@ type element struct{ name, record []byte }
 // order is of no significance in Redis either.
 func inOrder(tx *keyspace.Tx, m *meta, f func(name, record []byte) (bool, error)) (refusal *resp.Value, err error) {
 	var all []element
-	err = eachElement(tx, m, 0, func(_ uint64, name, record []byte) (bool, error) {
+	err = eachElement(tx, m, 0, func(_ uint64, stored storedName, record []byte) (bool, error) {
 		if !tx.Walk() {
 			refusal = longWalk(tx, m)
 			return false, nil
+		}
+		name, err := stored.load(tx, m)
+		if err != nil {
+			return false, err
 		}
 		if m.large {
 			return f(name, record)
@@ -227,7 +267,7 @@ func inOrder(tx *keyspace.Tx, m *meta, f func(name, record []byte) (bool, error)
 // names would otherwise search the space from the top for each of them; one iterator in the
 // order of the keys finds them in a third of the time.
 //
-// It maps the name of an element to its record, or to nil if there is none.
+// It maps the name of an element to its record, or to nil if there is none. It leaves out long names.
 type lookahead map[string][]byte
 
 const (
@@ -257,7 +297,9 @@ func lookupAhead(tx *keyspace.Tx, key []byte, t keyspace.Type, args [][]byte, st
 func readAhead(tx *keyspace.Tx, m *meta, args [][]byte, step int) (*resp.Value, error) {
 	keys := make([][]byte, 0, len(args)/step)
 	for i := 0; i < len(args); i += step {
-		keys = append(keys, bytes.Clone(elementKey(tx, m, args[i])))
+		if !isLong(args[i]) {
+			keys = append(keys, bytes.Clone(elementKey(tx, m, args[i])))
+		}
 	}
 	slices.SortFunc(keys, bytes.Compare)
 	lo := append(slices.Clip(m.Prefix), m.elementKind())
@@ -308,15 +350,26 @@ func elementRecord(tx *keyspace.Tx, m *meta, name []byte) (record []byte, ok boo
 
 // putElement writes the record of an element of m.
 func putElement(tx *keyspace.Tx, m *meta, name, record []byte) error {
-	if m.ahead != nil {
+	if m.ahead != nil && !isLong(name) {
 		m.ahead[string(name)] = bytes.Clone(record)
 	}
 	return tx.Batch.Set(elementKey(tx, m, name), record)
 }
 
+// writeField writes a field of the hash m, or a member of the set m. isNew says that m has not had it.
+func writeField(tx *keyspace.Tx, m *meta, field []byte, seq uint64, value []byte, isNew bool) error {
+	if isNew && isLong(field) {
+		if err := putName(tx, m, seq, field); err != nil {
+			return err
+		}
+	}
+	tx.ValueBuf = appendField(tx.ValueBuf[:0], field, seq, value)
+	return putElement(tx, m, field, tx.ValueBuf)
+}
+
 // deleteElement deletes the record of an element of m.
 func deleteElement(tx *keyspace.Tx, m *meta, name []byte) error {
-	if m.ahead != nil {
+	if m.ahead != nil && !isLong(name) {
 		m.ahead[string(name)] = nil
 	}
 	return tx.Batch.Delete(elementKey(tx, m, name))
@@ -326,8 +379,15 @@ func deleteElement(tx *keyspace.Tx, m *meta, name []byte) error {
 // The element must exist, and the command must end with a call of removed.
 func dropElement(tx *keyspace.Tx, m *meta, noun string, name []byte) error {
 	m.Length--
-	if err := deleteElement(tx, m, name); err != nil {
-		return fmt.Errorf("delete the %s %q of %q: %w", noun, name, m.Name, err)
+	var err error
+	if isLong(name) {
+		var number uint64
+		if number, err = longNumber(tx, m, name); err == nil {
+			err = dropName(tx, m, number, name)
+		}
+	}
+	if err := keyspace.FirstError(err, deleteElement(tx, m, name)); err != nil {
+		return fmt.Errorf("delete the %s %.64q of %q: %w", noun, name, m.Name, err)
 	}
 	return nil
 }

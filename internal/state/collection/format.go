@@ -21,6 +21,7 @@ import (
 //	| u40  | n B  |
 //	+------+------+
 //
+// A long name is stored elsewhere, and its digest stands here (long.go).
 // The hash comes first so that HSCAN, SSCAN and ZSCAN can walk in its order: a cursor is a hash,
 // which stays valid while elements come and go. The metadata counts the elements. It also
 // knows whether Redis would keep the collection as a listpack, because a client can see
@@ -31,13 +32,14 @@ const (
 	kindField  = 'h' // a field of a hash, or a member of a set
 	kindMember = 'm' // a member of a sorted set, by name
 	kindScore  = 's' // the same member, by score
+
+	kindFieldChunk  = 'b' // a part of a long field, or of a long member of a set
+	kindMemberChunk = 'B' // a part of a long member of a sorted set
 )
 
 const (
-	// maxElementBytes bounds a field and a member, in bytes: they are parts of keys.
-	maxElementBytes = 1<<16 - 1
-	// maxStepBytes bounds the keys that one command deletes, because a member may have 64 KiB.
-	maxStepBytes = 16 << 20
+	// maxInlineBytes bounds a field or a member that is a part of its keys. Below level.LargeMembers there are no longer ones.
+	maxInlineBytes = 1<<16 - 1
 
 	elementHashLen = 5
 
@@ -55,6 +57,8 @@ const (
 //	|               |          | of a sorted set: loose uvarint, least and greatest, |
 //	|               |          | each a length uvarint and its bytes                 |
 //	+---------------+----------+-----------------------------------------------------+
+//
+// The metadata of a collection with long names has longMetaVersion, and ends with longBytes as a uvarint.
 type meta struct {
 	keyspace.Key
 	// added counts the elements that were ever added.
@@ -68,10 +72,14 @@ type meta struct {
 	least, greatest []byte
 	// loose counts removals since both bounds were exact; see keyspace.MaxLoose.
 	loose uint64
+	// longBytes is the sum of the lengths of all long names.
+	longBytes uint64
 
 	// ahead belongs to the command that runs, and is not stored. It is nil if that command has read nothing ahead.
 	ahead lookahead
 }
+
+const longMetaVersion = keyspace.MetaVersion + 1
 
 func newMeta() *meta {
 	m := new(meta)
@@ -91,10 +99,13 @@ func (m *meta) AppendMeta(b []byte) ([]byte, byte) {
 	case keyspace.TypeZSet:
 		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, m.loose), m.least), m.greatest)
 	}
+	if m.longBytes > 0 {
+		return binary.AppendUvarint(b, m.longBytes), longMetaVersion
+	}
 	return b, keyspace.MetaVersion
 }
 
-func decodeMeta(t keyspace.Type, b []byte) (*keyspace.Key, bool) {
+func decodeMeta(t keyspace.Type, version byte, b []byte) (*keyspace.Key, bool) {
 	m, r := newMeta(), keyspace.NewReader(b)
 	m.added, m.large = r.Uvarint(), r.U8() == 1
 	switch t {
@@ -102,6 +113,10 @@ func decodeMeta(t keyspace.Type, b []byte) (*keyspace.Key, bool) {
 		m.integers = r.Uvarint()
 	case keyspace.TypeZSet:
 		m.loose, m.least, m.greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
+	}
+	if version == longMetaVersion {
+		m.longBytes = r.Uvarint()
+		r.Require(m.longBytes > 0)
 	}
 	return &m.Key, r.Done()
 }
@@ -113,6 +128,9 @@ func (m *meta) PrintMeta() string {
 		text += fmt.Sprintf(" integers=%d", m.integers)
 	case keyspace.TypeZSet:
 		text += fmt.Sprintf(" loose=%d least=%s greatest=%s", m.loose, printBound(m.least), printBound(m.greatest))
+	}
+	if m.longBytes > 0 {
+		text += fmt.Sprintf(" longBytes=%d", m.longBytes)
 	}
 	return text
 }
@@ -132,6 +150,14 @@ func (m *meta) elementKind() byte {
 	return kindField
 }
 
+// chunkKind returns the kind of the chunks of the long names of a type.
+func chunkKind(t keyspace.Type) byte {
+	if t == keyspace.TypeZSet {
+		return kindMemberChunk
+	}
+	return kindFieldChunk
+}
+
 // elementHash returns the hash of an element's name. Elements that share one are answered
 // by one step of a scan, so nobody must be able to construct many of those.
 func elementHash(name []byte) uint64 {
@@ -147,7 +173,12 @@ func appendElementHash(dst []byte, hash uint64) []byte {
 // built.
 func elementKey(tx *keyspace.Tx, m *meta, name []byte) []byte {
 	b := append(append(tx.KeyBuf[:0], m.Prefix...), m.elementKind())
-	tx.KeyBuf = append(appendElementHash(b, elementHash(name)), name...)
+	if isLong(name) {
+		tx.Spend(len(name) / digestUnit)
+		tx.KeyBuf = appendDigestKey(b, sha256.Sum256(name))
+	} else {
+		tx.KeyBuf = append(appendElementHash(b, elementHash(name)), name...)
+	}
 	return tx.KeyBuf
 }
 
@@ -167,10 +198,19 @@ func parseElementKey(rest []byte) (hash uint64, name []byte, ok bool) {
 //	| version | seq uvarint | value |
 //	| u8 = 1  |             |       |
 //	+---------+-------------+-------+
+//
+// The record of a long field has longVersion, and seq is the number of its name.
 const fieldVersion = 1
 
-func appendField(dst []byte, seq uint64, value []byte) []byte {
-	return append(binary.AppendUvarint(append(dst, fieldVersion), seq), value...)
+// longVersion is the version of the record of an element with a long name.
+const longVersion = 2
+
+func appendField(dst, field []byte, seq uint64, value []byte) []byte {
+	version := byte(fieldVersion)
+	if isLong(field) {
+		version = longVersion
+	}
+	return append(binary.AppendUvarint(append(dst, version), seq), value...)
 }
 
 // decodeField returns the number and the value in the record of a field. value shares
@@ -179,7 +219,7 @@ func decodeField(record []byte) (seq uint64, value []byte, err error) {
 	r := keyspace.NewReader(record)
 	version := r.U8()
 	seq = r.Uvarint()
-	if r.Bad || version != fieldVersion {
+	if r.Bad || version != fieldVersion && version != longVersion {
 		return 0, nil, fmt.Errorf("stream: the record of a field cannot be decoded: %x", record[:min(len(record), 16)])
 	}
 	return seq, r.Rest, nil
@@ -204,7 +244,8 @@ func decodeField(record []byte) (seq uint64, value []byte, err error) {
 //	| u8 = 1  | u64   |
 //	+---------+-------+
 //
-// with the same score. Only putMember and dropMember write these keys, so that they agree.
+// with the same score. The record of a long member has longVersion, and ends with the number of its name as a uvarint.
+// Its second key is that of a bucket (long.go). Only putMember and dropMember write these keys, so that they agree.
 const (
 	memberVersion = 1
 	scoreBytes    = 8
@@ -240,17 +281,47 @@ func appendScore(dst []byte, score float64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, memberVersion), sortable(score))
 }
 
-func decodeScore(record []byte) (float64, error) {
-	r := keyspace.NewReader(record)
-	version, n := r.U8(), r.U64()
-	score := scoreOf(n)
-	if !r.Done() || version != memberVersion || math.IsNaN(score) {
-		return 0, fmt.Errorf("stream: the record of a member cannot be decoded: %x", record)
-	}
-	return score, nil
+// appendLongScore appends the record of a long member.
+func appendLongScore(dst []byte, score float64, number uint64) []byte {
+	return binary.AppendUvarint(binary.BigEndian.AppendUint64(append(dst, longVersion), sortable(score)), number)
 }
 
-// scoreKey returns the key of a member of m in the order of scores. It is valid until the
+// decodeMember reads the record of a member. number is zero unless the member is long.
+func decodeMember(record []byte) (score float64, number uint64, err error) {
+	r := keyspace.NewReader(record)
+	version := r.U8()
+	score = scoreOf(r.U64())
+	if version == longVersion {
+		number = r.Uvarint()
+	}
+	if !r.Done() || version != memberVersion && number == 0 || math.IsNaN(score) {
+		return 0, 0, fmt.Errorf("stream: the record of a member cannot be decoded: %x", record)
+	}
+	return score, number, nil
+}
+
+func decodeScore(record []byte) (float64, error) {
+	score, _, err := decodeMember(record)
+	return score, err
+}
+
+// hasLongName reports whether the record of an element belongs to a long name.
+func hasLongName(record []byte) bool { return len(record) > 0 && record[0] == longVersion }
+
+// decodeNumber returns the number of the long name in the record of an element of a kind.
+func decodeNumber(kind byte, record []byte) (number uint64, err error) {
+	if kind == kindMember {
+		_, number, err = decodeMember(record)
+	} else {
+		number, _, err = decodeField(record)
+	}
+	if err == nil && (number == 0 || !hasLongName(record)) {
+		err = fmt.Errorf("stream: the record of a long name has no number: %x", record[:min(len(record), 16)])
+	}
+	return number, err
+}
+
+// scoreKey returns the key of a member of m that is not long, in the order of scores. It is valid until the
 // next key is built.
 func scoreKey(tx *keyspace.Tx, m *meta, score float64, member []byte) []byte {
 	tx.KeyBuf = appendScored(append(append(tx.KeyBuf[:0], m.Prefix...), kindScore), score, member)
@@ -272,19 +343,38 @@ func printKey(kind byte, at string, rest []byte) (text string, ok bool) {
 			return "", false
 		}
 		return fmt.Sprintf("score %s %v %q", at, scoreOf(binary.BigEndian.Uint64(rest)), rest[scoreBytes:]), true
+	case kindFieldChunk, kindMemberChunk:
+		number, index, ok := parseChunkKey(rest)
+		return fmt.Sprintf("name %s long=%d chunk=%d", at, number, index), ok
 	}
 	return "", false
 }
 
 // printRecord shows the record of an element.
-func printRecord(kind byte, _, value []byte) (string, error) {
-	switch kind {
-	case kindField:
+func printRecord(kind byte, rest, value []byte) (string, error) {
+	switch {
+	case kind == kindField && hasLongName(value):
+		seq, v, err := decodeField(value)
+		return fmt.Sprintf("long=%d %q", seq, v), err
+	case kind == kindField:
 		seq, v, err := decodeField(value)
 		return fmt.Sprintf("seq=%d %q", seq, v), err
-	case kindMember:
+	case kind == kindMember && hasLongName(value):
+		score, number, err := decodeMember(value)
+		return fmt.Sprintf("long=%d %v", number, score), err
+	case kind == kindMember:
 		score, err := decodeScore(value)
 		return fmt.Sprint(score), err
+	case kind == kindFieldChunk || kind == kindMemberChunk:
+		_, index, ok := parseChunkKey(rest)
+		if !ok {
+			return "", fmt.Errorf("stream: the key of a chunk has %d bytes", len(rest))
+		}
+		chunk, nameBytes, err := decodeChunk(value, index)
+		return fmt.Sprintf("of=%d %q", nameBytes, chunk), err
+	case len(rest) == bucketKeyBytes:
+		b, err := decodeBucket(value)
+		return fmt.Sprint("long=", b), err
 	}
 	if len(value) != 0 {
 		return "", fmt.Errorf("stream: the key of a score has a value")

@@ -19,6 +19,7 @@ func TestMetaBytes(t *testing.T) {
 	}{
 		{&Hash, &meta{Key: keyspace.Key{ExpireAtMS: 1 << 41, Length: 300}, added: 400, large: true}, "0303808080808080014d46ac02900301"},
 		{&Set, &meta{Key: keyspace.Key{Length: 3}, added: 4, integers: 2}, "0603004d4603040002"},
+		{&Set, &meta{Key: keyspace.Key{Length: 1}, added: 1, large: true, longBytes: 70_000}, "0604004d4601010100f0a204"},
 		{
 			&SortedSet, &meta{Key: keyspace.Key{Length: 2}, added: 3, least: least, greatest: greatest, loose: 5},
 			"0403004d460203000509400fffffffffffff6109c00400000000000062",
@@ -38,6 +39,21 @@ func TestScoreBytes(t *testing.T) {
 	checkBytes(t, 2.5, appendScore(nil, 2.5), "01c004000000000000", 0, decodeScore)
 }
 
+func TestLongScoreBytes(t *testing.T) {
+	checkBytes(t, 300, appendLongScore(nil, 2.5, 300), "02c004000000000000ac02", 0, func(b []byte) (uint64, error) { return decodeNumber(kindMember, b) })
+}
+
+func FuzzBucket(f *testing.F) {
+	f.Add([]byte{1, 7, 0xac, 2})
+	f.Fuzz(func(t *testing.T, record []byte) {
+		_, _, _ = decodeChunk(record, 1)
+		b, err := decodeBucket(record)
+		if again, _ := decodeBucket(b.append(nil)); err == nil && !slices.Equal(again, b) {
+			t.Errorf("%v is read back as %v", b, again)
+		}
+	})
+}
+
 // checkBytes checks that b, the encoding of v, is wantHex and decodes to v. It also checks that decode refuses each prefix of b,
 // one more byte, and a newer version at b[versionAt]. A change of the bytes needs a new version.
 func checkBytes[T any](t *testing.T, v T, b []byte, wantHex string, versionAt int, decode func([]byte) (T, error)) {
@@ -49,7 +65,7 @@ func checkBytes[T any](t *testing.T, v T, b []byte, wantHex string, versionAt in
 		t.Errorf("%x is read as %+v, %v; want %+v", b, got, err, v)
 	}
 	newer := slices.Clone(b)
-	newer[versionAt]++
+	newer[versionAt] += 2
 	damaged := [][]byte{newer, append(slices.Clone(b), 0)}
 	for n := range b {
 		damaged = append(damaged, b[:n])

@@ -26,9 +26,9 @@ var hset = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Sets fields of a hash, which is made if there is none.",
 		Complexity: "O(N) for N fields.",
-		Check:      checkHSet,
 	},
-	Work: keyspace.ElementsWork,
+	CheckAt: checkHSet,
+	Work:    keyspace.ElementsWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		n, refusal, err := setFields(tx, argv)
 		if err != nil || refusal != nil {
@@ -49,9 +49,9 @@ var hmset = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Sets fields of a hash and answers OK.",
 		Complexity: "O(N) for N fields.",
-		Check:      checkHSet,
 	},
-	Work: keyspace.ElementsWork,
+	CheckAt: checkHSet,
+	Work:    keyspace.ElementsWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		_, refusal, err := setFields(tx, argv)
 		if err != nil || refusal != nil {
@@ -61,16 +61,16 @@ var hmset = keyspace.Command{
 	},
 }
 
-func checkHSet(argv [][]byte) *resp.Value {
+func checkHSet(featureLevel uint8, argv [][]byte) *resp.Value {
 	if len(argv)%2 != 0 {
 		return command.WrongArity(strings.ToLower(string(argv[0])))
 	}
-	return checkFields(argv)
+	return checkFields(featureLevel, argv)
 }
 
 // setFields runs HSET and HMSET, and returns how many fields are new.
 func setFields(tx *keyspace.Tx, argv [][]byte) (added int64, refusal *resp.Value, err error) {
-	if refusal := checkHSet(argv); refusal != nil {
+	if refusal := checkHSet(tx.Level, argv); refusal != nil {
 		return 0, refusal, nil
 	}
 	m, refusal, err := lookupAhead(tx, argv[1], keyspace.TypeHash, argv[2:], 2)
@@ -120,14 +120,14 @@ var hsetnx = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Sets a field of a hash unless it is there.",
 		Complexity: "O(1)",
-		Check:      checkFields,
 	},
-	Work: keyspace.ValueWork,
-	Run:  runHSetNX,
+	CheckAt: checkFields,
+	Work:    keyspace.ValueWork,
+	Run:     runHSetNX,
 }
 
 func runHSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkFields(argv); refusal != nil {
+	if refusal := checkFields(tx.Level, argv); refusal != nil {
 		return *refusal, nil
 	}
 	m, refusal, err := lookup(tx, argv[1], keyspace.TypeHash)
@@ -155,10 +155,10 @@ var hincrby = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Adds to the whole number in a field of a hash.",
 		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseHIncrBy(argv)
-			return refusal
-		},
+	},
+	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
+		_, refusal := parseHIncrBy(featureLevel, argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  runHIncrBy,
@@ -166,15 +166,15 @@ var hincrby = keyspace.Command{
 
 var errHashInteger = resp.Err("ERR hash value is not an integer")
 
-func parseHIncrBy(argv [][]byte) (n int64, refusal *resp.Value) {
+func parseHIncrBy(featureLevel uint8, argv [][]byte) (n int64, refusal *resp.Value) {
 	if n, refusal = keyspace.ParseIncrement(argv[1:]); refusal != nil {
 		return 0, refusal
 	}
-	return n, checkElements(argv[2:3], 0, 1)
+	return n, checkElements(featureLevel, argv[2:3], 0, 1)
 }
 
 func runHIncrBy(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	n, refusal := parseHIncrBy(argv)
+	n, refusal := parseHIncrBy(tx.Level, argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -214,10 +214,10 @@ var hincrbyfloat = keyspace.Command{
 		Since:      "2.6.0", Group: "hash",
 		Summary:    "Adds to the decimal number in a field of a hash.",
 		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseIncrement(argv)
-			return refusal
-		},
+	},
+	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
+		_, refusal := parseIncrement(featureLevel, argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  runHIncrByFloat,
@@ -228,7 +228,7 @@ var (
 	errHashFloat = resp.Err("ERR hash value is not a float")
 )
 
-func parseIncrement(argv [][]byte) (*big.Float, *resp.Value) {
+func parseIncrement(featureLevel uint8, argv [][]byte) (*big.Float, *resp.Value) {
 	n, ok := cfloat.ParseLongDouble(argv[3])
 	switch {
 	case !ok:
@@ -236,11 +236,11 @@ func parseIncrement(argv [][]byte) (*big.Float, *resp.Value) {
 	case n.IsInf():
 		return nil, &errInfinite
 	}
-	return n, checkElements(argv[2:3], 0, 1)
+	return n, checkElements(featureLevel, argv[2:3], 0, 1)
 }
 
 func runHIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	n, refusal := parseIncrement(argv)
+	n, refusal := parseIncrement(tx.Level, argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -282,10 +282,10 @@ var hdel = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Removes fields from a hash.",
 		Complexity: "O(N) for N fields.",
-		Check:      checkNames,
 	},
-	Work: keyspace.ElementsWork,
-	Run:  runHDel,
+	CheckAt: checkNames,
+	Work:    keyspace.ElementsWork,
+	Run:     runHDel,
 }
 
 func runHDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -331,9 +331,9 @@ var hmget = keyspace.Command{
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Answers the values of several fields of a hash.",
 		Complexity: "O(N) for N fields.",
-		Check:      checkNames,
 	},
-	Run: aboutEach(keyspace.TypeHash, answerValue),
+	CheckAt: checkNames,
+	Run:     aboutEach(keyspace.TypeHash, answerValue),
 }
 
 // HEXISTS key field: whether the hash at key has a field.
@@ -483,7 +483,7 @@ func fieldValue(tx *keyspace.Tx, m *meta, field []byte) (value []byte, ok bool, 
 }
 
 func readField(tx *keyspace.Tx, m *meta, field []byte) (seq uint64, value []byte, ok bool, err error) {
-	if m == nil || len(field) > maxElementBytes {
+	if !m.mayHave(field) {
 		return 0, nil, false, nil
 	}
 	record, ok, err := elementRecord(tx, m, field)
@@ -492,7 +492,7 @@ func readField(tx *keyspace.Tx, m *meta, field []byte) (seq uint64, value []byte
 		seq, value, err = decodeField(record)
 	}
 	if err != nil {
-		return 0, nil, false, fmt.Errorf("read the field %q of %q: %w", field, m.Name, err)
+		return 0, nil, false, fmt.Errorf("read the field %.64q of %q: %w", field, m.Name, err)
 	}
 	return seq, value, ok, nil
 }
@@ -512,17 +512,16 @@ func putField(tx *keyspace.Tx, m *meta, field, value []byte) (added bool, err er
 	}
 	m.grew(max(len(field), len(value)))
 	tx.MarkDirty(&m.Key)
-	tx.ValueBuf = appendField(tx.ValueBuf[:0], seq, value)
-	if err := putElement(tx, m, field, tx.ValueBuf); err != nil {
-		return false, fmt.Errorf("put the field %q of %q: %w", field, m.Name, err)
+	if err := writeField(tx, m, field, seq, value, !ok); err != nil {
+		return false, fmt.Errorf("put the field %.64q of %q: %w", field, m.Name, err)
 	}
 	return !ok, nil
 }
 
 // checkFields refuses pairs of fields and values that are too many or too large.
-func checkFields(argv [][]byte) *resp.Value {
+func checkFields(featureLevel uint8, argv [][]byte) *resp.Value {
 	args := argv[2:]
-	if refusal := checkElements(args, 0, 2); refusal != nil {
+	if refusal := checkElements(featureLevel, args, 0, 2); refusal != nil {
 		return refusal
 	}
 	for i := 1; i < len(args); i += 2 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/statetest"
 	"millrace/resp"
 )
@@ -137,12 +138,13 @@ func TestElementsBounds(t *testing.T) {
 	r.Check(t)
 }
 
-// TestElementSizes stores elements of the greatest size, and has longer ones refused.
+// TestElementSizes stores elements of the greatest size at level 4, and has longer ones refused.
 func TestElementSizes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it is long, and runs in one goroutine")
 	}
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.LargeMembers - 1)
 	most, value := strings.Repeat("f", 1<<16-1), strings.Repeat("v", 4<<20)
 	const tooLong = "-ERR a field of a hash or a member of a sorted set has at most 65535 bytes"
 	for _, words := range [][]string{
@@ -252,6 +254,7 @@ func TestWalksOfAnExec(t *testing.T) {
 // TestRemoveLargeMembers removes more bytes than one step may. A step stops, and a script pays from its budget.
 func TestRemoveLargeMembers(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t)}
+	c.State.SetLevel(level.LargeMembers - 1)
 	for i := range 600 {
 		c.Run(statetest.Argv("ZADD", "z", fmt.Sprint(i), fmt.Sprint(i, strings.Repeat("x", 60_000))))
 	}

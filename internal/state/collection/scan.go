@@ -102,7 +102,7 @@ func scanElements(tx *keyspace.Tx, argv [][]byte, t keyspace.Type) (resp.Value, 
 // step, 0 at the end.
 func scanStep(tx *keyspace.Tx, m *meta, a *elementScan, r *keyspace.ArrayReply) (next uint64, refusal *resp.Value, err error) {
 	looked, last := int64(0), uint64(0)
-	err = eachElement(tx, m, uint64(a.From), func(hash uint64, name, record []byte) (bool, error) {
+	err = eachElement(tx, m, uint64(a.From), func(hash uint64, stored storedName, record []byte) (bool, error) {
 		// The elements of one hash are answered together: a cursor cannot tell them apart.
 		if (looked >= a.Count || r.Size >= keyspace.MaxScanWork) && hash != last {
 			next = hash
@@ -113,6 +113,13 @@ func scanStep(tx *keyspace.Tx, m *meta, a *elementScan, r *keyspace.ArrayReply) 
 			return false, nil
 		}
 		looked, last = looked+1, hash
+		name, err := stored.load(tx, m)
+		if err != nil {
+			return false, err
+		}
+		if isLong(name) { // it was read, even if the pattern rejects its first byte
+			r.Size += len(name)
+		}
 		return true, scanned(r, a, m, name, record)
 	})
 	return next, refusal, err

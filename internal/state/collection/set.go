@@ -31,10 +31,10 @@ var sadd = keyspace.Command{
 		Summary:    "Adds members to a set, and answers how many are new.",
 		Complexity: "O(N) for N members.",
 		History:    []string{"2.4.0 Takes any number of members."},
-		Check:      checkSetMembers,
 	},
-	Work: keyspace.ElementsWork,
-	Run:  runSAdd,
+	CheckAt: checkSetMembers,
+	Work:    keyspace.ElementsWork,
+	Run:     runSAdd,
 }
 
 func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -86,10 +86,10 @@ var srem = keyspace.Command{
 		Summary:    "Removes members from a set, and answers how many were there.",
 		Complexity: "O(N) for N members.",
 		History:    []string{"2.4.0 Takes any number of members."},
-		Check:      checkSetMembers,
 	},
-	Work: keyspace.ElementsWork,
-	Run:  runSRem,
+	CheckAt: checkSetMembers,
+	Work:    keyspace.ElementsWork,
+	Run:     runSRem,
 }
 
 func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -151,9 +151,9 @@ var smismember = keyspace.Command{
 		Since:      "6.2.0", Group: "set",
 		Summary:    "Tells for each of several members whether a set has it.",
 		Complexity: "O(N) for N members.",
-		Check:      checkSetMembers,
 	},
-	Run: aboutEach(keyspace.TypeSet, answerContains),
+	CheckAt: checkSetMembers,
+	Run:     aboutEach(keyspace.TypeSet, answerContains),
 }
 
 // SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see sortSet.
@@ -189,7 +189,7 @@ func runSMembers(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // compactIntegers is the greatest size of an intset. It is Redis's default.
 const compactIntegers = 512
 
-var errSetMemberTooLong = resp.Err(fmt.Sprintf("ERR a member of a set has at most %d bytes", maxElementBytes))
+var errSetMemberTooLong = resp.Err(fmt.Sprintf("ERR a member of a set has at most %d bytes", maxInlineBytes))
 
 // isIntset reports whether Redis would keep the value of m as an intset.
 func (m *meta) isIntset() bool {
@@ -205,8 +205,12 @@ func (m *meta) mostCompact() uint64 {
 }
 
 // checkSetMembers is checkNames for a command on a set.
-func checkSetMembers(argv [][]byte) *resp.Value {
-	refusal := checkNames(argv)
+func checkSetMembers(featureLevel uint8, argv [][]byte) *resp.Value {
+	return ofSet(checkNames(featureLevel, argv))
+}
+
+// ofSet returns a refusal, which may be nil, in the words for a set.
+func ofSet(refusal *resp.Value) *resp.Value {
 	if refusal == &errElementTooLong {
 		return &errSetMemberTooLong
 	}
@@ -232,9 +236,8 @@ func addToSet(tx *keyspace.Tx, m *meta, member []byte) error {
 	if len(member) > compactBytes || m.Length > m.mostCompact() {
 		m.large = true
 	}
-	tx.ValueBuf = appendField(tx.ValueBuf[:0], m.added, nil)
-	if err := putElement(tx, m, member, tx.ValueBuf); err != nil {
-		return fmt.Errorf("put the member %q of %q: %w", member, m.Name, err)
+	if err := writeField(tx, m, member, m.added, nil, true); err != nil {
+		return fmt.Errorf("put the member %.64q of %q: %w", member, m.Name, err)
 	}
 	return nil
 }

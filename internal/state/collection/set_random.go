@@ -50,11 +50,11 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	size := 0
 	refusal, err = chooseMembers(tx, m, uint64(max(count, 1)), generatorFor(tx, m), func(member []byte) bool {
 		popped, size = append(popped, resp.Bulk(bytes.Clone(member))), size+len(member)
-		return size <= maxStepBytes
+		return size <= stepBytes(tx)
 	})
 	switch {
-	case size > maxStepBytes:
-		refusal = largeRemoval(tx, m)
+	case size > stepBytes(tx):
+		refusal = largeRemoval(tx, m, stepBytes(tx))
 	case refusal != nil:
 		refusal = tx.Reworded(&errManyPopped, refusal)
 	}
@@ -221,8 +221,8 @@ func chooseMembers(tx *keyspace.Tx, m *meta, n uint64, random *splitMix, f func(
 		return inOrder(tx, m, func(member, _ []byte) (bool, error) { return f(member), nil })
 	}
 	window := min(m.Length, max(minSetWindow, setWindowFactor*min(n, keyspace.MaxElements), n))
-	choose := func(_ uint64, member, _ []byte) (bool, error) {
-		units := len(member) / keyspace.ReadUnit
+	choose := func(_ uint64, stored storedName, _ []byte) (bool, error) {
+		units := len(stored.inline) / keyspace.ReadUnit
 		if window%passedUnit == 0 {
 			units++
 		}
@@ -231,16 +231,18 @@ func chooseMembers(tx *keyspace.Tx, m *meta, n uint64, random *splitMix, f func(
 		}
 		chosen := random.below(window) < n
 		window--
-		switch {
-		case !chosen:
-		case !tx.Walk():
+		if !chosen {
+			return true, nil
+		}
+		if !tx.Walk() {
 			refusal, n = longWalk(tx, m), 0
-		case f(member):
-			n--
-		default:
+			return false, nil
+		}
+		member, err := stored.load(tx, m)
+		if n--; err != nil || !f(member) {
 			n = 0
 		}
-		return n > 0, nil
+		return n > 0, err
 	}
 	err = eachElement(tx, m, random.next()&keyspace.HashMask, choose)
 	if err == nil && n > 0 { // the window goes on at the start

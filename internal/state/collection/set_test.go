@@ -126,7 +126,6 @@ func TestLargeSet(t *testing.T) {
 		"SPOP s 10001":                       "-ERR SPOP takes at most 10000 members of a set at a time",
 		"SPOP s 20000":                       "-ERR SPOP takes at most 10000 members of a set at a time",
 		"SRANDMEMBER s -9223372036854775807": "-ERR the reply would take more than 128 MiB",
-		"SADD s a " + long:                   "-ERR a member of a set has at most 65535 bytes",
 		"SISMEMBER s " + long:                ":0",
 	} {
 		if got := r.Show(line); !strings.HasPrefix(got, want) {

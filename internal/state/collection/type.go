@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -45,10 +46,18 @@ var SortedSet = dataType(keyspace.DataType{
 // dataType completes t with the parts that all three types share. holds reports whether a payload of RESTORE is of this type.
 func dataType(t keyspace.DataType, holds func(v *rdb.Value) bool) keyspace.DataType {
 	t.MeteredKinds, t.PrintKey, t.PrintRecord = t.Kinds, printKey, printRecord
-	t.Decode = func(_ byte, b []byte) (*keyspace.Key, bool) { return decodeMeta(t.Number, b) }
+	t.Kinds += string(chunkKind(t.Number)) // not metered: no read crosses the chunks of a removed name
+	t.Knows = func(version byte) bool { return version == keyspace.MetaVersion || version == longMetaVersion }
+	t.Decode = func(version byte, b []byte) (*keyspace.Key, bool) { return decodeMeta(t.Number, version, b) }
+	for _, c := range t.Commands {
+		if c.CheckAt != nil {
+			c.Check = func(argv [][]byte) *resp.Value { return c.CheckAt(level.LargeMembers, argv) }
+		}
+	}
 	t.Restorer = &keyspace.Restorer{
 		Holds: holds,
-		Check: checkRestored,
+		Check: func(v *rdb.Value, _ int) *resp.Value { return checkRestored(level.LargeMembers, v) },
+		Admit: admitRestored,
 		Create: func(tx *keyspace.Tx, key []byte, v *rdb.Value, expireAtMS int64) error {
 			return restore(tx, key, t.Number, v, expireAtMS)
 		},
@@ -77,14 +86,21 @@ func lookup(tx *keyspace.Tx, key []byte, t keyspace.Type) (*meta, *resp.Value, e
 }
 
 func (m *meta) RecordCount() uint64 {
+	n := 1 + m.Length + m.longBytes/maxInlineBytes
 	if m.Type == keyspace.TypeZSet {
-		return 1 + 2*m.Length
+		n += m.Length
 	}
-	return 1 + m.Length
+	return n
 }
 
 func (m *meta) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
 	w := keyspace.RecordWalk{Tx: tx, Visit: f}
+	if m.longBytes > 0 {
+		lo := append(slices.Clip(m.Prefix), chunkKind(m.Type))
+		if err := w.Span(lo, keyspace.After(lo)); err != nil {
+			return err
+		}
+	}
 	return m.elementRecords(w.Span)
 }
 
@@ -114,7 +130,7 @@ func (m *meta) Encoding(*keyspace.Tx) (string, error) {
 	return "hashtable", nil
 }
 
-// elementRecords calls span for the keys of all elements of m.
+// elementRecords calls span for the keys of all elements of m, without the chunks of long names.
 func (m *meta) elementRecords(span func(lo, hi []byte) error) error {
 	lo := append(slices.Clip(m.Prefix), m.elementKind())
 	if err := span(lo, keyspace.After(lo)); err != nil || m.Type != keyspace.TypeZSet {
@@ -135,5 +151,5 @@ func (m *meta) Size(tx *keyspace.Tx, n int64) (size uint64, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("sample %q: %w", m.Name, err)
 	}
-	return size, nil
+	return size + m.longBytes, nil
 }

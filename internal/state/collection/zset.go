@@ -30,10 +30,10 @@ var zadd = keyspace.Command{
 		Since:      "1.2.0", Group: "sorted-set",
 		Summary:    "Adds members with scores, or gives members that are there a new score.",
 		Complexity: "O(log N) for each member, with N members in the set.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZAdd(argv, false)
-			return refusal
-		},
+	},
+	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
+		_, refusal := parseZAdd(featureLevel, argv, false)
+		return refusal
 	},
 	Work: keyspace.ElementsWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZAdd(tx, argv, false) },
@@ -50,10 +50,10 @@ var zincrby = keyspace.Command{
 		Since:      "1.2.0", Group: "sorted-set",
 		Summary:    "Adds a number to one member's score, and answers the sum.",
 		Complexity: "O(log N) with N members in the set.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseZAdd(argv, true)
-			return refusal
-		},
+	},
+	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
+		_, refusal := parseZAdd(featureLevel, argv, true)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZAdd(tx, argv, true) },
@@ -97,7 +97,7 @@ func (a *zaddArgs) option(arg []byte) bool {
 
 // parseZAdd reads ZADD, or ZINCRBY, which Redis takes for a ZADD with INCR. It refuses in the
 // order of zaddGenericCommand in redis src/t_zset.c.
-func parseZAdd(argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
+func parseZAdd(featureLevel uint8, argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
 	a.incr = incr
 	args := argv[2:]
 	for len(args) > 0 && a.option(args[0]) {
@@ -121,11 +121,11 @@ func parseZAdd(argv [][]byte, incr bool) (a zaddArgs, refusal *resp.Value) {
 		a.scores = append(a.scores, score)
 		a.members = append(a.members, args[i+1])
 	}
-	return a, checkElements(args, 1, 2)
+	return a, checkElements(featureLevel, args, 1, 2)
 }
 
 func runZAdd(tx *keyspace.Tx, argv [][]byte, incr bool) (resp.Value, error) {
-	a, refusal := parseZAdd(argv, incr)
+	a, refusal := parseZAdd(tx.Level, argv, incr)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -257,9 +257,9 @@ var zmscore = keyspace.Command{
 		Since:      "6.2.0", Group: "sorted-set",
 		Summary:    "Answers the scores of several members of a sorted set.",
 		Complexity: "O(N) for N members.",
-		Check:      checkNames,
 	},
-	Run: runZMScore,
+	CheckAt: checkNames,
+	Run:     runZMScore,
 }
 
 func answerScore(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error) {
@@ -306,7 +306,7 @@ func sortMembers(all []element) error {
 
 // memberScore returns the score of a member of m, and whether it is there. m may be nil.
 func memberScore(tx *keyspace.Tx, m *meta, member []byte) (score float64, ok bool, err error) {
-	if m == nil || m.Length == 0 || len(member) > maxElementBytes {
+	if !m.mayHave(member) || m.Length == 0 {
 		return 0, false, nil
 	}
 	record, ok, err := elementRecord(tx, m, member)
@@ -314,7 +314,7 @@ func memberScore(tx *keyspace.Tx, m *meta, member []byte) (score float64, ok boo
 		score, err = decodeScore(record)
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("read the member %q of %q: %w", member, m.Name, err)
+		return 0, false, fmt.Errorf("read the member %.64q of %q: %w", member, m.Name, err)
 	}
 	return score, ok, nil
 }
@@ -322,9 +322,6 @@ func memberScore(tx *keyspace.Tx, m *meta, member []byte) (score float64, ok boo
 // putMember gives a member of m a score. was is its score so far if it is there.
 func putMember(tx *keyspace.Tx, m *meta, member []byte, score float64, was float64, there bool) error {
 	if there {
-		if err := tx.Batch.Delete(scoreKey(tx, m, was, member)); err != nil {
-			return fmt.Errorf("delete the score of %q of %q: %w", member, m.Name, err)
-		}
 		m.loose++
 	} else {
 		m.added++
@@ -334,25 +331,62 @@ func putMember(tx *keyspace.Tx, m *meta, member []byte, score float64, was float
 	m.grew(len(member))
 	m.widen(score, member)
 	tx.MarkDirty(&m.Key)
-	tx.ValueBuf = appendScore(tx.ValueBuf[:0], score)
-	if err := putElement(tx, m, member, tx.ValueBuf); err != nil {
-		return fmt.Errorf("put the member %q of %q: %w", member, m.Name, err)
+	write := writeMember
+	if isLong(member) {
+		write = writeLongMember
 	}
-	if err := tx.Batch.Set(scoreKey(tx, m, score, member), nil); err != nil {
-		return fmt.Errorf("put the score of %q of %q: %w", member, m.Name, err)
+	if err := write(tx, m, member, score, was, there); err != nil {
+		return fmt.Errorf("put the member %.64q of %q: %w", member, m.Name, err)
 	}
 	return nil
 }
 
+// writeMember writes the records for putMember.
+func writeMember(tx *keyspace.Tx, m *meta, member []byte, score, was float64, there bool) (err error) {
+	if there {
+		err = tx.Batch.Delete(scoreKey(tx, m, was, member))
+	}
+	tx.ValueBuf = appendScore(tx.ValueBuf[:0], score)
+	return keyspace.FirstError(err, putElement(tx, m, member, tx.ValueBuf), tx.Batch.Set(scoreKey(tx, m, score, member), nil))
+}
+
+// writeLongMember is writeMember for a long member. A new score leaves its chunks as they are.
+func writeLongMember(tx *keyspace.Tx, m *meta, member []byte, score, was float64, there bool) (err error) {
+	number := m.added
+	if !there {
+		err = putName(tx, m, number, member)
+	} else if number, err = longNumber(tx, m, member); err == nil {
+		err = leaveBucket(tx, m, was, member, number)
+	}
+	if err != nil {
+		return err
+	}
+	tx.ValueBuf = appendLongScore(tx.ValueBuf[:0], score, number)
+	return keyspace.FirstError(putElement(tx, m, member, tx.ValueBuf), joinBucket(tx, m, score, member, number))
+}
+
 // dropMember removes a member of m.
-func dropMember(tx *keyspace.Tx, m *meta, member []byte, score float64) error {
+func dropMember(tx *keyspace.Tx, m *meta, member []byte, score float64) (err error) {
 	m.Length--
 	m.loose++
 	tx.MarkDirty(&m.Key)
-	if err := keyspace.FirstError(deleteElement(tx, m, member), tx.Batch.Delete(scoreKey(tx, m, score, member))); err != nil {
-		return fmt.Errorf("delete the member %q of %q: %w", member, m.Name, err)
+	if isLong(member) {
+		err = deleteLongMember(tx, m, member, score)
+	} else {
+		err = keyspace.FirstError(deleteElement(tx, m, member), tx.Batch.Delete(scoreKey(tx, m, score, member)))
+	}
+	if err != nil {
+		return fmt.Errorf("delete the member %.64q of %q: %w", member, m.Name, err)
 	}
 	return nil
+}
+
+func deleteLongMember(tx *keyspace.Tx, m *meta, member []byte, score float64) error {
+	number, err := longNumber(tx, m, member)
+	if err != nil {
+		return err
+	}
+	return keyspace.FirstError(deleteElement(tx, m, member), dropName(tx, m, number, member), leaveBucket(tx, m, score, member, number))
 }
 
 // widen makes the bounds of m include a member that was just added.

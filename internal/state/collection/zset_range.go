@@ -272,15 +272,11 @@ func rangeByScore(tx *keyspace.Tx, m *meta, in scoreRange, a *zrangeArgs, r *mem
 	if a.offset < 0 || a.offset >= int64(m.Length) || a.limit == 0 {
 		return nil, nil
 	}
-	skip, left := a.offset, a.limit
-	return eachMember(tx, m, in, a.rev, func(score float64, member []byte) (bool, error) {
-		if skip > 0 {
-			skip--
-			return true, nil
-		}
+	left := a.limit
+	return eachPlace(tx, m, in, a.rev, namesAfter(tx, m, a.offset, func(score float64, member []byte) (bool, error) {
 		left--
 		return r.member(score, member) && left != 0, nil
-	})
+	}))
 }
 
 // A range of names is of use if all members have one score: then they are in the order of
@@ -371,12 +367,16 @@ func rangeByLex(tx *keyspace.Tx, m *meta, a *zrangeArgs, r *memberReply) (*resp.
 	if a.rev {
 		outside, inside = lex.upTo, lex.from
 	}
-	return eachMember(tx, m, in, a.rev, func(score float64, member []byte) (bool, error) {
-		if !begun && !outside(member) {
+	return eachPlace(tx, m, in, a.rev, func(score float64, stored storedName) (bool, error) {
+		if begun && skip > 0 { // Redis does not compare the members that it skips, apart from the first one
+			skip--
 			return true, nil
 		}
-		// Redis does not compare the members that it skips, apart from the first one.
-		if (!begun || skip == 0) && !inside(member) {
+		member, err := stored.load(tx, m)
+		if err != nil || !begun && !outside(member) {
+			return true, err
+		}
+		if !inside(member) {
 			return false, nil
 		}
 		begun = true
@@ -431,7 +431,7 @@ func runZCount(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Int(int64(m.Length)), nil
 	}
 	n := int64(0)
-	refusal, err = eachMember(tx, m, r, false, func(float64, []byte) (bool, error) {
+	refusal, err = eachPlace(tx, m, r, false, func(float64, storedName) (bool, error) {
 		n++
 		return true, nil
 	})
@@ -532,7 +532,7 @@ func rank(tx *keyspace.Tx, m *meta, score float64, member []byte) (rank int64, r
 // countUpTo counts the members of m in a range; done is false if they are more than most.
 func countUpTo(tx *keyspace.Tx, m *meta, r scoreRange, most int64) (n int64, done bool, refusal *resp.Value, err error) {
 	done = true
-	refusal, err = eachMember(tx, m, r, false, func(float64, []byte) (bool, error) {
+	refusal, err = eachPlace(tx, m, r, false, func(float64, storedName) (bool, error) {
 		n++
 		done = n <= most
 		return done, nil
@@ -545,6 +545,13 @@ func countUpTo(tx *keyspace.Tx, m *meta, r scoreRange, most int64) (n int64, don
 func (m *meta) scoreBounds(lo, hi []byte) (from, to []byte) {
 	prefix := append(slices.Clip(m.Prefix), kindScore)
 	n := len(prefix)
+	// An end that is longer than any inline member falls into a bucket, if there is one. The keys include that bucket.
+	if len(lo) >= bucketKeyBytes {
+		lo = bucketOf(lo)
+	}
+	if len(hi) >= bucketKeyBytes {
+		hi = append(bucketOf(hi), 0)
+	}
 	if bytes.Compare(lo, m.least) < 0 {
 		lo = m.least
 	}
@@ -604,9 +611,35 @@ var (
 // eachMember calls f for the members of m in a range, in order or in reverse, until f
 // returns false or an error. member is valid during the call only. There is a refusal if a
 // record would walk over too many.
-func eachMember(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f func(score float64, member []byte) (bool, error)) (refusal *resp.Value, err error) {
+func eachMember(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f memberFunc) (refusal *resp.Value, err error) {
+	return eachPlace(tx, m, r, reverse, namesAfter(tx, m, 0, f))
+}
+
+// A memberFunc takes a member of a walk, and reports whether the walk goes on. A placeFunc takes one whose name may be unread.
+type (
+	memberFunc = func(score float64, member []byte) (bool, error)
+	placeFunc  = func(score float64, member storedName) (bool, error)
+)
+
+// namesAfter returns a function that skips so many members of m, and passes the others to f.
+func namesAfter(tx *keyspace.Tx, m *meta, skip int64, f memberFunc) placeFunc {
+	return func(score float64, stored storedName) (bool, error) {
+		if skip > 0 {
+			skip--
+			return true, nil
+		}
+		member, err := stored.load(tx, m)
+		if err != nil {
+			return false, err
+		}
+		return f(score, member)
+	}
+}
+
+// eachPlace is eachMember for a caller that does not need every name.
+func eachPlace(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f placeFunc) (refusal *resp.Value, err error) {
 	lo, hi := m.scoreBounds(r.lo, r.hi)
-	if bytes.Compare(lo, hi) >= 0 {
+	if bytes.Compare(lo, hi) >= 0 || r.hi != nil && bytes.Compare(r.lo, r.hi) >= 0 {
 		return nil, nil
 	}
 	it, err := tx.KV.Iter(lo, hi)
@@ -624,16 +657,26 @@ func eachMember(tx *keyspace.Tx, m *meta, r scoreRange, reverse bool, f func(sco
 	}
 	n := len(m.Prefix) + 1
 	for ok := first(); ok; ok = next() {
-		if !tx.Walk() {
-			return longWalk(tx, m), nil
-		}
 		rest := it.Key()[n:]
 		if len(rest) < scoreBytes {
 			return nil, fmt.Errorf("stream: %s is no key of a score", keyspace.PrintKey(it.Key(), printKey))
 		}
-		more, err := f(scoreOf(binary.BigEndian.Uint64(rest)), rest[scoreBytes:])
-		if err != nil || !more {
-			return nil, err
+		score, numbers := scoreOf(binary.BigEndian.Uint64(rest)), bucket{0} // one member that is not long
+		if len(rest) == bucketKeyBytes {
+			if numbers, err = bucketInRange(tx, m, rest, it.Value(), r); err != nil {
+				return nil, err
+			}
+		}
+		if reverse {
+			slices.Reverse(numbers)
+		}
+		for _, number := range numbers {
+			if !tx.Walk() {
+				return longWalk(tx, m), nil
+			}
+			if more, err := f(score, storedName{rest[scoreBytes:], number}); err != nil || !more {
+				return nil, err
+			}
 		}
 	}
 	return nil, nil
@@ -671,14 +714,10 @@ func eachRank(tx *keyspace.Tx, m *meta, from, to int64, f func(score float64, me
 		skip, backward = behind, true
 	}
 	left := to - from + 1
-	refusal, err = eachMember(tx, m, scoreRange{}, backward, func(score float64, member []byte) (bool, error) {
-		if skip > 0 {
-			skip--
-			return true, nil
-		}
+	refusal, err = eachPlace(tx, m, scoreRange{}, backward, namesAfter(tx, m, skip, func(score float64, member []byte) (bool, error) {
 		left--
 		more, err := f(score, member)
 		return more && left > 0, err
-	})
+	}))
 	return backward, refusal, err
 }

@@ -22,10 +22,10 @@ var zrem = keyspace.Command{
 		Since:      "1.2.0", Group: "sorted-set",
 		Summary:    "Takes members out, and answers how many were there.",
 		Complexity: "O(M log N) for M members of N.",
-		Check:      checkNames,
 	},
-	Work: keyspace.ElementsWork,
-	Run:  runZRem,
+	CheckAt: checkNames,
+	Work:    keyspace.ElementsWork,
+	Run:     runZRem,
 }
 
 func runZRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -120,7 +120,7 @@ type taken struct {
 // newTaken returns room for so many members of m; -1 is any number. In a script or an EXEC, only the budget bounds their bytes:
 // Laravel removes all due jobs at once, and each job is a member.
 func newTaken(tx *keyspace.Tx, m *meta, left int64) taken {
-	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: maxStepBytes}
+	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: stepBytes(tx)}
 	if tx.BudgetOnly() {
 		t.mostBytes = min((tx.Budget-tx.Spent)*keyspace.WriteUnit, tx.Memory.Left())
 	}
@@ -148,7 +148,7 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 		}
 	}
 	if t.bytes > t.mostBytes {
-		return largeRemoval(tx, m), nil
+		return largeRemoval(tx, m, stepBytes(tx)), nil
 	}
 	if len(t.members) == 0 {
 		return nil, nil

@@ -191,6 +191,9 @@ const MaxPattern = 4096
 // name of 64 KiB could take half a second otherwise.
 const maxMatchWork = 1 << 20
 
+// longMatchWork is the further work for each byte of a name beyond the first 64 KiB. It lets *id* search a job of any size.
+const longMatchWork = 4
+
 var (
 	// errMatchWork ends a command whose pattern takes more work than maxMatchWork; see RefuseHeavyPattern.
 	errMatchWork     = errors.New("stream: the pattern takes too much work")
@@ -208,7 +211,7 @@ func (tx *Tx) RefuseHeavyPattern(v resp.Value, err error) (resp.Value, error) {
 
 // Match is glob.MatchWithin, and takes units for the work. It ends when the budget does.
 func (tx *Tx) Match(pattern, s []byte) (ok bool, work int, err error) {
-	most, tooMuch := maxMatchWork, errMatchWork
+	most, tooMuch := maxMatchWork+longMatchWork*max(len(s)-64<<10, 0), errMatchWork
 	if left := tx.Budget - tx.Spent; left < most/matchUnit {
 		most, tooMuch = max(left, 0)*matchUnit, ErrOverspent
 	}

@@ -12,7 +12,7 @@ import (
 //
 // A call with w arguments on a stream with g groups makes at most Fixed + Word*w + WordGroup*w*g
 // operations, however much its keys hold. For example, an XACK of 100 IDs with {Fixed: 100, Word: 10}
-// makes 1,130 at most.
+// makes 1,130 at most. A field or a member of more than 64 KiB counts as an argument for each 64 KiB, and a comparison with it as one more.
 type Work struct {
 	Fixed     int
 	Word      int
@@ -49,7 +49,7 @@ const MaxElements = 10_000
 // command that reaches this number of deletions from an index makes the bound exact.
 const MaxLoose = 128
 
-// MaxStringBytes bounds a string, an element of a list and a value of a hash. A check of arguments needs no lower bound
+// MaxStringBytes bounds a string, an element of a list, a member, and a field or a value of a hash. A check of arguments needs no lower bound
 // below feature level 4, because a whole command is smaller there.
 const MaxStringBytes = limit.ValueBytes
 

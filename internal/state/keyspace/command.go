@@ -24,6 +24,9 @@ type Command struct {
 	// AtLevel3 returns argv with an unknown word in place of each option that feature level 4 has brought. Below that level, Check
 	// gets these words from a script, because the script may store the refusal. Nil for a command without such options.
 	AtLevel3 func(argv [][]byte) [][]byte
+	// CheckAt is Check by the rules of a feature level, for a command whose limits have changed. A script calls it in place of
+	// Check, which has the newest rules. Nil for most commands.
+	CheckAt func(featureLevel uint8, argv [][]byte) *resp.Value
 }
 
 // Always serves as Command.Destroys of a command that destroys all of its keys.

@@ -73,7 +73,7 @@ func TestEvalCommands(t *testing.T) {
 	three.Want(`return KEYS`, "2 a b", `["a", "b"]`)
 	three.Want(`redis.call('set', 'c', 1, 'px', 5); redis.call('del', 'a'); local all = redis.call('keys', '*'); table.sort(all); return all`, "0", `["b", "c"]`)
 	r.WantShown("GET {millrace-db-3}b", "2")
-	zero.Want(`local s = string.rep('x', 2^20) return redis.pcall('rpush', KEYS[1]`+strings.Repeat(", s", 17)+`)`, "1 k", "more than 17 MiB")
+	zero.Want(`local s = string.rep('x', 2^20) return redis.pcall('mset', KEYS[1]`+strings.Repeat(", s", 17)+`)`, "1 k", "more than 17 MiB")
 	three.Want(`return redis.pcall('get', string.rep('x', 65530))`, "0", fmt.Sprint("longer than a key may be: ", keyspace.MaxKeyLen))
 }
 

@@ -167,14 +167,30 @@ func namedBytes(c *keyspace.Command, argv [][]byte) (n int) {
 	return n
 }
 
+// refuseSize refuses a command of so many bytes, as for a client. But only the budget of memory bounds a command on elements,
+// which stores each by itself: Laravel moves 100 jobs with one RPUSH, however large they are.
+func (h *host) refuseSize(c *keyspace.Command, size int) *resp.Value {
+	most := limit.At(h.tx.Level).CommandBytes
+	onElements := c.Group == "list" || c.Group == "hash" || c.Group == "set" || c.Group == "sorted-set"
+	switch {
+	case size <= most:
+	case !onElements || h.tx.Level < level.LargeMembers:
+		return new(resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", most>>20)))
+	case size > h.tx.Memory.Left():
+		h.tx.Hold(size) // ends the call
+		return &errSpent
+	}
+	return nil
+}
+
 // prepare returns the arguments that the router would send to the shard, or its refusal.
 func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Value) {
 	size := 0
 	for _, arg := range argv {
 		size += len(arg)
 	}
-	if most := limit.At(h.tx.Level).CommandBytes; size > most { // as for the command of a client
-		return nil, new(resp.Err(fmt.Sprintf("ERR The command has more than %d MiB", most>>20)))
+	if refusal := h.refuseSize(c, size); refusal != nil {
+		return nil, refusal
 	}
 	argv = h.tx.DB.Qualify(&c.Command, argv)
 	for _, i := range c.KeyIndexes(argv) {
@@ -189,15 +205,22 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 		if !h.tx.Spend(checkCost(c, argv)) {
 			return nil, &errSpent
 		}
-		checked := argv
-		if c.AtLevel3 != nil && h.tx.Level < level.Four {
-			checked = c.AtLevel3(argv)
-		}
-		if e := c.Check(checked); e != nil && e.IsErr() {
+		if e := checkAt(h.tx.Level, c, argv); e != nil && e.IsErr() {
 			return nil, e
 		}
 	}
 	return c.Resolved(argv), nil
+}
+
+// checkAt runs the Check of a command by the rules of a feature level.
+func checkAt(featureLevel uint8, c *keyspace.Command, argv [][]byte) *resp.Value {
+	switch {
+	case c.CheckAt != nil:
+		return c.CheckAt(featureLevel, argv)
+	case c.AtLevel3 != nil && featureLevel < level.Four:
+		return c.Check(c.AtLevel3(argv))
+	}
+	return c.Check(argv)
 }
 
 // checkCost returns the units for the filter that the Check of a command compiles.
