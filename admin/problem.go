@@ -135,6 +135,8 @@ var (
 		"run millrace cluster upgrade finalize once you do not want to go back")
 	SlotHot = kind("slot-hot", Notice, "One stream, one {tag} or one numbered database keeps a shard busy, so that a split would not help.",
 		"millrace hotkeys names the busiest keys; use several streams or a partitioned one, or move queues to other databases")
+	DatabaseShared = kind("database-shared", Notice, "Some clients write to a database by its number, and others through --default-db, as those with the URL /0 do. They share their keys, so one application's FLUSHDB deletes the jobs of the other.",
+		"give --default-db a number that no application selects, such as 15, once the queues have drained; restarting the nodes ends this report")
 	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas.",
 		"start it, or remove it with millrace node forget")
 	NodeDrained = kind("node-drained", Notice, "An operator has drained a node.",

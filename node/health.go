@@ -40,6 +40,7 @@ type health struct {
 	backups  *backups
 	tier     *tierOperator
 	listings *listings
+	reaches  *reaches
 	catchUp  catchUp
 }
 

@@ -63,6 +63,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 	s.gauge("draining", boolGauge(x.members.draining.Load() || x.members.drained()), "1 while the node stops or is drained.")
 	var problems admin.Problems
 	x.health.ownProblems(false, &problems)
+	problems = append(problems, sharedDatabases(x.health.reaches.own())...)
 	x.health.mapProblems(x.members.maps.Table(), x.health.nodeStatuses(x.members.maps.Table(), nil), &problems)
 	// A code that has an alert of its own has a series also while all is well.
 	counts := map[string]float64{admin.NotReady.Code: 0, admin.NoLeader.Code: 0, admin.TierUnreachable.Code: 0, admin.TierLost.Code: 0,

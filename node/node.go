@@ -350,7 +350,8 @@ func (n *Node) startRouter() (err error) {
 		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
 		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Probe: n.shards.delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
-		Tiered: n.tier != nil,
+		Tiered:  n.tier != nil,
+		FlushDB: func() bool { return n.members.maps.Table().Map().Settings.FlushDB },
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
 			return n.services.commands.run(ctx, "MILLRACE", argv)
 		},

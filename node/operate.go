@@ -125,6 +125,7 @@ func (s *services) parts() subcommands {
 		"tier":         {max: 1, run: s.tier.part},
 		"dropped":      {min: 1, max: 1, run: s.tier.droppedPart},
 		"clients":      {max: limit.ClientListWords, run: clientsPart(s.exporter.router)},
+		"reach":        {run: s.health.reaches.part},
 		"review":       {min: 2, max: 1 + placement.MaxUsers, run: reviewPart(s.exporter.router)},
 		"pubsub":       {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 

@@ -36,6 +36,7 @@ type Cluster struct {
 // clusterReport is Cluster with the settings that have no exported Go name.
 type clusterReport struct {
 	Cluster
+	FlushDB        bool   `json:"flushdb"`
 	LeaderLocality string `json:"leader_locality,omitempty"`
 	// LeaderAway names a shard whose leader cannot come to the LeaderLocality now. It is no part of WaitsFor, because other
 	// changes must not wait for a place that is down.
@@ -80,7 +81,7 @@ func (o *operator) cluster(ctx context.Context) (*clusterReport, error) {
 	if m.ClusterID == "" {
 		return nil, errNoCluster
 	}
-	c := &clusterReport{LeaderLocality: locality.OfLeaders(m.Settings)}
+	c := &clusterReport{FlushDB: m.Settings.FlushDB, LeaderLocality: locality.OfLeaders(m.Settings)}
 	c.Cluster = Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
 	c.SnapshotRate, c.MovesPaused, c.Balance = m.Settings.SnapshotRate(), m.Settings.MovesPaused, m.Settings.Balance.String()
 	if m.HasTier() {

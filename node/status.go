@@ -23,7 +23,8 @@ func (h *health) status(ctx context.Context) admin.Status {
 	var logs logReports
 	var asking sync.WaitGroup
 	asking.Go(func() { logs = h.logs.reports(ctx, t) })
-	var oldFigures admin.Problems
+	var oldFigures, shared admin.Problems
+	asking.Go(func() { shared = h.reaches.problems(ctx) })
 	asking.Go(func() { oldFigures = h.listings.otherProblems(ctx) })
 	st.Shards = h.shards.shardStatuses(ctx, t)
 	asking.Wait()
@@ -38,7 +39,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	if unled == "" { // otherwise that is the cause
 		slices.Concat(logs, h.logs.own()).unconfirmed(&problems)
 	}
-	problems = append(problems, oldFigures...)
+	problems = append(append(problems, oldFigures...), shared...)
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })

@@ -24,6 +24,8 @@ import (
 //	+----------------+---+-----------------------------------+------------+---+----------------+
 //	| from level 2 on: auto-split | snapshot rate in MiB | moves paused 0/1 | balance |
 //	+-----------------------------+----------------------+------------------+---------+
+//	| from level 5 on: flushdb 0/1 |
+//	+------------------------------+---------------------------------------+
 //	| from level 3 on, only if Map.HasTier or more follows: see appendTier |
 //	+----------------------------------------------------------------------+
 //	| from level 4 on, only if it is set: leader-locality text |
@@ -105,6 +107,9 @@ func (m *Map) Append(dst []byte) []byte {
 		dst = append(dst, byte(m.Settings.AutoSplit))
 		dst = wire.AppendBool(binary.AppendUvarint(dst, uint64(m.Settings.SnapshotMiB)), m.Settings.MovesPaused)
 		dst = append(dst, byte(m.Settings.Balance))
+	}
+	if m.Level >= level.FlushSetting {
+		dst = wire.AppendBool(dst, m.Settings.FlushDB)
 	}
 	home := m.Settings.home()
 	if m.HasTier() || home != "" {
@@ -252,6 +257,7 @@ func (d *decoder) readMap() *Map {
 		m.Settings.MovesPaused = d.number("moves paused", 1) == 1
 		m.Settings.Balance = Balance(d.byte("balance"))
 	}
+	m.Settings.FlushDB = m.Level >= level.FlushSetting && d.number("flushdb", 1) == 1
 	return m
 }
 

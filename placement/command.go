@@ -79,7 +79,7 @@ func lookup(argv [][]byte) (*command, error) {
 	case "LEVEL.AUTO":
 		return &command{name, "LEVEL.AUTO 0|1", 2, withMap(levelAuto)}, nil
 	case "SETTINGS.SET":
-		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace|leader-locality value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
+		return &command{name, "SETTINGS.SET replicas|balance|auto-split|snapshot-rate|moves|flushdb|tier-grace|leader-locality value fewer-replicas (0 or 1)", 4, withMap(settingsSet)}, nil
 	case "TIER.MARKER":
 		return &command{name, "TIER.MARKER marker", 2, withMap(tierMarker)}, nil
 	case "TIER.ADOPT":
@@ -165,6 +165,7 @@ func createCluster(m *Map, args []string) (*Map, error) {
 		return refuse("%v", err)
 	}
 	m.Level, m.Release = node.Levels.Max, node.Release
+	m.Settings.FlushDB = m.Level >= level.FlushSetting
 	if m.Level < level.Operations {
 		node.Locality = ""
 	}

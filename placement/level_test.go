@@ -77,3 +77,33 @@ func TestOldVersionHalts(t *testing.T) {
 		t.Errorf("a map of level 2: %v", err)
 	}
 }
+
+// FLUSHDB is allowed in a cluster that is created at its level. An upgrade to that level does not allow it.
+func TestFlushDBSetting(t *testing.T) {
+	for _, created := range []int{level.Four, level.FlushSetting} {
+		m := newMeta()
+		m.must(t, slices.Concat([]string{"FOUND", clusterID, "1", "1", "1"}, joinArgs("a", 2, created)[2:])...)
+		want := func(on bool) {
+			t.Helper()
+			if stored, err := DecodeMap(m.Map().Append(nil)); err != nil || stored.Settings.FlushDB != on {
+				t.Fatalf("created at level %d: %+v, %v; want flushdb %t", created, stored, err, on)
+			}
+		}
+		if created == level.Four {
+			if v, _ := m.apply("SETTINGS.SET", "flushdb", "on", "0"); !strings.Contains(string(v.Str), "needs feature level 5") {
+				t.Errorf("at level 4: %s", v.Str)
+			}
+			want(false)
+			m.must(t, joinArgs("a", 2, level.FlushSetting)...)
+			m.must(t, "LEVEL.SET", fmt.Sprint(level.FlushSetting), "1.1")
+		}
+		want(created == level.FlushSetting)
+		for _, typed := range []string{"yes", "no", "on"} {
+			m.must(t, "SETTINGS.SET", "flushdb", PlainSetting("flushdb", typed), "0")
+			want(typed != "no")
+		}
+		if v, _ := m.apply("SETTINGS.SET", "flushdb", "maybe", "0"); !v.IsErr() {
+			t.Errorf("flushdb maybe: %v", v)
+		}
+	}
+}

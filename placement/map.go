@@ -322,6 +322,9 @@ func (m *Map) Check() error {
 	if err := m.Settings.check(); err != nil {
 		return err
 	}
+	if m.Settings.FlushDB && m.Level < level.FlushSetting {
+		return fmt.Errorf("flushdb at level %d", m.Level)
+	}
 	if len(m.Nodes) == 0 || len(m.Nodes) > MaxNodes {
 		return fmt.Errorf("%d nodes; a map has 1 to %d", len(m.Nodes), MaxNodes)
 	}

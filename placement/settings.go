@@ -29,6 +29,9 @@ type Settings struct {
 	Balance Balance
 	// TierGraceMS is the setting tier-grace; 0 is the default. See TierGrace.
 	TierGraceMS int64
+	// FlushDB says that clients may use FLUSHDB in the databases 1 to 15 on every node. It is on in a new cluster. An upgrade
+	// leaves it off, because the operator of an older cluster may rely on the refusal.
+	FlushDB bool
 
 	leaderLocality
 }
@@ -115,7 +118,7 @@ func PlainSetting(name, value string) string {
 }
 
 // switchSettings holds the settings that can be switched on and off, with their words for that.
-var switchSettings = map[string]struct{ on, off string }{"auto-split": {"on", "off"}, "balance": {"load", "off"}, "moves": {"on", "paused"}}
+var switchSettings = map[string]struct{ on, off string }{"auto-split": {"on", "off"}, "balance": {"load", "off"}, "moves": {"on", "paused"}, "flushdb": {"on", "off"}}
 
 // settingsSet changes a setting of the cluster.
 func settingsSet(m *Map, args []string) (*Map, error) {
@@ -151,8 +154,16 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 			return refuse("%.40q is neither on nor paused", args[1])
 		}
 		s.MovesPaused = value == "paused"
+	case "flushdb":
+		if m.Level < level.FlushSetting {
+			return refuse("flushdb needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", level.FlushSetting, m.Level)
+		}
+		if value != "on" && value != "off" {
+			return refuse("%.40q is neither on nor off", args[1])
+		}
+		s.FlushDB = value == "on"
 	default:
-		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves, leader-locality for regions, and tier-grace for tiered storage", args[0])
+		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate, moves and flushdb, leader-locality for regions, and tier-grace for tiered storage", args[0])
 	}
 	if s != m.Settings {
 		m = m.next()

@@ -90,21 +90,25 @@ func runFlush(c *conn, q *request, argv [][]byte) {
 	}
 }
 
-// refuseFlush returns the refusal of a FLUSHALL or FLUSHDB, or "".
+// refuseFlush returns the refusal of a FLUSHALL or FLUSHDB, or "". db is 0 for a FLUSHALL; see request.qualify.
 func (r *Router) refuseFlush(db database.Number, cmd *command.Command, argv [][]byte) string {
 	if len(argv) > 2 || len(argv) == 2 && !command.IsWord(argv[1], "ASYNC") && !command.IsWord(argv[1], "SYNC") {
 		return textSyntax
 	}
-	if r.flush {
+	switch {
+	case r.flush, db != 0 && r.flushDB != nil && r.flushDB():
 		return ""
+	case db == 0:
+		return "ERR " + strings.ToUpper(cmd.Name) + " is not allowed: it removes all data of the cluster. " +
+			"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration"
+	case r.level != nil && r.level() < level.FlushSetting:
+		return textNoFlushDB + "finalize the upgrade and run millrace cluster set flushdb on, or start the nodes with --enable-flush"
 	}
-	whole := "cluster"
-	if db != 0 {
-		whole = "database"
-	}
-	return "ERR " + strings.ToUpper(cmd.Name) + " is not allowed: it removes all data of the " + whole + ". " +
-		"A node that is to allow it is started with --enable-flush, or with enable-flush in its configuration"
+	return textNoFlushDB + "run millrace cluster set flushdb on, or start the nodes with --enable-flush"
 }
+
+// textNoFlushDB begins the refusal of a FLUSHDB in a numbered database.
+const textNoFlushDB = "ERR FLUSHDB is not allowed: it removes all data of the database. To allow it, "
 
 // runScan runs a SCAN over the shards that the connection sees.
 func runScan(c *conn, q *request, argv [][]byte) {

@@ -55,6 +55,8 @@ type Config struct {
 	ResetStats func()
 	// EnableFlush allows FLUSHALL and FLUSHDB.
 	EnableFlush bool
+	// FlushDB reports whether the cluster allows FLUSHDB in the databases 1 to 15, even without EnableFlush. Default: it does not.
+	FlushDB func() bool
 	// Debug runs DEBUG, given the words after the first. It may take long, but must end
 	// with ctx. If it is nil, DEBUG is refused.
 	Debug func(ctx context.Context, argv [][]byte) resp.Value

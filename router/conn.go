@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 
@@ -26,8 +27,9 @@ type conn struct {
 	routes  *rerouter     // keeps the order while the layouts of partitioned streams change
 	in      *reader
 	out     *writer
-	blocked *blockedRead // the one that has yet to end; nil: none
-	stay    stay         // at one partition; only handlers use it
+	blocked *blockedRead   // the one that has yet to end; nil: none
+	arrival database.Reach // how it has come to its database; zero in database 0, and after its first write
+	stay    stay           // at one partition; only handlers use it
 }
 
 // newConn returns a connection. It needs no password if open is true.

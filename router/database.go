@@ -49,6 +49,7 @@ func runSelect(c *conn, q *request, argv [][]byte) {
 			return
 		}
 		c.use(q.db)
+		c.arrival = database.Reach{BySelect: q.db.AsSet()}
 		c.answer(q, resp.OK)
 	}
 }
@@ -65,7 +66,7 @@ func selectsAnother(cmd *command.Command, argv [][]byte, db database.Number) boo
 // use makes db the database of the connection.
 func (c *conn) use(db database.Number) {
 	c.session.update(func(s *session) { s.db = db })
-	c.scope.db = db
+	c.scope.db, c.arrival = db, database.Reach{ByDefault: db.AsSet()}
 }
 
 // firstDatabase returns the database of a new connection. The console is in database 0, from which it reaches all keys.

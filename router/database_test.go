@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -237,5 +238,27 @@ func TestReadableTestsTheDatabaseOfTheKey(t *testing.T) {
 				t.Errorf("with SELECT %d, a stream of database %d is readable: %t", allowed, db, got)
 			}
 		}
+	}
+}
+
+func TestDatabaseReachedBothWays(t *testing.T) {
+	var log strings.Builder
+	g := newRig(t, 1, func(cfg *Config) { cfg.DefaultDB, cfg.Logger = 1, slog.New(slog.NewTextHandler(&log, nil)) })
+	warnings := func() int { return strings.Count(log.String(), "share a database") }
+	g.dial().want("RPUSH celery job", ":1")
+	g.dialDatabase("2").want("SET k v", "+OK")
+	g.dialDatabase("0").want("SET k v", "+OK")
+	cache := g.dialDatabase("1")
+	cache.want("LLEN celery", ":1") // as an operator would
+	if got, want := g.r.Reach(), (database.Reach{ByDefault: 1 << 1, BySelect: 1 << 2}); got != want || warnings() != 0 {
+		t.Errorf("%+v, not %+v, with %d warnings", got, want, warnings())
+	}
+	cache.wantExec("[+OK]", "SET k v")
+	if shared := g.r.Reach().Shared(); shared != 1<<1 {
+		t.Errorf("shared are %v", shared.Numbers())
+	}
+	g.dialDatabase("1").want("SET k v", "+OK")
+	if warnings() != 1 {
+		t.Errorf("the log is %q", log.String())
 	}
 }

@@ -63,11 +63,13 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(textSelectInMulti))
 	case c.session.tx != nil && !runsInMulti[cmd.Name]:
 		c.session.lastCmd.Store(cmd)
+		c.noteWrite(cmd)
 		c.enqueue(q, argv)
 	case c.session.wasToBeCached(cmd):
 		c.refuseCached(q, argv)
 	default:
 		c.session.lastCmd.Store(cmd)
+		c.noteWrite(cmd)
 		c.awaitPause(cmd, argv)
 		if c.r.trace != nil {
 			q.span = c.r.trace(cmd, argv)

@@ -2,6 +2,7 @@ package router
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"millrace/call"
@@ -99,4 +100,23 @@ func TestFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
 	c.wantAll("SET k v => +OK", "FLUSHDB => -"+textLevelBehind, `GET k => "v"`)
 	one.want("DEL k", ":1")
 	c.wantAll("FLUSHDB => +OK", "GET k => nil")
+}
+
+// The cluster's setting allows FLUSHDB in a numbered database, and nothing else.
+func TestFlushDBSetting(t *testing.T) {
+	var on atomic.Bool
+	g := newRig(t, 2, func(cfg *Config) { cfg.FlushDB = on.Load })
+	zero, jobs, cache := g.dial(), g.dialDatabase("1"), g.dialDatabase("2")
+	for _, c := range []*client{zero, jobs, cache} {
+		c.want("SET k v", "+OK")
+	}
+	cache.wantAll("FLUSHDB => ~To allow it, run millrace cluster set flushdb on", "MULTI => +OK", "FLUSHDB => +QUEUED", "EXEC => ~set flushdb on", "DBSIZE => :1")
+	on.Store(true)
+	for _, flush := range []string{"FLUSHDB", "FLUSHDB ASYNC", "FLUSHDB SYNC"} {
+		cache.wantAll(flush+" => +OK", "DBSIZE => :0", "SET k v => +OK")
+	}
+	cache.wantExec("[+OK, :0]", "FLUSHDB", "DBSIZE")
+	cache.wantAll("FLUSHDB NOW => -"+textSyntax, "FLUSHALL => ~all data of the cluster", "MULTI => +OK", "FLUSHALL => +QUEUED", "EXEC => ~not allowed")
+	zero.wantAll("FLUSHDB => ~all data of the cluster", "DBSIZE => :1")
+	jobs.want("DBSIZE", ":1")
 }

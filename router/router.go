@@ -68,6 +68,7 @@ type Router struct {
 	resetStats func() // may be nil
 	syntax     syntaxCheck
 	flush      bool                                            // FLUSHALL is allowed
+	flushDB    func() bool                                     // see Config; may be nil
 	tiered     bool                                            // see Config
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused
 	operate    func(context.Context, [][]byte) resp.Value      // nil: MILLRACE is refused
@@ -92,6 +93,7 @@ type Router struct {
 	events   events
 	monitors monitors
 	pausing  pausing
+	reached  reached
 	groups   groupReaders
 
 	hub         *pubsub.Hub                                // the subscribers of this node
@@ -124,7 +126,7 @@ func New(cfg Config) (*Router, error) {
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
 		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,
-		reviewOthers: cfg.ReviewOthers,
+		reviewOthers: cfg.ReviewOthers, flushDB: cfg.FlushDB,
 	}
 	memory := cmp.Or(cfg.Account, account.New(defaultAccount))
 	r.sizes, r.sizesBeforeFour = newSizeLimits(level.Four, cfg.Limits, memory.Limit()), newSizeLimits(level.Three, cfg.Limits, memory.Limit())

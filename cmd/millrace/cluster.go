@@ -32,7 +32,7 @@ func clusterShowCommand() *cobra.Command {
 func clusterSetCommand() *cobra.Command {
 	var o operator
 	fewer, wait := false, false
-	cmd := o.command("set SETTING VALUE", "Change replicas, balance, leader-locality, auto-split, snapshot-rate, moves or tier-grace; exit code 3 if shards would lose replicas", twoArgs,
+	cmd := o.command("set SETTING VALUE", "Change replicas, balance, leader-locality, auto-split, snapshot-rate, moves, flushdb or tier-grace; exit code 3 if shards would lose replicas", twoArgs,
 		func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			words := []string{"SET", args[0], args[1]}
 			if fewer {
@@ -48,6 +48,7 @@ func clusterSetCommand() *cobra.Command {
   auto-split off|advise|on  whether status names shards that are too busy or too large, or they are split
   snapshot-rate 64MiB       the bytes that each node may send in a second when it copies shards
   moves on|paused           while moves are paused, new replicas wait for their copies
+  flushdb on|off            whether FLUSHDB works in the databases 1 to 15; a node with --enable-flush always allows it
   tier-grace 1h             how long an object of tiered storage stays in the bucket after its last use; at least 1s`
 	cmd.Flags().BoolVar(&fewer, "allow-fewer-replicas", false, "go on although each shard loses replicas")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until every shard has its replicas, and its leader in the leader-locality; exit code 10 if nodes for that are missing until --timeout")
@@ -57,6 +58,7 @@ func clusterSetCommand() *cobra.Command {
 // clusterReport is the answer to MILLRACE CLUSTER.
 type clusterReport struct {
 	node.Cluster
+	FlushDB        bool   `json:"flushdb"`
 	LeaderLocality string `json:"leader_locality,omitempty"`
 	LeaderAway     string `json:"leader_away,omitempty"`
 }
@@ -92,6 +94,11 @@ func (o *operator) awaitCluster(ctx context.Context, cmd *cobra.Command, wait bo
 			moves = "paused"
 		}
 		fmt.Fprintf(t, "snapshot-rate\t%s/s\nmoves\t%s\n", input.FormatSize(c.SnapshotRate), moves)
+		flushDB := "off"
+		if c.FlushDB {
+			flushDB = "on"
+		}
+		fmt.Fprintf(t, "flushdb\t%s\n", flushDB)
 		if c.TierGraceMS != 0 {
 			fmt.Fprintf(t, "tier-grace\t%s\n", input.FormatDuration(time.Duration(c.TierGraceMS)*time.Millisecond))
 		}

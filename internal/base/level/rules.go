@@ -14,6 +14,9 @@ const (
 	// HyperLogLog brings PFADD, PFCOUNT and PFMERGE.
 	HyperLogLog = Five
 
+	// FlushSetting brings the cluster's setting flushdb, which is on in a cluster that is created at this level.
+	FlushSetting = Five
+
 	// RefusalsUndo undoes a whole script or EXEC if one of its commands meets a refusal that Redis does not have.
 	RefusalsUndo = Five
 

@@ -167,6 +167,8 @@ log:
     "Send less at once, or raise [`--memory`](../how-to/sizing.md#memory-of-clients)."
   "client closed: it sent an HTTP request, as a web page can make a browser do":
     "A browser or a health check has used the client port instead of the HTTP port, or somebody attacks the node."
+  "clients with different URLs share a database: give --default-db a number that no application selects":
+    "One client has selected the database, and another has written to it without selecting one, as those with the URL `/0` do. See [The default database](databases.md#the-default-database)."
   "close the transport":
     "A shard could not close its connections while it stopped. This needs no action."
   "connections were closed before every command was answered":
