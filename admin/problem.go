@@ -74,7 +74,7 @@ var (
 	NoLeader = kind("no-leader", Critical, "A shard has no leader, so that its commands are refused.",
 		"start the nodes that are down; a majority of each shard's replicas is enough, and everything goes on by itself. Only if their disks are lost: docs/how-to/recovery.md")
 	DiskFull = kind("disk-full", Critical, "A disk is nearly full. Its node leads nothing, and refuses commands that need room.",
-		"make room, or delete streams")
+		"make room; or find the largest keys with millrace key list, and delete some with millrace key delete KEY --db DB")
 	CertificateEnded = kind("certificate-expired", Critical, "A certificate has expired, so that new connections fail.",
 		"replace the files; the node reads them again by itself")
 	TierUnreachable = kind("tier-unreachable", Critical, "A node cannot use the bucket of tiered storage. Reads of cold entries answer TRYAGAIN, and uploads pause, so that the disks fill. No entry is dropped.",
@@ -160,7 +160,7 @@ var (
 	LeaderFlapping = kind("leader-flapping", Warning, "A shard elects again and again. Its commands wait during each election.",
 		"millrace events names the node that loses its leadership; look at its network, disk and processors")
 	DiskFilling = kind("disk-filling", Warning, "At the rate of the last hour, a disk is full within four hours.",
-		"millrace stream list --sort bytes names the largest streams; give them a retention, or add a node")
+		"millrace key list names the largest keys; give streams a retention and queues more workers, delete keys with millrace key delete, or add a node")
 	TierUploadsFailing = kind("tier-uploads-failing", Warning, "A node can read the bucket of tiered storage, but its uploads fail. Streams grow beyond their local limits.",
 		"millrace tier status shows the last error; check the node's right to write, and the room in the bucket")
 	CompactionBehind = kind("compaction-behind", Warning, "A disk cannot compact as fast as clients write. Writes will be held up.",

@@ -51,6 +51,45 @@ type Databases struct {
 	Missing []uint32   `json:"missing"` // shards without a leader that answers
 }
 
+// KeySize is a row of MILLRACE KEYSIZES.
+type KeySize struct {
+	DB   int    `json:"db"`
+	Key  Text   `json:"key"`
+	Type string `json:"type"` // the answer of TYPE
+	// Bytes estimates the size of one copy before compression, without cold entries. That of a partitioned
+	// stream has only the partitions that the step has passed, so later steps may have rows for the same stream.
+	Bytes uint64 `json:"bytes"`
+}
+
+// KeyTotal is the sum of all keys of one type in one database.
+type KeyTotal struct {
+	DB    int    `json:"db"`
+	Type  string `json:"type"`
+	Keys  int64  `json:"keys"`
+	Bytes uint64 `json:"bytes"`
+}
+
+// KeySizes answers MILLRACE KEYSIZES, which is one step of a walk over all keys. It describes only the keys of this step.
+type KeySizes struct {
+	Rows    []KeySize  `json:"rows"`    // up to 100, the largest first
+	Totals  []KeyTotal `json:"totals"`  // the largest first
+	Missing []uint32   `json:"missing"` // shards that were skipped, because no leader answered or its release lacks the command
+	Cursor  string     `json:"cursor"`  // for the next step; "0" after the last one
+}
+
+// KeySizes runs MILLRACE KEYSIZES. The first cursor is "0". An empty pattern stands for all keys, and an empty db for all databases.
+func (c *Conn) KeySizes(cursor, pattern, db string) (s KeySizes, err error) {
+	words := []string{"KEYSIZES", cursor}
+	if pattern != "" {
+		words = append(words, "MATCH", pattern)
+	}
+	if db != "" {
+		words = append(words, "DB", db)
+	}
+	err = c.Operate(&s, words...)
+	return s, err
+}
+
 // Scripts runs MILLRACE SCRIPTS.
 func (c *Conn) Scripts() (s Scripts, err error) {
 	err = c.Operate(&s, "SCRIPTS")

@@ -35,6 +35,7 @@ func (s *services) operations() subcommands {
 		"scripts":   {usage: "SCRIPTS", summary: "Show calls, cost and refusals of each script.", run: s.scripts.show},
 		"hotkeys":   {usage: "HOTKEYS", summary: "Show the keys with the most calls.", run: s.hotKeys.show},
 		"databases": {usage: "DATABASES", summary: "Show the keys and the estimated bytes of each database.", run: s.databases.show},
+		"keysizes":  {usage: "KEYSIZES cursor [MATCH pattern] [DB n]", summary: "Show the largest of some keys of all types and databases. The first cursor is 0, and so is the one after the last step.", min: 1, max: 5, run: s.keySizes.show},
 
 		"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: s.digests.start},
 		"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: s.digests.get},
@@ -132,6 +133,7 @@ func (s *services) parts() subcommands {
 		"scripts":   {run: s.scripts.part},
 		"hotkeys":   {min: 1, max: 1, run: s.hotKeys.part},
 		"databases": {run: s.databases.part},
+		"keysizes":  {min: 1, max: 5, run: s.keySizes.part},
 	}
 }
 

@@ -28,6 +28,7 @@ type services struct {
 	scripts     *scriptUsage
 	hotKeys     *hotKeys
 	databases   *databaseSizes
+	keySizes    *keySizes
 	exporter    *exporter
 	commands    subcommands // of MILLRACE
 }
@@ -48,6 +49,7 @@ func (n *Node) newServices() *services {
 	s.scripts = &scriptUsage{counts: replicas.counts.scripts, gatherer: g}
 	s.hotKeys = &hotKeys{counts: replicas.counts.keys, shards: shards, gatherer: g, router: n.router}
 	s.databases = &databaseSizes{members: ms, replicas: replicas, shards: shards, disks: n.disks, gatherer: g}
+	s.keySizes = &keySizes{members: ms, replicas: replicas, shards: shards, disks: n.disks, gatherer: g, running: make(chan struct{}, 1)}
 	s.couriers = &couriers{log: n.log, replicas: replicas, shards: shards}
 	s.digests = &digests{log: n.log, members: ms, replicas: replicas, caller: caller, gatherer: g}
 	counted := census.New(census.Config{

@@ -292,7 +292,7 @@ func (s *space) hint() string {
 	hint := fmt.Sprintf("make %d MiB of room on the disk of %s", (need+1<<20-1)>>20, s.dir)
 	path := filepath.Join(s.dir, ballastFile)
 	if _, err := os.Stat(path); err == nil {
-		hint += fmt.Sprintf("; or remove %s, start the node, and delete streams that are not needed", path)
+		hint += fmt.Sprintf("; or remove %s, start the node, find the largest keys with millrace key list, and delete some with millrace key delete", path)
 	}
 	return hint
 }

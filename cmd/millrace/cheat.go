@@ -20,6 +20,10 @@ millrace script list
 millrace hotkeys
 millrace database list
 
+# Which keys fill the disk?
+millrace key list
+millrace key delete --match 'cache:*' --db 2 --dry-run
+
 # Which streams are large, and which groups behind?
 millrace stream list --sort bytes --count 10
 millrace group list --sort lag --watch

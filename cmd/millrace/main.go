@@ -123,7 +123,7 @@ func rootCommand() *cobra.Command {
 	}
 	add("Run:", serverCommand(), devCommand())
 	add("Look:", statusCommand(), topCommand(), eventsCommand(), slowLogCommand(), hotKeysCommand(), scriptCommand(), databaseCommand())
-	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), queueCommand(), retentionCommand(), retryCommand(), dlqCommand(), scheduleCommand())
+	add("Work with data:", streamCommand(), groupCommand(), consumerCommand(), queueCommand(), keyCommand(), retentionCommand(), retryCommand(), dlqCommand(), scheduleCommand())
 	add("Operate:", clusterCommand(), nodeCommand(), shardCommand(), tierCommand(), clientCommand(), configCommand(), aclCommand())
 	add("Move data:", backupCommand(), importCommand(), exportCommand(), mirrorCommand())
 	add("Check and repair:", doctorCommand(), verifyCommand(), benchCommand(), debugCommand(), dumpCommand(), recoverCommand())

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 //	redis WORD…        sends a command to the node
 //
 // $REFUSING and $DOUBTING are nodes that answer everything with CLUSTERDOWN and INDOUBT, and $DIFFERING has a replica that differs.
-// $PARTIAL lacks a shard in its lists, and $OLDER does not know MILLRACE QUEUES.
+// $PARTIAL lacks a shard in its lists, and $OLDER does not know MILLRACE QUEUES. $CUT answers only the first step of MILLRACE KEYSIZES.
 // $LEADERLESS closes the connection, as in a numbered database without a leader, and $CLOSING does so for every command.
 func TestScripts(t *testing.T) {
 	if testing.Short() {
@@ -55,9 +55,12 @@ func TestScripts(t *testing.T) {
 			return resp.BulkString(map[bool]string{true: "7", false: `[{"state":"done","differs":[5]}]`}[strings.Contains(words, "START")])
 		}),
 		"PARTIAL=" + clientPort(t, "", byPrefix(resp.BulkString("none"), map[string]resp.Value{
-			"MILLRACE QUEUES": resp.BulkString(`{"rows":[],"shards":[1],"missing":[2]}`),
-			"TYPE jobs":       resp.BulkString("list"), "LLEN": resp.Int(1), "LRANGE": resp.Array(resp.BulkString("job")),
+			"MILLRACE QUEUES":      resp.BulkString(`{"rows":[],"shards":[1],"missing":[2]}`),
+			"MILLRACE KEYSIZES 0":  resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`),
+			"MILLRACE KEYSIZES ab": resp.BulkString(`{"missing":[2],"cursor":"0"}`),
+			"TYPE jobs":            resp.BulkString("list"), "LLEN": resp.Int(1), "LRANGE": resp.Array(resp.BulkString("job")),
 		})),
+		"CUT=" + clientPort(t, "", byPrefix(resp.Err("CLUSTERDOWN x"), map[string]resp.Value{"MILLRACE KEYSIZES 0": resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`)})),
 		"LEADERLESS=" + clientPort(t, "", byPrefix(hangUp, map[string]resp.Value{"SELECT": resp.OK, "MILLRACE STREAMS": resp.BulkString(`{"missing":[1]}`)})),
 		"CLOSING=" + clientPort(t, "", byPrefix(hangUp, nil)),
 		"OLDER=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("ERR unknown subcommand")})),

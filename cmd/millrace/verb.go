@@ -30,7 +30,7 @@ func (o *operator) verb(use, short string, run func(*invocation) error) *cobra.C
 	return o.command(use, short, argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		args = slices.Clone(args)
 		for i := range args {
-			if slices.Contains([]string{"STREAM", "GROUP", "CONSUMER", "QUEUE"}, argName(cmd, i)) {
+			if slices.Contains([]string{"STREAM", "GROUP", "CONSUMER", "QUEUE", "KEY"}, argName(cmd, i)) {
 				args[i] = admin.ParseText(args[i])
 			}
 		}

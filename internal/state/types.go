@@ -39,6 +39,9 @@ func TypeName(n keyspace.Type) string {
 	return "unknown"
 }
 
+// DecodeKey is [keyspace.Types.DecodeKey] for all types.
+func DecodeKey(name, meta []byte) (*keyspace.Key, error) { return types.DecodeKey(name, meta) }
+
 // all lists every command that runs on the state of a shard.
 var all = allCommands()
 

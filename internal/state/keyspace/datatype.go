@@ -139,6 +139,12 @@ type Composite interface {
 	FlushParts(b kv.Batch, buf []byte) ([]byte, error)
 }
 
+// Sized is a Value whose metadata tell its size, so that a search for large keys need not look at its records.
+type Sized interface {
+	// RecordBytes returns the bytes of all records.
+	RecordBytes() uint64
+}
+
 // Checker compares the records of one value with each other and with its metadata.
 type Checker interface {
 	// Add takes a record of one of the type's kinds. rest is its key after the kind. Records come in the order of their keys.

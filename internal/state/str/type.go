@@ -60,6 +60,9 @@ func (m *meta) FewRecords(tx *keyspace.Tx) ([][]byte, error) {
 	return [][]byte{slices.Clone(valueKey(tx, &m.Key))}, nil
 }
 
+// RecordBytes implements keyspace.Sized.
+func (m *meta) RecordBytes() uint64 { return keyspace.ValuePrefixLen + 1 + m.Length }
+
 func (m *meta) Size(tx *keyspace.Tx, _ int64) (uint64, error) { return tx.Measure(m) }
 
 // Redis's bounds of the encodings of strings: the length of the longest integer ("int"), and

@@ -1,0 +1,184 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"millrace/admin"
+	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/tool/figures"
+)
+
+// The verbs of this file find and delete the keys that fill a disk, whatever their types.
+
+func keyCommand() *cobra.Command {
+	return group("key", "Find the largest keys of any type, and delete keys", keyListCommand(), keyDeleteCommand())
+}
+
+func keyListCommand() *cobra.Command {
+	var o operator
+	count := 0
+	list := o.verb("list [PATTERN]", "Show the largest keys of all types and databases, with estimates of their sizes", func(in *invocation) error {
+		if count < 1 || count > figures.MaxKeySizes {
+			return usageError("--count is a number from 1 to %d", figures.MaxKeySizes)
+		}
+		db, err := o.namedDatabase(in.cmd)
+		if err != nil {
+			return err
+		}
+		sizes, err := readKeySizes(in.Conn, optional(in.args, 0), db)
+		if err != nil && len(sizes.Rows) == 0 {
+			return err
+		}
+		sizes.Rows = sizes.Rows[:min(count, len(sizes.Rows))]
+		errPrint := o.printKeySizes(in, sizes)
+		if err != nil {
+			in.cmd.PrintErrln("The list is partial, because the search ended early. --timeout gives it more time, and --db or a pattern less to do.")
+		}
+		return cmp.Or(errPrint, err, incomplete(figures.MissingKeys(sizes.Missing)))
+	})
+	list.Flags().IntVar(&count, "count", 20, "`number` of rows, at most 100")
+	list.Flags().String("db", "", "`number` of a database; without it, the one in --addr, or else all")
+	return list
+}
+
+// readKeySizes follows the cursor of MILLRACE KEYSIZES to its end. With an error, it returns the keys that it has found.
+func readKeySizes(c *admin.Conn, pattern, db string) (admin.KeySizes, error) {
+	var ranking figures.KeyRanking
+	for cursor := "0"; ; {
+		step, err := c.KeySizes(cursor, pattern, db)
+		if err != nil {
+			return ranking.Result(), err
+		}
+		ranking.Merge(step)
+		if cursor = step.Cursor; cursor == "0" {
+			return ranking.Result(), nil
+		}
+	}
+}
+
+// printKeySizes writes the keys. For people it adds the totals, which show where many small keys take the room.
+func (o *operator) printKeySizes(in *invocation, sizes admin.KeySizes) error {
+	err := printRows(o, in.out, sizes.Rows, columns.Of[admin.KeySize]{Head: "#DB,TYPE,#SIZE (ESTIMATE),KEY", Row: func(k admin.KeySize) []any {
+		return []any{k.DB, k.Type, admin.Size(k.Bytes), k.Key}
+	}})
+	if err != nil || !o.forPeople() || len(sizes.Rows) == 0 {
+		return err
+	}
+	fmt.Fprintln(in.out)
+	err = printRows(o, in.out, sizes.Totals, columns.Of[admin.KeyTotal]{Head: "#DB,TYPE,#TOTAL (ESTIMATE),#KEYS", Row: func(t admin.KeyTotal) []any {
+		return []any{t.DB, t.Type, admin.Size(t.Bytes), t.Keys}
+	}})
+	in.cmd.PrintErrln("Sizes are those of one copy before compression. millrace key delete KEY --db DB deletes a key, and --match PATTERN in place of KEY deletes many.")
+	return err
+}
+
+func keyDeleteCommand() *cobra.Command {
+	var o operator
+	pattern := ""
+	cmd := o.verb("delete [KEY]", "Delete a key of any type, or all keys that match a pattern; this works on a nearly full disk", func(in *invocation) error {
+		if (len(in.args) == 0) == (pattern == "") {
+			return usageError("name either a KEY or --match PATTERN")
+		}
+		db, err := o.selectDatabase(in)
+		if err != nil {
+			return err
+		}
+		if pattern != "" {
+			return o.deleteMatches(in, db, pattern)
+		}
+		return o.deleteKey(in, db, in.args[0])
+	})
+	cmd.Flags().String("db", "", "`number` of the database; without it, the one in --addr, or else the node's default")
+	cmd.Flags().StringVar(&pattern, "match", "", "delete all keys of the database that match this `pattern`, such as 'cache:*'")
+	return o.endless(o.dryRunFlag(cmd))
+}
+
+func (o *operator) deleteKey(in *invocation, db int, key string) error {
+	reply, err := in.Do("TYPE", key)
+	if err != nil {
+		return err
+	}
+	kind := admin.Plain(reply)
+	plan := admin.Plan{Words: []string{"DEL", key}, Effect: fmt.Sprintf("Deletes the %s %v in database %d.", kind, admin.Text(key), db)}
+	switch kind {
+	case "none":
+		return fmt.Errorf("database %d has no key %v; --db names another database, and millrace key list -o wide shows long names whole", db, admin.Text(key))
+	case "stream":
+		if plan, err = in.PlanDelete(key); err != nil {
+			return err
+		}
+	}
+	return o.carryOut(in, plan, true, func() (string, error) {
+		reply, err := in.Change(plan.Words...)
+		return admin.Plain(reply), err
+	})
+}
+
+// deleteMatches counts the keys that match, asks, and deletes those that match by then.
+func (o *operator) deleteMatches(in *invocation, db int, pattern string) error {
+	var found, deleted int64
+	err := eachMatch(in.Conn, pattern, func(keys []string) error {
+		found += int64(len(keys))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if found == 0 {
+		return fmt.Errorf("no key of database %d matches %v", db, admin.Text(pattern))
+	}
+	effect := fmt.Sprintf("Deletes each key of database %d that this scan finds: at this moment %s.", db, admin.Counted(found, "key"))
+	return o.carryOut(in, admin.Plan{Words: []string{"SCAN", "0", "MATCH", pattern}, Effect: effect}, true, func() (string, error) {
+		err := eachMatch(in.Conn, pattern, func(keys []string) error {
+			n, err := deleteEach(in.Conn, keys)
+			deleted += n
+			return err
+		})
+		if err != nil {
+			err = fmt.Errorf("stopped after %s: %w", admin.Counted(deleted, "deleted key"), err)
+		}
+		return fmt.Sprint(deleted), err
+	})
+}
+
+// eachMatch calls f with the keys that each step of a SCAN finds.
+func eachMatch(c *admin.Conn, pattern string, f func(keys []string) error) error {
+	for cursor := "0"; ; {
+		reply, err := c.Do("SCAN", cursor, "MATCH", pattern, "COUNT", "1000")
+		if err != nil {
+			return err
+		}
+		if len(reply.Elems) != 2 {
+			return errors.New("the reply to SCAN has no cursor")
+		}
+		var keys []string
+		for _, key := range reply.Elems[1].Elems {
+			keys = append(keys, string(key.Str))
+		}
+		if err := f(keys); err != nil {
+			return err
+		}
+		if cursor = admin.Plain(reply.Elems[0]); cursor == "0" {
+			return nil
+		}
+	}
+}
+
+// deleteEach sends a DEL for each key, so that a refused key does not keep the others. It returns the first refusal.
+func deleteEach(c *admin.Conn, keys []string) (deleted int64, err error) {
+	commands := make([][]string, len(keys))
+	for i, key := range keys {
+		commands[i] = []string{"DEL", key}
+	}
+	replies, err := c.Pipeline(commands...)
+	for i, reply := range replies {
+		if deleted += reply.Int; reply.IsErr() && err == nil {
+			err = fmt.Errorf("%v: %w", admin.Text(keys[i]), admin.Refusal(reply.Str))
+		}
+	}
+	return deleted, err
+}

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestKeySizes(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := func(line string) string { // the reply, or the error
+		var argv []any
+		for word := range strings.FieldsSeq(line) {
+			argv = append(argv, word)
+		}
+		return fmt.Sprint(client.Do(t.Context(), argv...).Result())
+	}
+	ask("RPUSH jobs a b c")
+	for line, want := range map[string]string{
+		"0":           `"key":"jobs","type":"list"`,
+		"0 DB 1":      `{"rows":[],"totals":[],"missing":[],"cursor":"0"}`,
+		"0 MATCH job": `"rows":[]`,
+		"0 DB 16":     "ERR DB index is out of range",
+		"0 MATCH":     "ERR syntax error",
+		"xyz":         "ERR invalid cursor",
+		"01":          "ERR invalid cursor",
+		"ffff":        "ERR invalid cursor",
+		"0000 DB 1":   "ERR invalid cursor",
+		"0 MATCH " + strings.Repeat("*", maxSizesPattern+1): "ERR MATCH takes",
+	} {
+		if got := ask("MILLRACE KEYSIZES " + line); !strings.Contains(got, want) {
+			t.Errorf("%.20s: %s, want %s", line, got, want)
+		}
+	}
+
+	// The rows and the cursor have the names of all keys, so the right to read some keys is not enough.
+	ask("ACL SETUSER reader on >secret ~* +@read")
+	if got := ask("ACL DRYRUN reader MILLRACE KEYSIZES 0"); !strings.Contains(got, "no permissions") {
+		t.Errorf("a reader: %s", got)
+	}
+
+	delete(b.n.services.gatherer.parts, "keysizes") // as in an older release
+	if got := ask("MILLRACE KEYSIZES 0"); !strings.Contains(got, `"rows":[],"totals":[],"missing":[1`) {
+		t.Errorf("an older leader: %s", got)
+	}
+}
+
+func FuzzSizesQuery(f *testing.F) {
+	f.Add("0 MATCH a* DB 3")
+	f.Add("01")
+	f.Fuzz(func(t *testing.T, line string) {
+		q, refusal := parseSizesQuery(strings.Split(line, " "))
+		if refusal == nil && (q.slot() >= 16384 || q.cursor(q.from) == "0") {
+			t.Errorf("%q leads to the place %x", line, q.from)
+		}
+	})
+}
