@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,26 +23,44 @@ import (
 // roundBytes bounds the commands that are sorted into slots together.
 const roundBytes = 8 << 20
 
-// round turns commands of the source into steps, and applies them. Each slot is a sequence, and all slots are worked on at once.
+// round turns commands of the source into steps, and applies them. Each slot of a database is a sequence, and all of them are
+// worked on at once.
 type round struct {
-	*Import
-	at    place
-	steps map[uint16][]step // by slot
+	*Import         // takes the database into which the present command writes
+	whole   *Import // is the same, unless that is one of its takers
+	at      place
+	steps   map[lane][]step
 	// number is that of the latest step. The steps of a command are numbered from its offset on, and it has
 	// more bytes than steps. So their numbers rise, and do not depend on where a round begins.
 	number int64
 }
 
+// lane is a slot of a database.
+type lane struct {
+	db   *Import
+	slot uint16
+}
+
+func (im *Import) newRound(at place) *round {
+	return &round{Import: im, whole: im, at: at, steps: make(map[lane][]step)}
+}
+
 // apply applies some whole commands from the start of b, returns their bytes, and moves at behind them.
+// With takers, the caller must save at before it calls again, and at may change although n is 0; see wipe.go.
 func (im *Import) apply(b []byte, at *place) (n int, err error) {
-	r := &round{Import: im, at: *at, steps: make(map[uint16][]step)}
+	defer im.collectTakers()
+	r := im.newRound(*at)
 	for n < min(len(b), roundBytes) {
 		words, size, err := nextCommand(b[n:])
 		if err != nil {
 			return 0, fmt.Errorf("at offset %d: %w", r.at.Offset, err)
 		}
-		if size == 0 {
+		alone := im.takers != nil && wipes(words)
+		if size == 0 || alone && n > 0 {
 			break
+		}
+		if alone {
+			return im.applyWipe(words, size, at)
 		}
 		n += size
 		r.number = r.at.Offset
@@ -94,8 +113,18 @@ func (r *round) take(words []string) error {
 	case "FLUSHALL", "SWAPDB", "FLUSHDB":
 		return r.refuseWipe(name, words)
 	}
-	if into := r.at.destination(name, words); into != r.database || r.at.Database != r.database {
-		return r.takeElsewhere(name, words, into)
+	origin, destination := r.whole.taker(r.at.Database), r.whole.taker(r.at.destination(name, words))
+	r.Import = cmp.Or(destination, origin, r.whole)
+	if r.Import != r.whole { // also if the command is left out, because a cut-over may copy its key
+		r.at.Written.add(r.Into)
+	}
+	switch {
+	case origin == nil || destination == nil:
+		return r.takeElsewhere(name, words, origin != nil, destination != nil)
+	case origin != destination && name == "MOVE":
+		return r.move(name, origin, first, first)
+	case origin != destination:
+		return r.move(name, origin, first, words[2])
 	}
 	for _, t := range dataTypes {
 		if done, err := t.emulate(r, name, words); done {
@@ -143,7 +172,7 @@ func (r *round) split(name string, words []string, keys []int) error {
 			r.step(words[i], "DEL", words[i])
 		}
 	case "RENAME", "RENAMENX", "COPY":
-		return r.move(name, words)
+		return r.move(name, r.Import, words[1], words[2])
 	case "RESTORE": // it is refused for a type that Millrace lacks, and then the old value must not stay
 		r.step(first, "DEL", first)
 		r.step(first, plainRestore(words)...)
@@ -170,49 +199,64 @@ func (r *round) addStep(key string, words []string, alone bool) {
 	r.replay.postpone(words)
 	r.number++
 	r.at.LastWrite = r.at.Offset
-	slot := kv.Slot([]byte(key))
-	r.steps[slot] = append(r.steps[slot], step{words: words, key: key, number: r.number, alone: alone})
+	r.queue(r.Import, step{words: words, key: key, number: r.number, alone: alone})
 }
 
-// move makes the steps for RENAME or COPY.
-func (r *round) move(name string, words []string) (err error) {
-	from, to := words[1], words[2]
-	switch {
-	case from == to:
+// queue keeps a step for a database until the next flush.
+func (r *round) queue(db *Import, s step) {
+	l := lane{db, kv.Slot([]byte(s.key))}
+	r.steps[l] = append(r.steps[l], s)
+}
+
+// move makes the steps for RENAME, COPY or MOVE. origin takes the database of the key from.
+func (r *round) move(name string, origin *Import, from, to string) (err error) {
+	switch within := origin == r.Import; {
+	case within && from == to:
 		return nil
 	case !r.Match.has(to):
 	case !r.Match.has(from):
 		r.step(to, "DEL", to)
 		return r.leaveOut(&r.Tally, name+" of a key that does not match", to)
-	case kv.Slot([]byte(from)) == kv.Slot([]byte(to)):
+	case within && kv.Slot([]byte(from)) == kv.Slot([]byte(to)):
 		r.step(to, "DEL", to)      // its old value must not stay if from was left out
 		r.step(to, name, from, to) // without DB, which may name the database of the import
 		return nil
 	default:
-		err = r.copyBetweenSlots(from, to)
+		err = r.copyBetweenSlots(origin, from, to)
 	}
 	if err == nil && name != "COPY" {
+		r.Import = origin
 		r.step(from, "DEL", from)
 	}
 	return err
 }
 
 // copyBetweenSlots reads a value after all earlier commands, and writes it before all later ones.
-func (r *round) copyBetweenSlots(from, to string) error {
+func (r *round) copyBetweenSlots(origin *Import, from, to string) error {
 	if err := r.flush(); err != nil {
 		return err
 	}
 	r.step(to, "DEL", to) // its old value must not stay if the new one is refused
-	replies, err := r.target.doAll([]string{"DUMP", from}, []string{"PEXPIRETIME", from})
-	if admin.Refused(err, "ERR") { // it is too large for DUMP; then RESTORE is refused, and counted
+	restore, err := origin.dump(from, to)
+	if err != nil {
+		return err
+	}
+	r.step(to, restore...)
+	return r.flush()
+}
+
+// dump reads the key from of the target, and returns the RESTORE that gives the key to its value and its deadline.
+// If the value is missing, or too large for DUMP, that command has an empty payload, and so is refused and counted.
+func (im *Import) dump(from, to string) (restore []string, err error) {
+	replies, err := im.target.doAll([]string{"DUMP", from}, []string{"PEXPIRETIME", from})
+	if admin.Refused(err, "ERR") {
 		replies, err = make([]resp.Value, 2), nil
 	}
 	if err != nil {
-		return fmt.Errorf("read %v: %w", admin.Text(from), err)
+		return nil, fmt.Errorf("read %v: %w", admin.Text(from), err)
 	}
 	payload, expireAtMS := string(replies[0].Str), max(replies[1].Int, 0)
-	r.step(to, "RESTORE", to, fmt.Sprint(expireAtMS), payload, "REPLACE", "ABSTTL")
-	return r.flush()
+	return []string{"RESTORE", to, fmt.Sprint(expireAtMS), payload, "REPLACE", "ABSTTL"}, nil
 }
 
 // flush applies the steps.
@@ -220,27 +264,37 @@ func (r *round) flush() error {
 	if r.DryRun {
 		return r.rehearse()
 	}
-	var g errgroup.Group
-	g.SetLimit(slotConnections)
-	for slot, steps := range r.steps {
-		q := &sequence{target: r.target, position: r.positionKey(slot, ""), report: r.count}
-		g.Go(func() error { return q.apply(steps) })
+	defer clear(r.steps)
+	slots := make(map[*Import][]uint16)
+	for l := range r.steps {
+		slots[l.db] = append(slots[l.db], l.slot)
 	}
-	clear(r.steps)
-	return g.Wait()
+	return all(slices.Collect(maps.Keys(slots)), func(db *Import) error {
+		var g errgroup.Group
+		g.SetLimit(cap(db.target.idle))
+		for _, slot := range slots[db] {
+			q := &sequence{target: db.target, position: db.positionKey(slot, ""), report: db.countStep}
+			g.Go(func() error { return q.apply(r.steps[lane{db, slot}]) })
+		}
+		return g.Wait()
+	})
 }
 
-func (r *round) count(s step, refusal error) error {
+// countStep counts a step that the target has applied or refused.
+func (im *Import) countStep(s step, refusal error) error {
+	if s.again && (refusal == nil || vanished(refusal)) { // the second means that an earlier try was applied
+		return nil
+	}
 	if admin.Refused(refusal, "FULL") {
-		return r.leaveOut(&r.Tally, "an entry beyond FULL-BYTES of XCFGSET or stream-policies", s.key)
+		return im.leaveOut(&im.Tally, "an entry beyond FULL-BYTES of XCFGSET or stream-policies", s.key)
 	}
 	if refusal != nil {
-		if err := r.checkReplaceable(s.key); err != nil { // it would take the next XTRIM or XACK
+		if err := im.checkReplaceable(s.key); err != nil { // it would take the next XTRIM or XACK
 			return keyError(s.key, err)
 		}
-		return r.leaveOut(&r.Tally, "a refused "+strings.ToUpper(s.words[0]), s.key)
+		return im.leaveOut(&im.Tally, "a refused "+strings.ToUpper(s.words[0]), s.key)
 	}
-	r.Add("commands", s.key)
+	im.Add("commands", s.key)
 	return nil
 }
 

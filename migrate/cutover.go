@@ -2,11 +2,12 @@ package migrate
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"millrace/admin"
@@ -28,48 +29,59 @@ type CutOver struct {
 	AllowLeftOut bool
 }
 
-// CutOver ends the import that follows the source. Each step is done for all masters before the next begins:
+// CutOver ends the import that follows the source, with all the databases that it takes. Each step is done for all
+// masters before the next begins:
 //
 //  1. It waits until that import has caught up.
-//  2. It pauses the writers of the source.
+//  2. It pauses the writers of the source, with a lease that it renews; see [pause].
 //  3. It waits for their last commands, compares both sides, and copies keys again that differ. The Tally has the result.
-//  4. It ends the import, and deletes its positions.
+//  4. It asks for the whole pause, and checks that no write has got through.
+//  5. It ends the import, and deletes its positions.
 //
-// It returns the time at which the pause ends. After an error in 1 to 3, the pause is over and the import goes on.
+// It returns the time at which the pause ends. After an error in 1 to 4, the import goes on. After one in 1 to 3, the
+// writers go on too, unless somebody else has paused them. After a later one, the log says how long they stay paused.
 func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) {
 	parts, err := im.split(im.target.ctx, source)
 	if err = cmp.Or(err, checkSlots(o.Spool, parts)); err != nil {
 		return until, err
 	}
 	defer im.collect(parts)
-	step := func(do func(*Import, CutOver) error) error {
-		return all(parts, func(part *Import) error {
-			own := o
-			own.Spool = part.source.spoolIn(o.Spool)
-			return do(part, own)
-		})
+	cuts := make(map[*Import]*cut)
+	for _, part := range parts {
+		cuts[part] = &cut{Import: part, options: o, spool: part.source.spoolIn(o.Spool)}
 	}
-	if ended(o.Spool) { // an earlier cut-over may have died in step 4
-		return until, cmp.Or(step((*Import).end), errEnded)
+	steps := func(steps ...func(*cut) error) (err error) {
+		for i := 0; err == nil && i < len(steps); i++ {
+			err = all(parts, func(part *Import) error { return steps[i](cuts[part]) })
+		}
+		return err
 	}
-	if err := step((*Import).checkSentinel); err != nil {
-		return until, err
+	if ended(o.Spool) { // an earlier cut-over may have died in step 5
+		return until, cmp.Or(steps((*cut).end), errEnded)
 	}
-	if err := step((*Import).approach); err != nil {
+	if err := steps((*cut).checkSentinel, (*cut).approach); err != nil {
 		return until, err
 	}
 	until = time.Now().Add(o.Pause)
-	err = step((*Import).settleLast)
-	if err == nil && o.Pause > 0 && time.Now().After(until) {
-		err = errors.New("the comparison took longer than --pause-source")
-	}
+	pauseSource := func(c *cut) error { return c.pauseSource(until) }
+	err = steps(pauseSource, (*cut).settleLast, (*cut).checkQuiet, (*cut).keepPause, (*cut).checkQuiet)
 	if err == nil {
 		err = durable.Write(filepath.Join(o.Spool, endFile), func(io.Writer) error { return nil })
 	}
-	if err != nil {
-		return until, errors.Join(err, step((*Import).unpause))
+	if err == nil {
+		err = steps((*cut).end)
 	}
-	return until, step((*Import).end)
+	_ = steps(func(c *cut) error { c.releasePause(err != nil, ended(o.Spool)); return nil })
+	return until, err
+}
+
+// cut is the cut-over of one master.
+type cut struct {
+	*Import
+	options CutOver
+	spool   string // the directory of this master
+	pause   *pause // nil until the source is paused, and without options.Pause
+	last    moment // after the last write of the source
 }
 
 var errSentinel = errors.New("the source is watched by Sentinel, which would take the pause for a failure and promote a replica that takes writes: " +
@@ -77,13 +89,13 @@ var errSentinel = errors.New("the source is watched by Sentinel, which would tak
 
 // checkSentinel refuses to pause a source that Sentinel watches. The pause holds back the PUBLISH of a Sentinel, and
 // the PINGs behind it on the same connection.
-func (im *Import) checkSentinel(o CutOver) error {
-	if o.Pause == 0 {
+func (c *cut) checkSentinel() error {
+	if c.options.Pause == 0 {
 		return nil
 	}
-	listeners, err := im.source.do("PUBSUB", "NUMSUB", "__sentinel__:hello")
+	listeners, err := c.source.do("PUBSUB", "NUMSUB", "__sentinel__:hello")
 	if admin.Refused(err, "ERR", "NOPERM") {
-		im.Log.Warn("the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause", "error", err)
+		c.Log.Warn("the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause", "error", err)
 		return nil
 	}
 	if err == nil && admin.Field(listeners, "__sentinel__:hello").Int > 0 {
@@ -93,20 +105,20 @@ func (im *Import) checkSentinel(o CutOver) error {
 }
 
 // approach waits until the import is close behind the source, so that the pause is short. Without a pause, the source must be quiet.
-func (im *Import) approach(o CutOver) error {
+func (c *cut) approach() error {
 	for {
 		began := time.Now()
-		now, err := im.moment(o.Spool)
+		now, err := c.moment(c.spool)
 		switch {
 		case err != nil:
 			return err
 		case time.Since(began) > time.Second: // the source has gone on meanwhile
 			continue
-		case o.Pause > 0:
+		case c.options.Pause > 0:
 			return nil
 		}
-		tick.Sleep(im.target.ctx, quietFor)
-		return im.unchanged(o.Spool, now)
+		tick.Sleep(c.target.ctx, quietFor)
+		return c.unchanged(c.spool, now)
 	}
 }
 
@@ -168,6 +180,8 @@ func (im *Import) expired() (int64, error) {
 	return stats.number("expired_keys") + stats.number("expired_subkeys") + stats.number("expired_fields"), nil
 }
 
+var errStillWriting = errors.New("clients still write to the source: stop them, or use --pause-source")
+
 // unchanged returns an error if the source has taken a write, or has failed over, since the moment before.
 // Deletions are writes only if they are more than expiry explains.
 func (im *Import) unchanged(dir string, before moment) error {
@@ -181,67 +195,119 @@ func (im *Import) unchanged(dir string, before moment) error {
 	case after.Source != before.Source:
 		return errors.New("the source has failed over during the cut-over")
 	case after.Applied.LastWrite != before.Applied.LastWrite || after.Applied.Deletions-before.Applied.Deletions > expired-before.expired:
-		return errors.New("clients still write to the source: stop them, or use --pause-source")
+		return errStillWriting
 	}
 	return nil
 }
 
-// settleLast pauses the source, and returns nil if the target is equal to it after its last writes.
-func (im *Import) settleLast(o CutOver) error {
-	if o.Pause > 0 {
-		if _, err := im.source.do("CLIENT", "PAUSE", fmt.Sprint(o.Pause.Milliseconds()), "WRITE"); err != nil {
-			return fmt.Errorf("the source refuses CLIENT PAUSE WRITE, which is new in Redis 6.2: %w; stop the writers, and leave out --pause-source", err)
-		}
-		im.paused = true
+func (c *cut) pauseSource(until time.Time) (err error) {
+	if c.options.Pause > 0 {
+		c.pause, err = beginPause(c.source, until)
 	}
-	last, err := im.moment(o.Spool)
-	if err != nil {
+	return err
+}
+
+// settleLast returns nil if the target is equal to the source after its last writes.
+func (c *cut) settleLast() (err error) {
+	if c.last, err = c.moment(c.spool); err != nil {
 		return err
 	}
-	im.Match = last.Match
-	for _, row := range last.Counts {
+	c.adopt(c.last.state)
+	for _, row := range c.last.Counts {
 		if row.IsLeftOut() {
-			im.merge(row)
+			c.merge(row)
 		}
 	}
-	c := &comparer{Import: im, excuse: o.AllowLeftOut}
-	if o.Deep {
-		c.depth = deep
+	lines, err := c.source.info("keyspace")
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	keyspace := lines.keyspace()
+	if err := c.checkLeftBehind(keyspace); err != nil {
+		return err
+	}
+	return c.eachTaker(func(db *Import) error {
+		if unused := db != c.Import && keyspace[db.database] == 0 && !c.last.Applied.Written.has(db.Into); unused {
+			return nil // another application may have begun to use it in the cluster
+		}
+		return c.settleDatabase(db)
+	})
+}
+
+// checkLeftBehind counts the databases of the source that have keys and are not imported. For an import of all
+// databases, that is a difference.
+func (c *cut) checkLeftBehind(keyspace map[uint64]int64) (err error) {
+	for _, number := range slices.Sorted(maps.Keys(keyspace)) {
+		if c.taker(number) != nil {
+			continue
+		}
+		nameDatabase(&c.Tally, number, keyspace[number], "")
+		if c.takers != nil && !c.options.AllowLeftOut && err == nil {
+			err = fmt.Errorf("%w: database %d of the source has got keys, and has no place in the cluster: "+
+				"move them to another database, or go on without them with --allow-left-out", ErrDiffers, number)
+		}
+	}
+	return err
+}
+
+// settleDatabase is settleLast for one database.
+func (c *cut) settleDatabase(db *Import) error {
+	sides := &comparer{Import: db, excuse: c.options.AllowLeftOut}
+	if c.options.Deep {
+		sides.depth = deep
 	}
 	// Not all changes reach a replica in a form that Millrace takes, so some keys may have to be copied again.
-	result, err := c.mend(func() (*comparison, error) {
-		result, err := c.compare()
-		return result, cmp.Or(im.unchanged(o.Spool, last), err)
+	result, err := sides.mend(func() (*comparison, error) {
+		result, err := sides.compare()
+		return result, cmp.Or(c.checkQuiet(), err)
 	})
-	im.merge(result.Counts()...)
+	db.merge(result.Counts()...)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(im.copyGroupDetails(), im.recountAges(), im.unchanged(o.Spool, last))
+	return cmp.Or(db.copyGroupDetails(), db.recountAges())
 }
 
-// unpause lets the writers of the source go on, also after an interrupt.
-func (im *Import) unpause(CutOver) error {
-	if !im.paused {
+// checkQuiet returns an error if the source has taken a write since the last one, or if the time of its pause is over.
+func (c *cut) checkQuiet() error {
+	err := c.unchanged(c.spool, c.last)
+	switch {
+	case c.pause == nil:
+	case time.Now().After(c.pause.until):
+		return errors.New("the comparison took longer than --pause-source")
+	case errors.Is(err, errStillWriting):
+		return fmt.Errorf("clients have written during the pause: somebody has ended it, or it could not be renewed for %v; try again", pauseLease)
+	}
+	return err
+}
+
+func (c *cut) keepPause() error {
+	if c.pause == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	if _, err := newPool(ctx, im.source.connect).do("CLIENT", "UNPAUSE"); err != nil {
-		return fmt.Errorf("the source is still paused: %w", err)
+	return c.pause.keep()
+}
+
+// releasePause lets the writers go on, unless the pause is kept. Then it warns of a failure, because the error of an interrupt is not shown.
+func (c *cut) releasePause(failed, importEnded bool) {
+	if c.pause == nil {
+		return
 	}
-	return nil
+	c.pause.release()
+	if left := time.Until(c.pause.until); failed && c.pause.kept && left > 0 {
+		c.Log.Warn("the cut-over has failed at its end, and the source stays paused", "for", left.Round(time.Second), "import_ended", importEnded)
+	}
 }
 
 // end waits until the import has seen the end of its spool, and deletes its positions.
-func (im *Import) end(o CutOver) error {
-	for running(o.Spool) && tick.Sleep(im.target.ctx, poll) {
-		im.Progress("waiting for the import to end")
+func (c *cut) end() error {
+	for running(c.spool) && tick.Sleep(c.target.ctx, poll) {
+		c.Progress("waiting for the import to end")
 	}
-	st, err := readState(o.Spool)
+	st, err := readState(c.spool)
 	if err != nil {
 		return err
 	}
-	im.id = st.ID
-	return im.forgetPositions()
+	c.adopt(st)
+	return c.eachTaker((*Import).forgetPositions)
 }

@@ -9,7 +9,7 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Redis has numbered databases, and an import takes one of them. This file keeps the others out.
+// Redis has numbered databases, and an import takes one of them, or all that have a place in the target. This file keeps the others out.
 
 // place is a place in the commands of the source.
 type place struct {
@@ -18,6 +18,10 @@ type place struct {
 	LastWrite int64  `json:"last_write"` // the offset after the last command for a key that matches, but for Deletions
 	Deletions int64  `json:"deletions"`  // number of such commands that an expiry could have caused
 	inMulti   bool
+
+	// Only an import with takers has these.
+	Written databaseSet `json:"written,omitempty"` // the databases of the target that may have keys of the source
+	Stage   int         `json:"stage,omitempty"`   // the stages that are done of the command at Offset; see wipe.go
 }
 
 // track notes SELECT, MULTI and EXEC, and ignores other commands. A SELECT in a transaction lasts beyond it.
@@ -63,8 +67,9 @@ func (r *round) refuseWipe(name string, words []string) error {
 	return nil
 }
 
-// takeElsewhere is take for a command that runs in another database, or that writes into one.
-func (r *round) takeElsewhere(name string, words []string, into uint64) error {
+// takeElsewhere is take for a command that runs in another database, or that writes into one. departs and arrives say
+// whether the import takes the first, and the second.
+func (r *round) takeElsewhere(name string, words []string, departs, arrives bool) error {
 	key := words[min(1, len(words)-1)]
 	if keys := keyIndexes(words); len(keys) > 0 {
 		key = words[keys[0]]
@@ -72,14 +77,14 @@ func (r *round) takeElsewhere(name string, words []string, into uint64) error {
 	if name == "COPY" && len(words) > 2 {
 		key = words[2]
 	}
-	arrives, leaves := into == r.database, name == "MOVE" && r.at.Database == r.database
+	leaves := name == "MOVE" && departs
 	switch {
 	case strings.HasPrefix(name, "EVAL"): // a script may select any database
 		return r.leaveOut(&r.Tally, "the command "+name, key)
 	case !r.Match.has(key), !arrives && !leaves && r.takenElsewhere(r.at.Database):
 		return nil
 	case !arrives && !leaves:
-		return r.leaveOut(&r.Tally, "commands in "+r.otherDatabases(), key)
+		return r.leaveOut(&r.Tally, "commands in "+r.whole.otherDatabases(), key)
 	}
 	if err := r.leaveOut(&r.Tally, "the command "+name, key); err != nil {
 		return err
@@ -91,7 +96,12 @@ func (r *round) takeElsewhere(name string, words []string, into uint64) error {
 	return nil
 }
 
-func (im *Import) otherDatabases() string { return fmt.Sprint("other databases than ", im.database) }
+func (im *Import) otherDatabases() string {
+	if (im.AllDatabases || im.oneOfAll) && im.needsEveryDatabase() {
+		return "databases without a place in the cluster"
+	}
+	return fmt.Sprint("other databases than ", im.database)
+}
 
 // namedDatabases bounds the databases that get a row of their own in a Tally. Redis has 16 by default.
 const namedDatabases = 1024
@@ -103,13 +113,15 @@ func nameDatabase(t *Tally, database uint64, keys int64, example string) {
 	}
 }
 
-// ownKeys returns those keys of a snapshot that are in the import's database, and counts the others in t.
-func (im *Import) ownKeys(t *Tally, keys []*rdb.Key) (own []*rdb.Key, err error) {
+// ownKeys returns those keys of a snapshot that the import takes, by the taker of their database. It counts the others in t.
+func (im *Import) ownKeys(t *Tally, keys []*rdb.Key) (map[*Import][]*rdb.Key, error) {
+	own := make(map[*Import][]*rdb.Key)
 	for _, k := range keys {
-		if k.Database == im.database {
-			own = append(own, k)
+		db := im.taker(k.Database)
+		if db != nil {
+			own[db] = append(own[db], k)
 		}
-		if k.Database == im.database || im.takenElsewhere(k.Database) {
+		if db != nil || im.takenElsewhere(k.Database) {
 			continue
 		}
 		if err := im.leaveOut(t, "keys in "+im.otherDatabases(), string(k.Name)); err != nil {
@@ -126,17 +138,28 @@ func (im *Import) leaveOutDatabases(fromMillrace bool) error {
 	if fromMillrace { // only a numbered database sees the keys of all nodes
 		source = newPool(source.ctx, selecting(source.server, 1))
 	}
-	keyspace, _ := source.info("keyspace") // a managed server may refuse it
-	for name, about := range keyspace {
-		var database uint64
-		var keys int64
-		if _, err := fmt.Sscanf(name+":"+about, "db%d:keys=%d", &database, &keys); err != nil || database == im.database || im.takenElsewhere(database) {
+	lines, _ := source.info("keyspace") // a managed server may refuse it
+	for database, keys := range lines.keyspace() {
+		if database == im.database || im.takenElsewhere(database) {
 			continue
 		}
-		if err := im.leaveOut(&im.Tally, im.otherDatabases(), name); err != nil {
+		if err := im.leaveOut(&im.Tally, im.otherDatabases(), fmt.Sprint("db", database)); err != nil {
 			return err
 		}
 		nameDatabase(&im.Tally, database, keys, "")
 	}
 	return nil
+}
+
+// keyspace returns the number of keys in each database that this section of INFO lists.
+func (i info) keyspace() map[uint64]int64 {
+	sizes := make(map[uint64]int64)
+	for name, about := range i {
+		var database uint64
+		var keys int64
+		if _, err := fmt.Sscanf(name+":"+about, "db%d:keys=%d", &database, &keys); err == nil {
+			sizes[database] = keys
+		}
+	}
+	return sizes
 }

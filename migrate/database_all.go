@@ -1,30 +1,33 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"millrace/admin"
 	"millrace/internal/format/database"
-	"millrace/stream/rdb"
 )
 
 // EachDatabase runs an import for each of the databases, one after another, and adds their counts to those of im. Each
-// has Into set to its database. If an import is to write, all databases are checked for keys first. A database that
-// differs does not end the run, so that the counts cover all.
+// has Into set to the number of its database in the target. If an import is to write, all databases are checked for keys
+// first. A database that differs does not end the run, so that the counts cover all.
 func (im *Import) EachDatabase(numbers []uint64, writes bool, run func(*Import) error) error {
 	imports := make([]*Import, len(numbers))
 	for i, n := range numbers {
-		imports[i] = im.into(n)
-		imports[i].oneOfAll = true
-		_, err := imports[i].cluster()
+		into, err := im.Renumber.place(n)
+		if err != nil {
+			return err
+		}
+		imports[i] = im.oneOf(route{From: n, Into: into})
+		_, err = imports[i].cluster()
 		if err == nil && writes {
 			err = imports[i].checkEmpty()
 		}
 		if err != nil {
-			return fmt.Errorf("database %d: %w", n, err)
+			return imports[i].inDatabase(err)
 		}
 	}
 	defer im.collect(imports)
@@ -32,12 +35,71 @@ func (im *Import) EachDatabase(numbers []uint64, writes bool, run func(*Import) 
 	for _, one := range imports {
 		switch err := run(one); {
 		case errors.Is(err, ErrDiffers):
-			differences = append(differences, fmt.Errorf("database %d: %w", one.Into, err))
+			differences = append(differences, one.inDatabase(err))
 		case err != nil:
-			return fmt.Errorf("database %d: %w", one.Into, err)
+			return one.inDatabase(err)
 		}
 	}
 	return errors.Join(differences...)
+}
+
+// eachUsed is EachDatabase for AllDatabases. A dry run ends with the error of CheckTarget.
+func (im *Import) eachUsed(source survey, writes bool, run func(*Import) error) error {
+	numbers, err := im.neededDatabases(source)
+	if err != nil {
+		return err
+	}
+	return im.EachDatabase(numbers, writes, func(db *Import) error {
+		if err := run(db); err != nil || !db.DryRun {
+			return err
+		}
+		return db.CheckTarget()
+	})
+}
+
+// eachDatabaseOf is eachUsed for a server. run gets it with the number of the database.
+func (im *Import) eachDatabaseOf(source Redis, writes bool, run func(*Import, Redis) error) error {
+	used, err := surveyServer(im.target.ctx, source.seed, im.Renumber)
+	if err != nil {
+		return err
+	}
+	return im.eachUsed(used, writes, func(db *Import) error { return run(db, source.in(db.database)) })
+}
+
+// neededDatabases returns the databases of the source that have keys, and database 0. It returns an error if one with keys
+// has no place in the target, unless the import may leave it out.
+func (im *Import) neededDatabases(source survey) (numbers []uint64, err error) {
+	if err := im.Renumber.check(); err != nil {
+		return nil, err
+	}
+	for _, n := range slices.Sorted(maps.Keys(source)) {
+		switch _, err := im.Renumber.place(n); {
+		case err == nil && (source[n] || n == 0):
+			numbers = append(numbers, n)
+		case err != nil && source[n] && im.needsEveryDatabase():
+			return nil, err
+		}
+	}
+	return numbers, nil
+}
+
+// needsEveryDatabase reports whether an import of all databases refuses to begin if one of them has no place. Otherwise it
+// counts that one as left out, as a plain copy has done since version 1.0.0.
+func (o *Options) needsEveryDatabase() bool { return o.follows || len(o.Renumber) > 0 }
+
+// oneOf returns an Import like im for one of all databases.
+func (im *Import) oneOf(r route) *Import {
+	db := im.into(r.Into)
+	db.database, db.shared, db.oneOfAll, db.AllDatabases = r.From, r.Shared, true, false
+	return db
+}
+
+// inDatabase puts the number of the import's database before err.
+func (im *Import) inDatabase(err error) error {
+	if im.database != im.Into {
+		return fmt.Errorf("database %d, which is %d in the cluster: %w", im.database, im.Into, err)
+	}
+	return fmt.Errorf("database %d: %w", im.database, err)
 }
 
 // into returns an Import like im for another database of the target.
@@ -63,69 +125,13 @@ func selecting(s Server, number uint64) Server {
 }
 
 // takenElsewhere reports whether another import of EachDatabase takes a database of the source. The import of database 0
-// counts those that Millrace does not have.
+// counts those that have no place in the target.
 func (im *Import) takenElsewhere(number uint64) bool {
-	return im.oneOfAll && (number < database.Count || im.database != 0)
-}
-
-// Databases returns 0, and those of the databases 1 to 15 that have keys.
-func (r Redis) Databases(ctx context.Context) ([]uint64, error) {
-	c, err := r.connect(ctx, r.Addr)
-	if err != nil {
-		return nil, err
+	if !im.oneOfAll {
+		return false
 	}
-	defer c.Close()
-	numbers := []uint64{0}
-	for n := uint64(1); n < database.Count; n++ {
-		replies, err := c.Pipeline([]string{"SELECT", fmt.Sprint(n)}, []string{"DBSIZE"})
-		switch err = cmp.Or(err, firstRefusal(replies)); {
-		case admin.Refused(err, "ERR"): // a Redis Cluster, or a server with fewer databases
-			return numbers, nil
-		case err != nil:
-			return nil, fmt.Errorf("database %d of the source: %w", n, err)
-		case replies[1].Int > 0:
-			numbers = append(numbers, n)
-		}
-	}
-	return numbers, nil
-}
-
-// FileDatabases returns 0, and those of the databases 1 to 15 that the files of Redis at path use; see [Import.Files].
-func FileDatabases(path string) ([]uint64, error) {
-	files, err := filesOf(path)
-	if err != nil {
-		return nil, err
-	}
-	used := [database.Count]bool{0: true}
-	note := func(number uint64) {
-		if number < database.Count {
-			used[number] = true
-		}
-	}
-	for _, file := range files {
-		err := mapped(file, func(b []byte) (err error) {
-			if !onlyCommands(b) {
-				b, err = rdb.ReadFile(b, rdb.Place{}, func(k *rdb.Key) error {
-					note(k.Database)
-					return nil
-				})
-			}
-			if err != nil {
-				return err
-			}
-			return eachCommand(b, func(_ []string, at place) { note(at.Database) })
-		})
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-	}
-	var numbers []uint64
-	for n, is := range used {
-		if is {
-			numbers = append(numbers, uint64(n))
-		}
-	}
-	return numbers, nil
+	_, noPlace := im.Renumber.place(number)
+	return noPlace == nil || im.database != 0
 }
 
 // checkStoredNames returns an error unless the target can take an export with the stored names of a numbered database. It

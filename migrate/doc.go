@@ -10,6 +10,9 @@
 // other sources. verify.go compares the two sides, and cutover.go ends an import. export.go is the way back, and
 // the files lines_*.go load its JSON lines. dryrun.go takes the place of all writes in a dry run.
 //
+// An import of all databases that reads a server as a replica has one link and one spool, and an Import for each database
+// behind them (takers.go, wipe.go). From other sources, it takes the databases one after another (database_all.go).
+//
 // # Data types
 //
 // Generic code asks the table in types.go about a value, and never tests for a particular type. The functions of the types

@@ -143,7 +143,7 @@ func (r *round) rehearse() error {
 			for _, s := range steps {
 				var err error
 				if bytesOf(s.words) > limit.CommandBytes {
-					err = r.count(s, errTooLarge)
+					err = r.countStep(s, errTooLarge)
 				} else {
 					r.Add(wouldApply, s.key)
 					err = r.foresee(&r.Tally, s.key)

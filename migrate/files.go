@@ -24,6 +24,13 @@ import (
 
 // Files imports an RDB file, an append-only file, or the directory with the append-only files of Redis 7. No server may be writing them.
 func (im *Import) Files(path string, appendOnly bool) error {
+	if im.AllDatabases {
+		used, err := surveyFiles(path)
+		if err != nil {
+			return err
+		}
+		return im.eachUsed(used, true, func(db *Import) error { return db.Files(path, appendOnly) })
+	}
 	files, err := filesOf(path)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"time"
@@ -31,6 +32,7 @@ func (im *Import) Replicate(source Redis, dir string, follow bool) error {
 	if ended(dir) {
 		return errEnded
 	}
+	im.follows = follow
 	if im.DryRun {
 		return im.rehearseReplication(source)
 	}
@@ -52,8 +54,11 @@ func (im *Import) Replicate(source Redis, dir string, follow bool) error {
 	}
 	for i, part := range parts {
 		s := spools[i]
-		if follow {
-			part.target.outageLog = part.Log // if it gave up, the source would soon drop the commands that it needs
+		if follow { // if it gave up, the source would soon drop the commands that it needs
+			part.target.outageLog = part.Log
+			for _, db := range part.takers {
+				db.target.outageLog = db.Log
+			}
 		}
 		receiving, stopReceiving := context.WithCancel(ctx)
 		g.Go(func() error { return part.keepReceiving(receiving, s, follow) })
@@ -78,7 +83,7 @@ func (im *Import) withoutSnapshot(reason error, follow bool) error {
 			"or remove the keys of that type from the source and begin with a new spool", reason)
 	}
 	im.Log.Warn("the snapshot cannot be read to its end, so the import copies key by key, as with --scan", "error", reason)
-	return im.scan(false)
+	return im.eachTaker(func(db *Import) error { return db.scan(false) })
 }
 
 // resume begins a spool, or checks that it is for the same keys and cluster.
@@ -88,12 +93,19 @@ func (im *Import) resume(s *spool) error {
 	case err != nil:
 		return err
 	case st.Source == "":
-		*st = state{ID: im.id, Cluster: cluster, Match: im.Match, Database: im.database}
-		return im.checkEmpty()
+		*st = state{ID: im.id, Cluster: cluster, Match: im.Match, Database: im.database, Renumber: im.Renumber}
+		if !im.AllDatabases {
+			return im.checkEmpty()
+		}
+		if st.Routes, err = im.planRoutes(); err != nil {
+			return err
+		}
 	case st.Cluster != cluster || st.Match != im.Match:
 		return errors.New("the spool is for another cluster, or another --match or database in --addr")
+	case st.Routes != nil && !(im.AllDatabases && maps.Equal(st.Renumber, im.Renumber)):
+		return st.errAllDatabases()
 	}
-	im.id = s.state.ID
+	im.adopt(s.state)
 	im.merge(s.state.Counts...)
 	return nil
 }
@@ -154,7 +166,10 @@ func (im *Import) loadSpooled(s *spool) error {
 		return nil
 	}
 	save := func(c checkpoint) error {
-		return s.update(func(st *state) { st.Loading, st.Counts = c, im.Counts() })
+		return s.update(func(st *state) {
+			st.Loading, st.Counts = c, im.Counts()
+			st.Applied.Written |= im.loadedDatabases()
+		})
 	}
 	var selected uint64
 	err := mapped(s.path(snapshotFile), func(b []byte) (err error) {
@@ -182,10 +197,11 @@ func (im *Import) follow(s *spool, ended func() bool) error {
 		if err = cmp.Or(err, im.target.ctx.Err()); err != nil {
 			return err
 		}
-		switch n, err := im.apply(b, &st.Applied); {
+		before := st.Applied
+		switch _, err := im.apply(b, &st.Applied); {
 		case err != nil:
 			return err
-		case n > 0:
+		case st.Applied != before:
 			most = roundBytes
 			if err := s.update(func(now *state) { now.Applied, now.Counts = st.Applied, im.Counts() }); err != nil {
 				return err

@@ -3,9 +3,11 @@ package migrate
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -32,8 +34,12 @@ func (p Pattern) has(key string) bool {
 type Options struct {
 	Target Server
 	// Into is the database that Target selects, or 0. It is also the database that is read from the files of Redis.
-	Into  uint64
-	Match Pattern
+	Into uint64
+	// AllDatabases makes Replicate, Scan, Files and Verify take all databases of the source. Into must be 0.
+	AllDatabases bool
+	// Renumber gives some of these databases another number in the target.
+	Renumber Renumbering
+	Match    Pattern
 	// Replace accepts that the target has keys that match. Those that the source has too are overwritten.
 	Replace bool
 	// Strict ends the import at the first thing that Millrace cannot take. Otherwise such things are counted.
@@ -45,6 +51,7 @@ type Options struct {
 	Log      *slog.Logger
 
 	oneOfAll bool // other imports take the other databases; see EachDatabase
+	follows  bool // the import goes on after its snapshot
 }
 
 // Import is one import. Its Tally counts the keys and commands, and the things that were left out.
@@ -58,8 +65,12 @@ type Import struct {
 	id       string   // in the names of its position keys
 	database uint64   // of the source; the others are left out
 	replay   *replay  // nil unless it reads an append-only file
-	paused   bool     // a cut-over has paused its source
 	warned   sync.Map // the kinds of left-out things that are in the log
+
+	// takers has an Import for each database of the source that a part takes with AllDatabases; see takers.go. Otherwise it is nil.
+	takers map[uint64]*Import
+	shared bool        // of a taker: its database of the target had keys before
+	loads  atomic.Bool // of a taker: the snapshot has keys for it
 
 	// onSent, unless nil, gets each key whose RESTORE was not refused. So the key has its new value, unless the reply was lost.
 	onSent func(key string)
@@ -158,7 +169,14 @@ func (im *Import) CheckTarget() error {
 	if im.Replace {
 		return nil
 	}
+	return im.checkNoKeys()
+}
+
+var errHasKeys = errors.New("the cluster has keys already")
+
+// checkNoKeys returns an error that wraps errHasKeys if the target has keys that match.
+func (im *Import) checkNoKeys() error {
 	return im.eachTargetKey(func(key string) error {
-		return fmt.Errorf("the cluster has keys already, such as %v: --match chooses others, and --replace overwrites them", admin.Text(key))
+		return fmt.Errorf("%w, such as %v: --match chooses others, and --replace overwrites them", errHasKeys, admin.Text(key))
 	})
 }

@@ -95,7 +95,7 @@ func (im *Import) loadSnapshot(file []byte, from checkpoint, save func(checkpoin
 	if err := l.checkpoint(); err != nil {
 		return nil, err
 	}
-	return rest, im.forgetPositions()
+	return rest, im.eachTaker((*Import).forgetPositions)
 }
 
 // check reads the whole file, because its checksum is at the end. That takes seconds for each GiB, so it saves checkpoints too.
@@ -116,12 +116,15 @@ func (l *loader) check(file []byte, from rdb.Checked) error {
 
 // run loads the keys of a task. Tasks end in any order, so it is counted only when all before it have ended too.
 func (l *loader) run(t *task) error {
-	keys, err := l.ownKeys(&t.counts, t.keys)
-	if err == nil {
-		err = l.load(&t.counts, keys...)
-	}
+	own, err := l.ownKeys(&t.counts, t.keys)
 	if err != nil {
 		return err
+	}
+	for db, keys := range own {
+		db.loads.Store(true)
+		if err := db.load(&t.counts, keys...); err != nil {
+			return err
+		}
 	}
 	t.keys = nil
 	l.mu.Lock()

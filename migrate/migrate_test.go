@@ -26,7 +26,7 @@ import (
 // stepsOf returns the steps for commands that are separated by semicolons, and then the counts.
 func stepsOf(im *Import, lines string) (string, error) {
 	im.Log = slog.New(slog.DiscardHandler)
-	r := &round{Import: im, steps: make(map[uint16][]step)}
+	r := im.newRound(place{})
 	for line := range strings.SplitSeq(lines, ";") {
 		if err := r.take(strings.Fields(line)); err != nil {
 			return "", err

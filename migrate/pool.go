@@ -84,6 +84,18 @@ func (p *pool) try(use func(*admin.Conn) error) (err error) {
 	return err
 }
 
+// closeIdle closes the connections that are not in use.
+func (p *pool) closeIdle() {
+	for {
+		select {
+		case c := <-p.idle:
+			c.Close()
+		default:
+			return
+		}
+	}
+}
+
 // do runs a command that is safe to repeat.
 func (p *pool) do(words ...string) (v resp.Value, err error) {
 	err = p.with(func(c *admin.Conn) error {

@@ -22,6 +22,9 @@ func (im *Import) Scan(source Redis) error {
 	if _, err := im.cluster(); err != nil { // an import never writes to Redis
 		return err
 	}
+	if im.AllDatabases {
+		return im.eachDatabaseOf(source, true, (*Import).Scan)
+	}
 	parts, fromMillrace, err := im.splitByKeys(source)
 	if err != nil {
 		return err

@@ -63,6 +63,8 @@ type step struct {
 	key    string
 	number int64 // above zero, and the same in each run of the import
 	alone  bool  // it must run outside a transaction
+	// again says that the step is safe to repeat, and shares its number with others. So it does not advance the position.
+	again bool
 }
 
 // bytesOf returns about the size of a command.
@@ -172,6 +174,9 @@ func (q *sequence) transact(c *admin.Conn, steps []step) (outcomes []error, err 
 
 // advance returns the command that notes s as applied.
 func (q *sequence) advance(s step) []string {
+	if s.again { // this too keeps out a transaction that arrives late
+		return []string{"INCRBY", q.position, "0"}
+	}
 	return []string{"SET", q.position, strconv.FormatInt(s.number, 10)}
 }
 

@@ -49,6 +49,15 @@ func (r Redis) connect(ctx context.Context, addr string) (*admin.Conn, error) {
 	return c, nil
 }
 
+// seed is a Server for the node at Addr.
+func (r Redis) seed(ctx context.Context) (*admin.Conn, error) { return r.connect(ctx, r.Addr) }
+
+// in returns the same source with another database.
+func (r Redis) in(database uint64) Redis {
+	r.Database, r.Select = database, true
+	return r
+}
+
 // master is a single server, or the node of a Redis Cluster that has some slots at the moment.
 type master struct {
 	*pool
@@ -137,7 +146,7 @@ func (m *master) spoolIn(dir string) string {
 }
 
 // checkSlots returns errSlotsMoved if the spool in dir was made for other masters than those of the parts, and
-// another error if it was made for another database.
+// another error if it was made for other databases.
 func checkSlots(dir string, parts []*Import) error {
 	entries, _ := os.ReadDir(dir) // a new spool has none
 	for _, e := range entries {
@@ -148,8 +157,10 @@ func checkSlots(dir string, parts []*Import) error {
 	}
 	for _, part := range parts {
 		// The caller reads the state again, and reports an error then.
-		if st, err := readState(part.source.spoolIn(dir)); err == nil && st.Source != "" && st.Database != part.database {
-			return fmt.Errorf("the spool is for database %d of the source, and --from names database %d", st.Database, part.database)
+		if st, err := readState(part.source.spoolIn(dir)); err == nil && st.Source != "" {
+			if err := part.checkDatabases(st); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -29,6 +29,9 @@ const (
 // an import that went on with other steps would skip or repeat some. Version 0.1.0 has format 0.
 const spoolFormat = 2
 
+// spoolFormatAll is the format of a spool for all databases. Version 1.0.0 refuses it, because it would follow only one of them.
+const spoolFormatAll = 3
+
 var errOtherFormat = errors.New("another version of millrace has begun the import of this spool: finish it with that version, or begin anew")
 
 // state is how far an import has come.
@@ -44,6 +47,16 @@ type state struct {
 	Start    int64      `json:"start"`  // the offset at which the file of commands begins
 	Applied  place      `json:"applied"`
 	Counts   []Count    `json:"counts"`
+
+	Routes   []route     `json:"routes,omitempty"` // nil unless the import takes all databases
+	Renumber Renumbering `json:"renumber,omitempty"`
+}
+
+func (st *state) format() int {
+	if st.Routes != nil {
+		return spoolFormatAll
+	}
+	return spoolFormat
 }
 
 // spool is a directory between the source and the target. The source never waits for the target, so it need not keep
@@ -128,7 +141,7 @@ func readState(dir string) (st state, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return st, nil
 	}
-	if err = cmp.Or(err, json.Unmarshal(b, &st)); err == nil && st.Format != spoolFormat {
+	if err = cmp.Or(err, json.Unmarshal(b, &st)); err == nil && st.Format != st.format() {
 		err = errOtherFormat
 	}
 	return st, err
@@ -225,7 +238,7 @@ func (s *spool) save() error {
 	if err := s.commands.Sync(); err != nil {
 		return err
 	}
-	s.state.Format = spoolFormat
+	s.state.Format = s.state.format()
 	return durable.Write(s.path(stateFile), func(w io.Writer) error { return json.NewEncoder(w).Encode(s.state) })
 }
 

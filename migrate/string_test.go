@@ -37,12 +37,12 @@ func TestRefusedSetDeletesOldValue(t *testing.T) {
 		t.Cleanup(func() { client.Close() })
 		return admin.NewConn(ctx, client, 1<<10), nil
 	})
-	r := &round{Import: &Import{}, steps: make(map[uint16][]step)}
+	r := new(Import).newRound(place{})
 	r.Match = "*"
 	r.set([]string{"SET", "k", strings.Repeat("x", 5<<20), "KEEPTTL"})
 	var refusal error
 	q := sequence{target: target, position: "p", report: func(_ step, err error) error { refusal = err; return nil }}
-	if err := q.apply(r.steps[kv.Slot([]byte("k"))]); err != nil || refusal == nil || !deleted.Load() {
+	if err := q.apply(r.steps[lane{r.Import, kv.Slot([]byte("k"))}]); err != nil || refusal == nil || !deleted.Load() {
 		t.Errorf("error %v, refusal %v, deleted %t", err, refusal, deleted.Load())
 	}
 }

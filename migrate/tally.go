@@ -47,6 +47,15 @@ func (t *Tally) merge(rows ...Count) {
 	}
 }
 
+// moveTo adds the rows of t to another Tally, and leaves t empty.
+func (t *Tally) moveTo(other *Tally) {
+	t.mu.Lock()
+	rows := t.kinds
+	t.kinds = nil
+	t.mu.Unlock()
+	other.merge(rows...)
+}
+
 // Counts returns the rows, sorted by kind.
 func (t *Tally) Counts() []Count {
 	t.mu.Lock()

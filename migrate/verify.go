@@ -42,6 +42,9 @@ const maxMended = 1_000_000
 // Verify compares the keys of both sides with all their entries, and counts them by verdict.
 // Keys that clients are writing may differ for a moment.
 func (im *Import) Verify(source Redis) error {
+	if im.AllDatabases {
+		return im.eachDatabaseOf(source, false, (*Import).Verify)
+	}
 	parts, fromMillrace, err := im.splitByKeys(source)
 	if err != nil {
 		return err

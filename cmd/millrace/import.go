@@ -26,7 +26,7 @@ type importer struct {
 	migrate.Options
 	from, spool string
 	follow      bool
-	all         bool     // databases
+	renumber    []string
 	source      operator // Redis
 }
 
@@ -35,6 +35,9 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 	cmd := i.endless(i.command(use, short, noArgs, func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 		if i.from == "" {
 			return usageError("--from is required")
+		}
+		if err := i.checkDatabases(); err != nil {
+			return err
 		}
 		if err := i.with(ctx, func(*admin.Conn) error { return nil }); err != nil {
 			return err
@@ -45,13 +48,10 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 			i.Log, _, _ = newLogger("info", "auto") // fails only for other words
 		}
 		im := migrate.NewImport(ctx, i.Options)
-		err := i.eachDatabase(ctx, cmd, im, func(im *migrate.Import) error {
-			err := run(cmd, im)
-			if err == nil && i.DryRun {
-				err = im.CheckTarget()
-			}
-			return err
-		})
+		err := run(cmd, im)
+		if err == nil && i.DryRun && !i.AllDatabases { // which checks each database itself
+			err = im.CheckTarget()
+		}
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted")
 		}
@@ -72,45 +72,37 @@ func (i *importer) verb(use, short string, run func(*cobra.Command, *migrate.Imp
 	fs.StringVar(&i.source.secure.key, "from-key", "", "PEM `file` with the key of --from-cert")
 	fs.StringVar((*string)(&i.Match), "match", "*", "`pattern` for the keys")
 	fs.BoolVar(&i.Replace, "replace", false, "accept that the cluster has keys that match; those of the source overwrite them")
+	fs.BoolVar(&i.AllDatabases, "all-databases", false, "take all databases of the source, each into the database with its number")
+	fs.StringSliceVar(&i.renumber, "renumber", nil, "with --all-databases, `pairs` such as 0=5,17=6: database 0 of the source becomes 5, and 17 becomes 6")
 	return cmd
 }
 
-func (i *importer) allDatabasesFlag(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&i.all, "all-databases", false, "take the databases 0 to 15 of the source, one after another, each into the database with its number")
-	return cmd
-}
-
-// eachDatabase calls run with im, or for --all-databases with an import for each database of the source that has keys.
-func (i *importer) eachDatabase(ctx context.Context, cmd *cobra.Command, im *migrate.Import, run func(*migrate.Import) error) error {
-	if !i.all {
-		return run(im)
+// checkDatabases checks --all-databases, and reads --renumber.
+func (i *importer) checkDatabases() (err error) {
+	if i.Renumber, err = migrate.ParseRenumbering(i.renumber); err != nil {
+		return usageError("--renumber: %v", err)
 	}
-	var numbers []uint64
-	kind, path, err := fileSource(i.from)
 	switch {
-	case err != nil:
-	case i.follow:
-		err = usageError("--follow takes one database: run an import for each, with its number in --from and --addr and a --spool of its own")
+	case !i.AllDatabases && i.Renumber != nil:
+		return usageError("--renumber needs --all-databases; for one database, write its numbers in --from and --addr")
+	case !i.AllDatabases:
+		return nil
 	case i.database != 0:
-		err = usageError("--all-databases excludes a database in --addr")
-	case kind == migrate.KindLines, strings.HasPrefix(i.from, fromDirs): // they keep the numbers anyway
-		return run(im)
-	case kind != "":
-		numbers, err = migrate.FileDatabases(path)
-	default:
-		err = i.withSource(cmd, im, func(r migrate.Redis) (err error) {
-			numbers, err = r.Databases(ctx)
-			return err
-		})
+		return usageError("--all-databases excludes a database in --addr; --renumber 0=%d sends database 0 there", i.database)
 	}
-	if err != nil {
+	kind, _, err := fileSource(i.from)
+	if kind != migrate.KindLines && !strings.HasPrefix(i.from, fromDirs) {
 		return err
 	}
-	return im.EachDatabase(numbers, cmd.Name() == "import", run)
+	if i.Renumber != nil {
+		return usageError("--renumber needs a server or the files of Redis in --from")
+	}
+	i.AllDatabases = false // these sources keep the numbers anyway
+	return nil
 }
 
-// withSource calls use with the server in --from, as the source of im.
-func (i *importer) withSource(cmd *cobra.Command, im *migrate.Import, use func(migrate.Redis) error) error {
+// withSource calls use with the server in --from.
+func (i *importer) withSource(cmd *cobra.Command, use func(migrate.Redis) error) error {
 	server, err := sourceServer(i.from)
 	if err != nil {
 		return err
@@ -119,17 +111,15 @@ func (i *importer) withSource(cmd *cobra.Command, im *migrate.Import, use func(m
 	switch {
 	case err != nil:
 		return usageError("--from: %v", err)
-	case i.all && database != 0:
+	case i.AllDatabases && database != 0:
 		return usageError("--all-databases excludes a database in --from")
-	case i.all:
-		database = im.Into
 	}
 	i.source.addr, i.source.user, i.source.secure.on = server.HostPort, server.User, server.TLS
 	password, err := secretFile(cmd.Flags(), "from-password-file")
 	if err != nil {
 		return err
 	}
-	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource, Database: database, Select: i.all || named}
+	source := migrate.Redis{Addr: i.source.addr, Dial: i.dialSource, Database: database, Select: i.AllDatabases || named}
 	switch {
 	case i.source.user != "":
 		source.Login = []string{"AUTH", i.source.user, password}
@@ -194,7 +184,7 @@ func importCommand() *cobra.Command {
 			return im.Files(path, kind == migrate.KindAOF)
 		case scan:
 			cmd.PrintErrln("--scan cannot follow writes: stop the writers of the source before its last run")
-			return i.withSource(cmd, im, im.Scan)
+			return i.withSource(cmd, im.Scan)
 		case i.DryRun && i.follow && hasFiles(i.spool):
 			return usageError("--dry-run is for an import that has not begun, and %s is not empty: use millrace import verify", i.spool)
 		case i.DryRun:
@@ -207,7 +197,7 @@ func importCommand() *cobra.Command {
 			defer func() { _ = os.RemoveAll(dir) }()
 			spool = dir
 		}
-		return i.withSource(cmd, im, func(r migrate.Redis) error { return im.Replicate(r, spool, i.follow) })
+		return i.withSource(cmd, func(r migrate.Redis) error { return im.Replicate(r, spool, i.follow) })
 	})
 	cmd.Flags().BoolVar(&i.follow, "follow", false, "apply the source's further writes until millrace import cutover; after an interruption it goes on")
 	cmd.Flags().StringVar(&i.spool, "spool", "", "`directory` for the snapshot and the commands that wait")
@@ -215,7 +205,7 @@ func importCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&i.Strict, "strict", false, "end at the first key or command that Millrace cannot take")
 	cmd.Flags().BoolVar(&i.DryRun, "dry-run", false, "count the keys that would be copied, replaced, refused or left out, and change nothing on either side")
 	cmd.AddCommand(importVerifyCommand(), importCutOverCommand())
-	return i.allDatabasesFlag(cmd)
+	return cmd
 }
 
 func importVerifyCommand() *cobra.Command {
@@ -232,9 +222,9 @@ func importVerifyCommand() *cobra.Command {
 		case kind != "":
 			return usageError("verify does not read the files of Redis: load them into a Redis, and name that in --from")
 		}
-		return i.withSource(cmd, im, im.Verify)
+		return i.withSource(cmd, im.Verify)
 	})
-	return i.allDatabasesFlag(cmd)
+	return cmd
 }
 
 func importCutOverCommand() *cobra.Command {
@@ -244,7 +234,7 @@ func importCutOverCommand() *cobra.Command {
 		if o.Spool == "" {
 			return usageError("--spool is required")
 		}
-		return i.withSource(cmd, im, func(r migrate.Redis) error {
+		return i.withSource(cmd, func(r migrate.Redis) error {
 			until, err := im.CutOver(r, o)
 			if err != nil {
 				return err
@@ -259,6 +249,6 @@ func importCutOverCommand() *cobra.Command {
 	cmd.Flags().StringVar(&o.Spool, "spool", "", "`directory` of the import")
 	cmd.Flags().DurationVar(&o.Pause, "pause-source", 0, "`time` for which the source holds writes back; without it, stop the writers before")
 	cmd.Flags().BoolVar(&o.Deep, "deep", false, "compare all entries too, which makes the pause longer")
-	cmd.Flags().BoolVar(&o.AllowLeftOut, "allow-left-out", false, "go on although keys are missing that are beyond a limit of Millrace")
+	cmd.Flags().BoolVar(&o.AllowLeftOut, "allow-left-out", false, "go on although keys are missing that are beyond a limit of Millrace, or in a database without a place in the cluster")
 	return cmd
 }

@@ -54,6 +54,18 @@ func TestImportAllDatabases(t *testing.T) {
 
 	do(t, onDatabase(t, source, 17), "SET", "k", "beyond")
 	r.run(10, `not imported: database 17 +1 `, from, "--all-databases", "--replace")
+
+	do(t, source, "SAVE")
+	for _, way := range [][]string{{from}, {from, "--scan"}, {"--from=rdb:" + dir + "/dump.rdb"}} {
+		do(t, r.target, "FLUSHALL")
+		way = append(way, "--all-databases")
+		r.run(1, "database 17 of the source has keys", append(way, "--renumber=0=2")...)
+		r.run(0, `would be copied +5 `, append(way, "--renumber=0=2,17=3", "--dry-run")...)
+		r.run(0, `keys +5 `, append(way, "--renumber=0=2,17=3")...)
+		r.wantIn(0, "DBSIZE => 0")
+		r.wantIn(2, "GET k => zero")
+		r.run(0, `equal +5 `, "verify", from, "--all-databases", "--renumber=0=2,17=3")
+	}
 }
 
 // TestImportIntoADatabase follows database 3 of Redis into database 2, and lists its streams there.
