@@ -267,7 +267,7 @@ func (c *conn) describe() string {
 		"io-thread=0 tot-net-in=%d tot-net-out=%d tot-cmds=%d\n",
 		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db,
 		sub.Count(pubsub.Channel), sub.Count(pubsub.Pattern), sub.Count(pubsub.Sharded), s.queued.Load(), s.watching.Load(),
-		m.readBytes+m.spooledBytes, m.inBytes, m.keptBytes, inFlight, m.outBytes, m.held(), last, s.as, s.proto, s.libName, s.libVer,
+		m.readBytes+m.spooledBytes, m.inBytes, m.keptBytes, inFlight, m.outBytes, m.held()+m.subscribedBytes, last, s.as, s.proto, s.libName, s.libVer,
 		sock.bytesIn.Load(), sock.bytesOut.Load(), s.commands.Load())
 }
 

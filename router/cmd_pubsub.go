@@ -1,6 +1,7 @@
 package router
 
 import (
+	"slices"
 	"time"
 
 	"millrace/call"
@@ -58,7 +59,9 @@ func (r *Router) newHub(cfg *Config) *pubsub.Hub {
 	memory := r.budget.account
 	return pubsub.New(pubsub.Config{
 		Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants,
-		SubscriberBytes: int(memory.Limit() / 4), Patience: followPatience, Idle: r.calls.Idle, Log: r.log,
+		Patience: followPatience, Idle: r.calls.Idle, Log: r.log,
+		// Subscriptions have as much memory again as the account. In it, they would keep it busy, and so hold up the large reads of all clients.
+		MemoryBytes: int(memory.Limit()),
 		Shards: func() (ids []uint32) {
 			for _, s := range r.topology().Shards() {
 				ids = append(ids, s.ID)
@@ -142,7 +145,12 @@ func subscribe(kind pubsub.Kind) handler {
 			return
 		}
 		c.noteSubscriptions()
-		c.endIfRevoked(c.session.current()) // Router.review may have come between the check and the subscription
+		// Router.review may have come between the check and the subscription. It has seen all earlier ones.
+		u := c.session.current()
+		revoked := func(name []byte) bool { return !u.MayHear(name, kind == pubsub.Pattern) }
+		if u != nil && !u.Unlimited() && slices.ContainsFunc(argv[1:], revoked) {
+			c.endIfRevoked(u)
+		}
 	}
 }
 
@@ -199,7 +207,7 @@ func (c *conn) subscriber() *pubsub.Subscriber {
 	return s
 }
 
-// noteSubscriptions counts the subscriptions as the client's memory.
+// noteSubscriptions notes the memory of the subscriptions, which CLIENT LIST shows.
 func (c *conn) noteSubscriptions() {
 	bytes := c.session.subscriber.Load().Bytes()
 	c.pipe.account(func(m *memUsage) { m.subscribedBytes = bytes })

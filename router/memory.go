@@ -88,7 +88,7 @@ type memUsage struct {
 	keptBytes int // of the commands queued by MULTI, and of the watched keys
 	gathered  int // of replies that a serial request has so far
 
-	subscribedBytes int // of the subscriptions
+	subscribedBytes int // of the subscriptions; the hub bounds them, so they are not held
 	spooledBytes    int // of input that waits in the spool
 
 	preAuth     bool  // the client has yet to log in
@@ -105,7 +105,7 @@ func (m *memUsage) held() int {
 	if m.released {
 		return 0
 	}
-	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.subscribedBytes + m.spooledBytes
+	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.spooledBytes
 }
 
 // report tells the budget what the connection holds by now.

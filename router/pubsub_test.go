@@ -304,15 +304,20 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	c.want("PING", "+PONG") // nothing was subscribed to
 	n := 0
 	for ; !strings.HasPrefix(c.do(fmt.Sprint("SUBSCRIBE ", n, long[:10_000])), "-OVERLOADED"); n++ {
-		if n == 100 {
-			t.Fatal("subscriptions take half of the memory for clients")
+		if n == 320 {
+			t.Fatal("one connection takes more than three quarters of the memory for subscriptions")
 		}
 	}
-	if used := g.r.budget.account.Used(); used < int64(n)*10_000 {
-		t.Errorf("%d subscriptions count as %d bytes", n, used)
+	if g.r.budget.account.Busy() {
+		t.Errorf("%d subscriptions hold up the large reads of others", n)
 	}
+	g.subscribed("small")
 	c.want("RESET", "+RESET")
-	eventually(t, "the memory is free", func() bool { return g.r.budget.account.Used() < 256<<10 })
+	for i := range n { // the memory is free again
+		if got := c.do(fmt.Sprint("SUBSCRIBE ", i, long[:10_000])); got[0] == '-' && i < n-1 {
+			t.Fatalf("subscription %d of %d: %s", i, n, got)
+		}
+	}
 }
 
 func TestSubscribersAreShownAndSpared(t *testing.T) {

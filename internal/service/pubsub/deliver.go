@@ -25,7 +25,7 @@ const (
 // A message is encoded once for each topic and version of RESP, and the subscribers share the bytes. Consecutive messages to one
 // channel share a frame, and a subscriber gets its frames together. So the cost for each subscriber grows slower than the traffic.
 type fanOut struct {
-	topics *[kinds]map[string]*topic
+	topics *[kinds]topicTable
 	pause  func()            // calls Config.Pace without the mutex
 	drop   func(*Subscriber) // closes one that might miss a message
 
@@ -46,15 +46,16 @@ func (f *fanOut) match(channel []byte, sharded bool, found func(t *topic, decide
 	if sharded {
 		kind = Sharded
 	}
-	if t := f.topics[kind][string(channel)]; t != nil {
+	if t := f.topics[kind].byName[string(channel)]; t != nil {
 		found(t, true)
 	}
-	if sharded || len(f.topics[Pattern]) == 0 {
+	patterns := f.topics[Pattern].byName
+	if sharded || len(patterns) == 0 {
 		return 0
 	}
-	share := min(messageWork/len(f.topics[Pattern]), patternWork)
-	for _, t := range f.topics[Pattern] {
-		ok, n := glob.MatchWithin(t.name, channel, share)
+	share := min(messageWork/len(patterns), patternWork)
+	for _, t := range patterns {
+		ok, n := glob.MatchWithin([]byte(t.name), channel, share)
 		if work += n; ok || n > share {
 			found(t, ok)
 		}
@@ -117,7 +118,7 @@ func (f *fanOut) queue(t *topic, messages []feed.Message) {
 			f.full = append(f.full, s)
 		}
 	}
-	f.pushed += int64(len(t.subscribers) * len(messages))
+	f.pushed += int64(t.count() * len(messages))
 	f.full = f.push(f.full) // not in the loop, because the subscribers may change during a pause
 }
 
@@ -162,7 +163,7 @@ func encode(t *topic, messages []feed.Message, proto uint8) []byte {
 	head = resp.AppendBulk(head, []byte(t.kind.prefix()+"message"))
 	if t.kind == Pattern {
 		head[1] = '4'
-		head = resp.AppendBulk(head, t.name)
+		head = resp.AppendBulk(head, []byte(t.name))
 	}
 	head = resp.AppendBulk(head, messages[0].Channel)
 	const framing = len("$1234567\r\n\r\n")

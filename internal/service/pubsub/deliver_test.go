@@ -19,7 +19,7 @@ func (r *recorder) Close()               { r.closed = true }
 
 // newHub returns a hub without shards, whose messages come from publish.
 func newHub(t *testing.T, pace func()) *Hub {
-	h := New(Config{Shards: func() []uint32 { return nil }, Pace: pace, SubscriberBytes: 1 << 30})
+	h := New(Config{Shards: func() []uint32 { return nil }, Pace: pace, MemoryBytes: 1 << 30})
 	t.Cleanup(h.Close)
 	return h
 }

@@ -8,6 +8,6 @@
 //   - If the hub cannot keep these promises, it closes all subscribers. It never leaves a message out.
 //   - The work for one message is bounded. If a pattern takes more than its share, its subscribers are closed.
 //
-// hub.go has the subscriptions, deliver.go the fan-out, and follow.go the calls to shards. The package knows
+// hub.go and topic.go have the subscriptions, deliver.go the fan-out, and follow.go the calls to shards. The package knows
 // neither connections nor users, and does nothing while the node has no subscribers.
 package pubsub

@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,8 @@ type Config struct {
 	Informants func(shard uint32) []string
 	// Pace is called after every few megabytes that were pushed. It may wait for the subscribers to catch up, which holds only deliveries.
 	Pace func()
-	// SubscriberBytes bounds the memory of one subscriber's subscriptions.
-	SubscriberBytes int
+	// MemoryBytes bounds the memory of all subscriptions. One subscriber gets at most three quarters of what the others leave.
+	MemoryBytes int
 	// Patience is how long a shard may give no answer before the subscribers are closed.
 	Patience time.Duration
 	// Idle returns for how long a shard has made no progress.
@@ -54,15 +55,13 @@ const (
 	// MaxPatternBytes bounds a pattern and maxPatterns the patterns of a node, because each message is compared with all.
 	MaxPatternBytes = 1 << 10
 	maxPatterns     = 16 << 10
-	// subscriptionBytes is about the memory of a subscription without its name.
-	subscriptionBytes = 320
 )
 
 // The refusals of Subscribe. Their texts are replies.
 var (
 	ErrLongName     = fmt.Errorf("ERR The name of a channel has at most %d bytes, and a pattern %d", feed.MaxChannel, MaxPatternBytes)
-	errManyPatterns = fmt.Errorf("OVERLOADED The clients of a node may subscribe to %d patterns.", maxPatterns)                              //nolint:staticcheck // a reply
-	errMemory       = errors.New("OVERLOADED The subscriptions would take more memory than a connection may have, a sixteenth of --memory.") //nolint:staticcheck // a reply
+	errManyPatterns = fmt.Errorf("OVERLOADED The clients of a node may subscribe to %d patterns.", maxPatterns)                           //nolint:staticcheck // a reply
+	errMemory       = errors.New("OVERLOADED The subscriptions would take more memory than this node has left for them; raise --memory.") //nolint:staticcheck // a reply
 )
 
 // Sink is the connection of a subscriber. The hub calls it with its mutex held, so it must neither block nor call the hub.
@@ -81,8 +80,8 @@ type Subscriber struct {
 
 	// Guarded by the mutex of the hub.
 	proto  uint8
-	topics [kinds]map[string]*topic
-	queued [][]byte // frames that the running delivery has yet to push
+	topics [kinds][]*topic // in no order; each topic knows its index
+	queued [][]byte        // frames that the running delivery has yet to push
 }
 
 // NewSubscriber returns a subscriber without subscriptions, whose client speaks a version of RESP.
@@ -112,13 +111,6 @@ func (s *Subscriber) appendAck(b []byte, k Kind, verb string, name resp.Value) [
 	return resp.AppendValue(b, ack, int(s.proto))
 }
 
-// topic is a channel or a pattern with at least one subscriber.
-type topic struct {
-	kind        Kind
-	name        []byte
-	subscribers map[*Subscriber]struct{}
-}
-
 // Hub has the subscribers of a node. Its methods may be called from any goroutine.
 type Hub struct {
 	cfg     Config
@@ -127,7 +119,8 @@ type Hub struct {
 	delivering sync.Mutex // is held during a delivery, also in its pauses, and is taken before mu
 
 	mu        sync.Mutex
-	topics    [kinds]map[string]*topic // guarded by mu, as all below
+	topics    [kinds]topicTable        // guarded by mu, as all below
+	bytes     int                      // of all subscriptions
 	active    map[*Subscriber]struct{} // those with a subscription
 	idleSince time.Time                // when active became empty
 	follower  *follower                // nil while the node follows no shard
@@ -139,9 +132,6 @@ type Hub struct {
 // New returns a Hub, which the caller has to close.
 func New(cfg Config) *Hub {
 	h := &Hub{cfg: cfg, active: make(map[*Subscriber]struct{})}
-	for k := range h.topics {
-		h.topics[k] = make(map[string]*topic)
-	}
 	h.fanOut = fanOut{topics: &h.topics, pause: h.pause, drop: h.drop}
 	return h
 }
@@ -185,20 +175,23 @@ func (h *Hub) Subscribe(s *Subscriber, k Kind, names [][]byte, ack func(reply []
 
 // admit returns why s must not subscribe to names, or nil.
 func (h *Hub) admit(s *Subscriber, k Kind, names [][]byte) error {
-	bytes, topics := s.Bytes(), len(h.topics[k])
+	more, topics := 0, len(h.topics[k].byName)
 	for _, name := range names {
 		if len(name) > feed.MaxChannel || k == Pattern && len(name) > MaxPatternBytes {
 			return ErrLongName
 		}
-		if s.topics[k][string(name)] == nil {
-			bytes += memoryOf(name)
+		t := h.topics[k].byName[string(name)]
+		if !t.has(s) {
+			more += memoryOf(len(name))
 		}
-		if h.topics[k][string(name)] == nil {
+		if t == nil {
 			topics++
 		}
 	}
+	// A subscriber must leave a third as much as it holds, so that a few large ones do not shut out the small ones.
+	left := h.cfg.MemoryBytes - h.bytes - more
 	switch {
-	case bytes > h.cfg.SubscriberBytes:
+	case more > 0 && left < (s.Bytes()+more)/3:
 		return errMemory
 	case k == Pattern && topics > maxPatterns:
 		return errManyPatterns
@@ -206,36 +199,30 @@ func (h *Hub) admit(s *Subscriber, k Kind, names [][]byte) error {
 	return nil
 }
 
-func memoryOf(name []byte) int { return subscriptionBytes + 2*len(name) }
-
 func (h *Hub) add(s *Subscriber, k Kind, name []byte) {
-	key := string(name)
-	if s.topics[k][key] != nil {
+	t := h.topics[k].byName[string(name)]
+	if t.has(s) {
 		return
 	}
-	t := h.topics[k][key]
 	if t == nil {
-		t = &topic{kind: k, name: []byte(key), subscribers: make(map[*Subscriber]struct{})}
-		h.topics[k][key] = t
+		t = &topic{kind: k, name: string(name)}
+		h.topics[k].add(t)
 	}
-	if s.topics[k] == nil {
-		s.topics[k] = make(map[string]*topic)
-	}
-	s.topics[k][key], t.subscribers[s], h.active[s] = t, struct{}{}, struct{}{}
+	t.join(s)
+	h.active[s] = struct{}{}
+	h.bytes += memoryOf(len(name))
 	s.counts[k].Add(1)
-	s.bytes.Add(int64(memoryOf(name)))
+	s.bytes.Add(int64(memoryOf(len(name))))
 }
 
 func (h *Hub) remove(s *Subscriber, t *topic) {
 	s.flush()
-	delete(s.topics[t.kind], string(t.name))
-	if delete(t.subscribers, s); len(t.subscribers) == 0 {
-		delete(h.topics[t.kind], string(t.name))
+	if t.leave(s); t.count() == 0 {
+		h.topics[t.kind].remove(t)
 	}
-	if s.counts[t.kind].Add(-1) == 0 {
-		s.topics[t.kind] = nil // a map keeps its memory
-	}
-	if s.bytes.Add(-int64(memoryOf(t.name))) == 0 {
+	h.bytes -= memoryOf(len(t.name))
+	s.counts[t.kind].Add(-1)
+	if s.bytes.Add(-int64(memoryOf(len(t.name)))) == 0 {
 		if delete(h.active, s); len(h.active) == 0 {
 			h.idleSince = time.Now()
 		}
@@ -248,13 +235,14 @@ func (h *Hub) Unsubscribe(s *Subscriber, k Kind, names [][]byte, ack func(reply 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(names) == 0 {
-		for _, name := range slices.Sorted(maps.Keys(s.topics[k])) {
-			names = append(names, []byte(name))
+		for _, t := range s.topics[k] {
+			names = append(names, []byte(t.name))
 		}
+		slices.SortFunc(names, bytes.Compare)
 	}
 	var reply []byte
 	for _, name := range names {
-		if t := s.topics[k][string(name)]; t != nil {
+		if t := h.topics[k].byName[string(name)]; t.has(s) {
 			h.remove(s, t)
 		}
 		reply = s.appendAck(reply, k, "unsubscribe", resp.Bulk(name))
@@ -277,8 +265,8 @@ func (h *Hub) Leave(s *Subscriber) {
 
 func (h *Hub) removeAll(s *Subscriber) {
 	for k := range kinds {
-		for _, t := range s.topics[k] {
-			h.remove(s, t)
+		for n := len(s.topics[k]); n > 0; n-- {
+			h.remove(s, s.topics[k][n-1])
 		}
 	}
 }
@@ -304,7 +292,7 @@ func (h *Hub) Holds(s *Subscriber, matches func(k Kind, name []byte) bool) bool 
 	defer h.mu.Unlock()
 	for k := range kinds {
 		for _, t := range s.topics[k] {
-			if matches(k, t.name) {
+			if matches(k, []byte(t.name)) {
 				return true
 			}
 		}
@@ -318,7 +306,7 @@ func (h *Hub) Receivers(channel []byte, sharded bool) (n int) {
 	defer h.mu.Unlock()
 	h.fanOut.match(channel, sharded, func(t *topic, decided bool) {
 		if decided {
-			n += len(t.subscribers)
+			n += t.count()
 		}
 	})
 	return n
@@ -327,7 +315,7 @@ func (h *Hub) Receivers(channel []byte, sharded bool) (n int) {
 // Names returns the names of a kind that have subscribers and match a pattern, in no order. A nil pattern matches all.
 func (h *Hub) Names(k Kind, pattern []byte) []string {
 	h.mu.Lock()
-	names := slices.Collect(maps.Keys(h.topics[k]))
+	names := slices.Collect(maps.Keys(h.topics[k].byName))
 	h.mu.Unlock()
 	return slices.DeleteFunc(names, func(name string) bool { return pattern != nil && !glob.Match(pattern, []byte(name)) })
 }
@@ -336,8 +324,8 @@ func (h *Hub) Names(k Kind, pattern []byte) []string {
 func (h *Hub) Subscribers(k Kind, name []byte) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if t := h.topics[k][string(name)]; t != nil {
-		return len(t.subscribers)
+	if t := h.topics[k].byName[string(name)]; t != nil {
+		return t.count()
 	}
 	return 0
 }
@@ -357,7 +345,7 @@ func (h *Hub) Stats() Stats {
 	defer h.mu.Unlock()
 	st := Stats{Subscribers: len(h.active), Fetched: h.fanOut.fetched, Pushed: h.fanOut.pushed, Dropped: h.dropped}
 	for k := range kinds {
-		st.Topics[k] = len(h.topics[k])
+		st.Topics[k] = len(h.topics[k].byName)
 	}
 	return st
 }
