@@ -16,11 +16,11 @@ var foreignCommands = strings.Fields(`
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
 	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx
 	pfadd pfcount pfdebug pfmerge pfselftest post
-	restore-asking sdiffstore setbit sflush sintercard sinterstore
+	restore-asking setbit sflush sintercard
 	smove sort sort_ro stralgo
-	sunionstore trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
-	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zinterstore zlexcount zrandmember zrangestore
-	zremrangebylex zunion zunionstore`)
+	trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
+	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zlexcount zrandmember zrangestore
+	zremrangebylex zunion`)
 
 // foreignSubcommands are the subcommands that these servers have and Millrace lacks, by command.
 var foreignSubcommands = map[string]string{

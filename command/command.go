@@ -54,7 +54,7 @@ type Keys struct {
 	KeywordFrom int
 	// Count is the index of the argument that is the number of keys, or zero when there is
 	// none. The first key follows it, and each of the others follows Every words later. For
-	// example, EVAL has 2 and 1.
+	// example, EVAL has 2 and 1. With First, one more key stands before the number, as in ZUNIONSTORE.
 	Count, Every int
 	// Access describes the keys in COMMAND INFO's key specification. It begins with RW,
 	// RO, OW or RM and goes on with access, update, insert or delete. With two
@@ -206,6 +206,9 @@ func (k *Keys) counted(argv [][]byte) []int {
 	out := make([]int, n)
 	for i := range out {
 		out[i] = k.Count + 1 + i*k.Every
+	}
+	if k.First > 0 {
+		return append([]int{k.First}, out...)
 	}
 	return out
 }

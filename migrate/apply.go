@@ -173,6 +173,8 @@ func (r *round) split(name string, words []string, keys []int) error {
 		}
 	case "RENAME", "RENAMENX", "COPY":
 		return r.move(name, r.Import, words[1], words[2])
+	case "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE":
+		return r.store(name, words, keys)
 	case "RESTORE": // it is refused for a type that Millrace lacks, and then the old value must not stay
 		r.step(first, "DEL", first)
 		r.step(first, plainRestore(words)...)
@@ -229,6 +231,37 @@ func (r *round) move(name string, origin *Import, from, to string) (err error) {
 		r.step(from, "DEL", from)
 	}
 	return err
+}
+
+// store makes the steps for a command that replaces its first key with a combination of the others.
+func (r *round) store(name string, words []string, keys []int) error {
+	to := words[keys[0]]
+	if !r.Match.has(to) {
+		return nil
+	}
+	sameSlot := !slices.ContainsFunc(keys, func(i int) bool { return kv.Slot([]byte(words[i])) != kv.Slot([]byte(to)) })
+	allMatch := !slices.ContainsFunc(keys, func(i int) bool { return !r.Match.has(words[i]) })
+	if !allMatch || !sameSlot && r.Into == 0 {
+		r.step(to, "DEL", to)
+		return r.leaveOut(&r.Tally, name+" of keys that do not match, or of several slots", to)
+	}
+	for _, i := range keys[1:] {
+		if r.replay.firstUse(words[i]) { // as in addStep
+			r.step(words[i], "DEL", words[i])
+		}
+	}
+	if !slices.ContainsFunc(keys[1:], func(i int) bool { return words[i] == to }) {
+		r.step(to, "DEL", to) // its old value must not stay if the command is refused
+	}
+	if sameSlot {
+		r.step(to, words...)
+		return nil
+	}
+	if err := r.flush(); err != nil { // the steps of different slots have no order
+		return err
+	}
+	r.step(to, words...)
+	return r.flush()
 }
 
 // copyBetweenSlots reads a value after all earlier commands, and writes it before all later ones.
@@ -316,7 +349,7 @@ func plainRestore(words []string) []string {
 func replacedKey(name string, words []string) (key string, ok bool) {
 	i := 0
 	switch name {
-	case "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE", "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
+	case "ZDIFFSTORE", "ZRANGESTORE", "GEOSEARCHSTORE":
 		i = 1
 	case "BITOP":
 		i = 2

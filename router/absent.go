@@ -12,9 +12,9 @@ type absentCommands struct{ names, why string }
 
 // absentData are those of them that work on data types which Millrace has.
 var absentData = []absentCommands{
-	{"SUNIONSTORE SINTERSTORE SDIFFSTORE SINTERCARD", "Millrace lacks it; use SUNION, SINTER or SDIFF"},
+	{"SINTERCARD", "Millrace lacks it; use SINTER or SINTERSTORE"},
 	{"SMOVE", "Millrace lacks it; use SREM and SADD in a MULTI"},
-	{"ZUNION ZINTER ZDIFF ZUNIONSTORE ZINTERSTORE ZDIFFSTORE ZINTERCARD ZRANGESTORE", "Millrace does not combine sorted sets; read them with ZRANGE or ZMSCORE"},
+	{"ZUNION ZINTER ZDIFF ZDIFFSTORE ZINTERCARD ZRANGESTORE", "Millrace lacks it; use ZUNIONSTORE, ZINTERSTORE, ZRANGE or ZMSCORE"},
 	{"SORT SORT_RO", "Millrace sorts only in sorted sets; use one, or sort in the client"},
 	{
 		"HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HEXPIRETIME HPEXPIRETIME HTTL HPTTL HPERSIST HGETEX HSETEX",

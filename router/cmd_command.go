@@ -174,10 +174,10 @@ func keySearch(k command.Keys, i, n int) (begin, find resp.Value) {
 	switch {
 	case k.First > 0 && k.Keyword != "" && i > 0: // one key behind each keyword
 		return spec("keyword", text("keyword"), text(k.Keyword), text("startfrom"), number(k.KeywordFrom)), keyRange(0, 1, 0)
-	case k.First > 0:
+	case k.First > 0 && (k.Count == 0 || i == 0):
 		last := k.Last
-		if n > 1 {
-			last = 0 // each specification is for one key
+		if n > 1 && (last > 0 || i < n-1) {
+			last = 0 // each specification is for one key, but the last may be for all that remain
 		} else if last > 0 {
 			last -= k.First
 		}

@@ -236,3 +236,33 @@ func TestPopsWithCountsAndCombinedSets(t *testing.T) {
 	c.want("AUTH worker any", "+OK")
 	refused("-NOPERM")
 }
+
+func TestStoredCombinations(t *testing.T) {
+	g := newRig(t, 3, nil)
+	c, other := g.dial(), g.dial()
+	c.wantStart("SUNIONSTORE a b", "-CROSSSLOT")
+	c.wantStart("ZINTERSTORE a 1 b", "-CROSSSLOT")
+	c.want("ZUNIONSTORE a 0 b", "-ERR at least 1 input key is needed for 'zunionstore' command")
+	c.want("COMMAND GETKEYS ZUNIONSTORE d 2 a b WEIGHTS 1 2", `["d", "a", "b"]`)
+	c.want("SELECT 2", "+OK")
+	other.want("SELECT 2", "+OK")
+	c.want("SADD s x", ":1")
+
+	other.send("BZPOPMIN z 0")
+	eventually(t, "the pop waits", func() bool { return strings.Contains(c.do("INFO clients"), "blocked_clients:1") })
+	c.want("ZUNIONSTORE z 2 s none WEIGHTS 3 1", ":1")
+	other.recvAll(`["z", "x", "3"]`)
+
+	other.want("WATCH d", "+OK")
+	c.want("EVAL return(redis.call('sunionstore','d','s')) 0", ":1")
+	other.wantExec("nilarray", "GET k")
+	c.wantExec(`[:1, ["x"]]`, "SINTERSTORE e d s", "SMEMBERS e")
+
+	c.want("ACL SETUSER worker on nopass +@all %W~d %R~s", "+OK")
+	c.want("AUTH worker any", "+OK")
+	c.want("ZINTERSTORE d 1 s", ":1")
+	c.want("SDIFFSTORE d s s", ":0")
+	for _, line := range []string{"ZINTERSTORE s 1 s", "ZINTERSTORE d 2 s d", "SUNIONSTORE s s", "SUNIONSTORE d s d"} {
+		c.wantStart(line, "-NOPERM")
+	}
+}

@@ -303,10 +303,10 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 	return prop
 }
 
-// mayBeLong reports whether a call is a transaction or a script, which may run for seconds.
+// mayBeLong reports whether a call may run for seconds, as a transaction or a script does.
 func (p *proposer) mayBeLong(c *call.Call) bool {
-	m, ok := p.cfg.Machine.(interface{ IsScript(argv [][]byte) bool })
-	return c.Multi || ok && m.IsScript(c.Cmds[0])
+	m, ok := p.cfg.Machine.(interface{ MayBeLong(argv [][]byte) bool })
+	return c.Multi || ok && m.MayBeLong(c.Cmds[0])
 }
 
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.

@@ -84,7 +84,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return []resp.Value{*reply}, nil, s.undo(b, point)
 	}
 	if err == nil && (tx.Spent > tx.Budget || s.scripts.Aborted()) {
-		return nil, tx.refusalOfUndone(len(cmds)), s.undo(b, point)
+		return nil, tx.refusalOfUndone(cmds), s.undo(b, point)
 	}
 	if refusal := tx.NoSpaceRefusal(); refusal != nil && err == nil && len(cmds) > 1 { // a single XADD has changed nothing
 		return nil, refusal, s.undo(b, point)
@@ -112,7 +112,7 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	} else if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
 		tx.Budget, undoable = keyspace.MaxLargeCost, true
-	} else if tx.Level >= level.Four && onlyInExec(c) {
+	} else if tx.Level >= level.Four && meteredAlone(c) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	}
 	if mutant.BudgetOnLeaderOnly && tx.state.spendthrift {
@@ -130,8 +130,11 @@ func (tx *call) needsMeter(cmds [][][]byte) bool {
 	if tx.Level < level.Four || tx.Budget == math.MaxInt {
 		return false
 	}
-	return len(cmds) > 1 || script.IsEval(cmds[0]) || onlyInExec(invoke(cmds[0]).Cmd)
+	return len(cmds) > 1 || script.IsEval(cmds[0]) || meteredAlone(invoke(cmds[0]).Cmd)
 }
+
+// meteredAlone reports whether a call with the one command c, which may be nil, has the budgets of an EXEC.
+func meteredAlone(c *keyspace.Command) bool { return c != nil && c.Metered || onlyInExec(c) }
 
 // onlyInExec reports whether a call with the one command c, which may be nil, must be an EXEC. That holds for the removal of a
 // range of members or of a database, because otherwise the router sends steps.
@@ -197,16 +200,19 @@ func setNull(replies []resp.Value) {
 	}
 }
 
-// refusalOfUndone returns the refusal of a call with so many commands that has spent its budget, or that a command has aborted.
-func (tx *call) refusalOfUndone(cmds int) *resp.Value {
+// refusalOfUndone returns the refusal of a call that has spent its budget, or that a command has aborted.
+func (tx *call) refusalOfUndone(cmds [][][]byte) *resp.Value {
 	if tx.aborted != nil {
 		return tx.aborted
 	}
-	switch refusal := tx.state.scripts.Refusal(tx.base(), cmds > 1); {
+	switch refusal := tx.state.scripts.Refusal(tx.base(), len(cmds) > 1); {
 	case refusal != nil:
 		return refusal
-	case cmds == 1 && !tx.Metered():
+	case len(cmds) == 1 && !tx.Metered():
 		return &errLargeReply
+	case len(cmds) == 1 && invoke(cmds[0]).Cmd.Metered:
+		return new(resp.Err(fmt.Sprintf("ERR the command needs more than %d steps or %d MiB of memory, and has changed nothing; combine fewer members at a time",
+			tx.Budget, tx.Memory.Budget>>20)))
 	case tx.Level < level.Four:
 		return &errLevel3Budget
 	case tx.Memory.Exceeded:

@@ -105,6 +105,12 @@ func (s *State) IsAck(argv [][]byte) bool {
 	return command.IsWord(partition.Inner(argv)[0], "XACK")
 }
 
+// MayBeLong reports whether a command has a budget of seconds. It may run beside the owner of s.
+func (*State) MayBeLong(argv [][]byte) bool {
+	c, _ := Lookup(partition.Inner(argv))
+	return c != nil && c.Metered || script.IsEval(argv)
+}
+
 // IsScript reports whether argv runs a script. It may run beside the owner of s.
 func (*State) IsScript(argv [][]byte) bool { return script.IsEval(argv) }
 

@@ -146,11 +146,21 @@ func TestImportLongTrim(t *testing.T) {
 // would take it for the new one. If the source no longer has the key, it would also make each cut-over fail.
 func TestImportKeepsNoOldValues(t *testing.T) {
 	r := newRigWithoutRedis(t)
-	commands := encodeCommands(`MSET moved 1 union 1 bits 1 sorted 1 {a}renamed 1 restored 1 huge 1 kept 1; MOVE moved 1; ZUNIONSTORE union 1 none; BITOP NOT bits kept
+	commands := encodeCommands(`MSET moved 1 union 1 bits 1 sorted 1 {a}renamed 1 restored 1 huge 1 kept 1; MOVE moved 1; ZDIFFSTORE union 1 none; BITOP NOT bits kept
 		SORT kept BY nosort STORE sorted; PFADD {a}count x; RENAME {a}count {a}renamed; RESTORE restored 0 list REPLACE; SETBIT kept 0 0
 		SET huge ` + strings.Repeat("x", 17<<20))
 	r.importCommands(10, `left out: the command BITOP +1 +bits`, commands)
 	r.wantReplies(`KEYS * => kept`)
+}
+
+// TestImportStores repeats the commands that store a combination. One that database 0 cannot run leaves no old value.
+func TestImportStores(t *testing.T) {
+	r := newRigWithoutRedis(t)
+	commands := encodeCommands("SADD {a}s x; ZUNIONSTORE {a}z 1 {a}s WEIGHTS 3; ZINTERSTORE {a}z 2 {a}z {a}s; SET other 1; SUNIONSTORE other {a}s")
+	r.importCommands(10, `left out: SUNIONSTORE of keys .* 1 +other`, commands)
+	r.wantReplies(`
+		ZSCORE {a}z x => 4
+		EXISTS other => 0`)
 }
 
 var giantMiB = flag.Int("giant-mib", 64, "size of the stream in TestImportGiantStream")

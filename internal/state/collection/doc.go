@@ -16,6 +16,6 @@
 // removes the last element removes the key.
 //
 // format.go draws the records, long.go those of names that are too long for a key, and
-// element.go has the code that all three types use. The commands are in scan.go and in the files
+// element.go has the code that all three types use. The commands are in scan.go, in store.go and in the files
 // that are named after their type.
 package collection

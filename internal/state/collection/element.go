@@ -16,12 +16,35 @@ const textManyElements = "ERR the command names more than %d elements; send it i
 // maxStepBytes bounds the members that one command removes below level.LargeMembers.
 const maxStepBytes = 16 << 20
 
-// stepBytes bounds the members that a single write removes, with their keys. It has room for the longest member.
+// stepBytes bounds the members that one step of the removal of a range takes, with their keys. It has room for the longest member.
 func stepBytes(tx *keyspace.Tx) int {
 	if tx.Level < level.LargeMembers {
 		return maxStepBytes
 	}
 	return limit.CommandBytes
+}
+
+// popBounds returns how many members a single ZPOPMIN or SPOP may take, and how many bytes. From level.LargeMembers on, that
+// is at least as much as LPOP takes.
+func popBounds(tx *keyspace.Tx) (members, size int) {
+	if tx.Level < level.LargeMembers {
+		return keyspace.MaxElements, maxStepBytes
+	}
+	return keyspace.MaxNamed, keyspace.MaxLargeCost * keyspace.ReplyUnit
+}
+
+// widenWalk lets a pop walk over as many members as popBounds allows, until the result is called.
+func widenWalk(tx *keyspace.Tx) (restore func()) {
+	members, _ := popBounds(tx)
+	more := members - keyspace.MaxElements
+	tx.Walked -= more
+	return func() { tx.Walked += more }
+}
+
+// manyPopped refuses a pop of more members than popBounds allows.
+func manyPopped(tx *keyspace.Tx, name string, m *meta) *resp.Value {
+	members, _ := popBounds(tx)
+	return new(resp.Err(fmt.Sprintf("ERR %s takes at most %d %s at a time", name, members, elementsOf[m.Type])))
 }
 
 var (

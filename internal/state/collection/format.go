@@ -79,7 +79,8 @@ type meta struct {
 	ahead lookahead
 }
 
-const longMetaVersion = keyspace.MetaVersion + 1
+// longMetaVersion follows keyspace.MetaVersion.
+const longMetaVersion = 4
 
 func newMeta() *meta {
 	m := new(meta)

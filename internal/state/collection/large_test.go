@@ -28,6 +28,7 @@ func members(command, key string, first, last int) [][]byte {
 func largeElements(t *testing.T, count int) *statetest.Rig {
 	t.Helper()
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.LargeMembers - 1) // later, a pop takes more
 	for first := 1; first <= count; first += 5000 {
 		for _, c := range [][][]byte{members("ZADD", "z", first, min(first+4999, count)), members("HSET", "h", first, min(first+4999, count))} {
 			if v := r.Run(c); v.IsErr() {

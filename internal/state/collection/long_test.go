@@ -312,3 +312,28 @@ func TestCheckFindsDamagedLongNames(t *testing.T) {
 		t.Errorf("the member has %d records", records)
 	}
 }
+
+// TestPopsTakeWhatListsDo pops more members, and more bytes, than the level before allows.
+func TestPopsTakeWhatListsDo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is long, and runs in one goroutine")
+	}
+	r := statetest.NewLargeRig(t)
+	fillSet(r, "m", 11_000)
+	r.Do("ZUNIONSTORE {s}z 1 s")
+	for _, line := range []string{"SPOP s 10500", "ZPOPMAX {s}z 10500"} {
+		if got := r.Do(line); got.IsErr() {
+			t.Errorf("%s: %s", line, got.Str)
+		}
+	}
+	for i := range 7 {
+		run(r, "ZADD", "z", "1", strconv.Itoa(i)+strings.Repeat("j", 5_000_000))
+	}
+	r.WantShown("ZPOPMIN z 7", "more than 32 MiB")
+	if got := r.Do("ZMPOP 1 z MIN COUNT 7"); got.IsErr() || len(got.Elems[1].Elems) != 3 { // a lease holds 17 MiB
+		t.Errorf("ZMPOP: %.80s", resp.Print(got, 2))
+	}
+	if got := r.Do("ZPOPMIN z 4"); len(got.Elems) != 2*4 {
+		t.Errorf("ZPOPMIN: %.80s", got.Str)
+	}
+}

@@ -26,11 +26,9 @@ var spop = keyspace.Command{
 		Tips:       []string{"nondeterministic_output"},
 		Check:      checkPopCount,
 	},
-	Work: keyspace.RangeWork,
+	Work: keyspace.PopWork,
 	Run:  runSPop,
 }
-
-var errManyPopped = resp.Err(fmt.Sprintf("ERR SPOP takes at most %d members of a set at a time", keyspace.MaxElements))
 
 func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	count, refusal := keyspace.ParsePopCount(argv)
@@ -48,15 +46,17 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	var popped []resp.Value
 	size := 0
+	_, mostBytes := popBounds(tx)
+	defer widenWalk(tx)()
 	refusal, err = chooseMembers(tx, m, uint64(max(count, 1)), generatorFor(tx, m), func(member []byte) bool {
 		popped, size = append(popped, resp.Bulk(bytes.Clone(member))), size+len(member)
-		return size <= stepBytes(tx)
+		return size <= mostBytes
 	})
 	switch {
-	case size > stepBytes(tx):
-		refusal = largeRemoval(tx, m, stepBytes(tx))
+	case size > mostBytes:
+		refusal = largeRemoval(tx, m, mostBytes)
 	case refusal != nil:
-		refusal = tx.Reworded(&errManyPopped, refusal)
+		refusal = tx.Reworded(manyPopped(tx, "SPOP", m), refusal)
 	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)

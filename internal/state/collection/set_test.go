@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 	"millrace/kv"
@@ -120,6 +121,7 @@ func TestSetChances(t *testing.T) {
 func TestLargeSet(t *testing.T) {
 	const n = 12_000
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.LargeMembers - 1)
 	fillSet(r, "m", n)
 	long := strings.Repeat("x", 1<<16)
 	for line, want := range map[string]string{

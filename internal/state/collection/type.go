@@ -27,6 +27,7 @@ var Set = dataType(keyspace.DataType{
 	Name:   "set",
 	Commands: []*keyspace.Command{
 		&sadd, &scard, &sdiff, &sinter, &sismember, &smembers, &smismember, &spop, &srandmember, &srem, &sscan, &sunion,
+		&sdiffstore, &sinterstore, &sunionstore,
 	},
 	Kinds: string(kindField),
 }, func(v *rdb.Value) bool { return v.Set != nil })
@@ -38,6 +39,7 @@ var SortedSet = dataType(keyspace.DataType{
 	Commands: []*keyspace.Command{
 		&zadd, &zcard, &zcount, &zincrby, &zmscore, &zpopmax, &zpopmin, &zrange, &zrangebylex, &zrangebyscore, &zrank, &zrem,
 		&zremRanks, &zremScores, &zremrangebyrank, &zremrangebyscore, &zrevrange, &zrevrangebylex, &zrevrangebyscore, &zrevrank, &zscan, &zscore,
+		&zinterstore, &zunionstore,
 	},
 	Counted: true,
 	Kinds:   string([]byte{kindMember, kindScore}),

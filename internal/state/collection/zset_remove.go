@@ -2,6 +2,7 @@ package collection
 
 import (
 	"bytes"
+	"math"
 	"strconv"
 
 	"millrace/command"
@@ -51,8 +52,8 @@ var zpopmin = keyspace.Command{
 		Complexity: "O(M log N) for M members of N.",
 		Check:      checkPopCount,
 	},
-	Work: keyspace.RangeWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return PopMembers(tx, argv, false) },
+	Work: keyspace.PopWork,
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, false) },
 }
 
 // ZPOPMAX key [count]: as ZPOPMIN, of the greatest scores.
@@ -67,8 +68,8 @@ var zpopmax = keyspace.Command{
 		Complexity: "O(M log N) for M members of N.",
 		Check:      checkPopCount,
 	},
-	Work: keyspace.RangeWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return PopMembers(tx, argv, true) },
+	Work: keyspace.PopWork,
+	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, true) },
 }
 
 func checkPopCount(argv [][]byte) *resp.Value {
@@ -76,21 +77,36 @@ func checkPopCount(argv [][]byte) *resp.Value {
 	return refusal
 }
 
-// PopMembers runs ZPOPMIN or, with greatest, ZPOPMAX. It ignores argv[0].
-func PopMembers(tx *keyspace.Tx, argv [][]byte, greatest bool) (resp.Value, error) {
+func runZPop(tx *keyspace.Tx, argv [][]byte, greatest bool) (resp.Value, error) {
 	count, refusal := keyspace.ParsePopCount(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}
-	m, refusal, err := lookup(tx, argv[1], keyspace.TypeZSet)
+	return PopMembers(tx, argv[1], greatest, count, math.MaxInt)
+}
+
+// PopMembers runs ZPOPMIN or, with greatest, ZPOPMAX. A negative count stands for none. From level.LargeMembers on, it leaves
+// the member that would take the others beyond mostBytes, and all behind it.
+func PopMembers(tx *keyspace.Tx, key []byte, greatest bool, count int64, mostBytes int) (resp.Value, error) {
+	m, refusal, err := lookup(tx, key, keyspace.TypeZSet)
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
 	case m == nil || count == 0:
 		return resp.Array(), nil
 	}
-	t := newTaken(tx, m, max(count, 1))
-	refusal, err = eachMember(tx, m, scoreRange{}, greatest, t.add)
+	_, bound := popBounds(tx)
+	t := newTaken(tx, m, max(count, 1), bound)
+	defer widenWalk(tx)()
+	refusal, err = eachMember(tx, m, scoreRange{}, greatest, func(score float64, member []byte) (bool, error) {
+		if mostBytes -= len(member); mostBytes < 0 && len(t.members) > 0 && tx.Level >= level.LargeMembers {
+			return false, nil
+		}
+		return t.add(score, member)
+	})
+	if refusal != nil && tx.Level >= level.LargeMembers {
+		refusal = manyPopped(tx, "a pop", m)
+	}
 	if err == nil && refusal == nil {
 		refusal, err = dropTaken(tx, m, &t)
 	}
@@ -115,12 +131,13 @@ type taken struct {
 	// keyBytes is the length of their keys without their names, bytes that of all of them.
 	keyBytes, bytes int
 	mostBytes       int // the bound of bytes
+	singleBytes     int // the bound outside of a script or an EXEC, which a refusal names
 }
 
 // newTaken returns room for so many members of m; -1 is any number. In a script or an EXEC, only the budget bounds their bytes:
 // Laravel removes all due jobs at once, and each job is a member.
-func newTaken(tx *keyspace.Tx, m *meta, left int64) taken {
-	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: stepBytes(tx)}
+func newTaken(tx *keyspace.Tx, m *meta, left int64, singleBytes int) taken {
+	t := taken{left: left, keyBytes: len(m.Prefix), mostBytes: singleBytes, singleBytes: singleBytes}
 	if tx.BudgetOnly() {
 		t.mostBytes = min((tx.Budget-tx.Spent)*keyspace.WriteUnit, tx.Memory.Left())
 	}
@@ -148,7 +165,7 @@ func dropTaken(tx *keyspace.Tx, m *meta, t *taken) (*resp.Value, error) {
 		}
 	}
 	if t.bytes > t.mostBytes {
-		return largeRemoval(tx, m, stepBytes(tx)), nil
+		return largeRemoval(tx, m, t.singleBytes), nil
 	}
 	if len(t.members) == 0 {
 		return nil, nil
@@ -273,7 +290,7 @@ func (r *rangeRemoval) remove(key []byte, find func(m *meta) (all bool, refusal 
 	case m == nil:
 		return resp.Int(0), nil
 	}
-	r.length, r.taken = int64(m.Length), newTaken(tx, m, -1)
+	r.length, r.taken = int64(m.Length), newTaken(tx, m, -1, stepBytes(tx))
 	all, refusal, err := find(m)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)

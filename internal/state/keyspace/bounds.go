@@ -28,6 +28,8 @@ var (
 	ElementsWork = Work{Fixed: 50 + 2*PointDeleteMax, Word: 5}
 	// RangeWork is the bound of a command that removes a range of members.
 	RangeWork = Work{Fixed: 50 + 2*PointDeleteMax + 6*MaxElements}
+	// PopWork is the bound of a command that pops many members.
+	PopWork = Work{Fixed: 50 + 2*PointDeleteMax + 6*MaxNamed}
 	// KeysWork is the bound of a command that removes or replaces the values of many keys.
 	KeysWork = Work{Fixed: 50 + 2*(PointDeletesOfCall+PointDeleteMax), Word: 10}
 )

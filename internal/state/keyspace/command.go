@@ -15,6 +15,8 @@ type Command struct {
 	Subs []*Command
 	// Work is the bound of a writing command's work in the shard.
 	Work Work
+	// Metered gives the command the budgets of an EXEC also when it runs alone. It is undone if it spends more.
+	Metered bool
 	// Run executes the command. A refusal is a reply and changes nothing. An error means
 	// that the disk failed or the state is broken; it stops the shard.
 	Run func(tx *Tx, argv [][]byte) (resp.Value, error)

@@ -244,7 +244,7 @@ func takeFrom(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *res
 		e.elements = []element{{value: value}}
 		return e, nil, err
 	}
-	v, err := collection.PopMembers(tx, [][]byte{nil, k.Name}, p.from == list.Right)
+	v, err := collection.PopMembers(tx, k.Name, p.from == list.Right, -1, maxManyBytes)
 	if err != nil || v.IsErr() {
 		return e, &v, err
 	}

@@ -2,7 +2,6 @@ package pop
 
 import (
 	"slices"
-	"strconv"
 
 	"millrace/command"
 	"millrace/internal/base/level"
@@ -28,7 +27,7 @@ var bzmpop = blocking(zmpop, "Removes and answers members of the first of severa
 
 // manyWork is the bound of a pop with a count: that of its keys, and that of LPOP or ZPOPMIN.
 var manyWork = keyspace.Work{
-	Fixed: keyspace.KeysWork.Fixed + max(keyspace.MaxLargeCost, keyspace.RangeWork.Fixed),
+	Fixed: keyspace.KeysWork.Fixed + max(keyspace.MaxLargeCost, keyspace.PopWork.Fixed),
 	Word:  keyspace.KeysWork.Word,
 }
 
@@ -125,7 +124,7 @@ func takeMany(tx *keyspace.Tx, k *keyspace.Key, p *Args) (e popped, refusal *res
 	if p.typ == keyspace.TypeList {
 		v, err = list.PopMany(tx, e.key, p.from, p.count, maxManyBytes)
 	} else {
-		v, err = collection.PopMembers(tx, [][]byte{nil, e.key, strconv.AppendInt(nil, p.count, 10)}, p.from == list.Right)
+		v, err = collection.PopMembers(tx, e.key, p.from == list.Right, p.count, maxManyBytes)
 	}
 	if err != nil || v.IsErr() {
 		return e, &v, err

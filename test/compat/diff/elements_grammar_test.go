@@ -89,6 +89,9 @@ func (g *gen) rank() string { return g.common(92, strconv.Itoa(g.n(-4, 5)), oddN
 
 func (g *gen) zsets() []string {
 	key := g.ofKind(zsetKey)
+	if g.odds(8) {
+		return g.zstore(key)
+	}
 	switch g.n(0, 19) {
 	case 0, 1, 2, 3, 4, 5:
 		out := []string{"ZADD", key}

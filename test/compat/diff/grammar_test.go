@@ -368,7 +368,7 @@ func (g *gen) spoil(words []string) []string {
 	case "XGROUP", "XINFO", "LCS", "LMOVE", "RPOPLPUSH":
 		from = 3
 	case "XIDMPRECORD", "XSETID", "DEL", "UNLINK", "EXISTS", "TOUCH", "MGET", "MSET", "MSETNX", "MSETEX", "KEYS", "RENAME", "RENAMENX", "COPY",
-		"SUNION", "SINTER", "SDIFF": // every word is a key, or no word may change
+		"SUNION", "SINTER", "SDIFF", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE": // every word is a key, or no word may change
 		return words
 	case "XREAD", "XREADGROUP":
 		if g.tag != "" {

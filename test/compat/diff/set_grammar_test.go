@@ -11,7 +11,8 @@ import (
 func (g *gen) sets() []string {
 	key := g.ofKind(setKey)
 	member := func() []string { return []string{g.common(60, strconv.Itoa(g.n(-2, 4)), "a", "b", "", "01", "70000")} }
-	switch g.n(0, 13) {
+	other := func() []string { return []string{g.common(60, key, beside(key, g.n(0, secondListKey)))} }
+	switch g.n(0, 14) {
 	case 0, 1, 2, 3:
 		return append([]string{"SADD", key}, g.several(member)...)
 	case 4, 5:
@@ -23,10 +24,34 @@ func (g *gen) sets() []string {
 	case 8:
 		return []string{"SSCAN", key, g.common(90, "0", "7", "x"), g.word("MATCH"), g.one("*", "[0-9]*", "a")}
 	case 9, 10:
-		other := func() []string { return []string{g.common(60, key, beside(key, g.n(0, secondListKey)))} }
 		return append([]string{g.one("SUNION", "SINTER", "SDIFF"), key}, g.several(other)...)
+	case 11:
+		return append([]string{g.one("SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE"), other()[0], key}, g.several(other)[1:]...)
 	}
 	return []string{g.one("SMEMBERS", "SMEMBERS", "SCARD", "TYPE"), key}
+}
+
+// zstore makes a ZUNIONSTORE or a ZINTERSTORE in the slot of key. No word is spoiled later, because it could become a key of another slot.
+func (g *gen) zstore(key string) []string {
+	other := func() []string {
+		return []string{g.common(85, g.one(key, key, beside(key, setKey)), beside(key, g.n(0, secondListKey)))}
+	}
+	sources := g.several(other)
+	out := slices.Concat([]string{g.one("ZUNIONSTORE", "ZINTERSTORE"), other()[0], g.common(92, strconv.Itoa(len(sources)), "0", "-1", "1", "99", "x")}, sources)
+	for g.odds(50) {
+		if g.odds(50) {
+			out = append(out, g.word("AGGREGATE"), g.word(g.common(92, g.one("SUM", "MIN", "MAX"), "AVG")))
+			continue
+		}
+		out = append(out, g.word("WEIGHTS"))
+		for range len(sources) {
+			out = append(out, g.score())
+		}
+		if g.odds(5) {
+			out = out[:len(out)-1]
+		}
+	}
+	return out
 }
 
 func (g *gen) bitfield() []string {

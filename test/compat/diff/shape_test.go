@@ -72,6 +72,7 @@ var shapeLines = []string{
 	"RPUSH {s}l a b c", "LRANGE {s}l 0 -1", "LINDEX {s}l 9", "LPOS {s}l x", "LPOS {s}l a COUNT 1", "LPOP {s}l 1", "LPOP {s}none", "LPOP {s}none 1", "RPOPLPUSH {s}none {s}l",
 	"HSET {s}h f v g 1", "HGETALL {s}h", "HGETALL {s}none", "HGET {s}h none", "HMGET {s}h f none", "HKEYS {s}h", "HSCAN {s}h 0", "HINCRBYFLOAT {s}h g 1.5",
 	"SADD {s}m a", "SUNION {s}m {s}none", "SINTER {s}m {s}none", "SDIFF {s}m {s}none",
+	"SUNIONSTORE {s}m {s}m", "SINTERSTORE {s}m {s}m", "SDIFFSTORE {s}m {s}m", "ZUNIONSTORE {s}none 1 {s}none", "ZINTERSTORE {s}none 1 {s}none",
 	"SMEMBERS {s}m", "SMEMBERS {s}none", "SMISMEMBER {s}m a b", "SSCAN {s}m 0", "SRANDMEMBER {s}m 2", "SRANDMEMBER {s}none", "SPOP {s}m 2",
 	"SPOP {s}none", "SPOP {s}none 1", "BITFIELD {s}bits OVERFLOW FAIL SET u2 0 9 GET u2 0",
 	"ZADD {s}z 1 a 2 b 3 c", "ZADD {s}z INCR 1 a", "ZADD {s}z NX INCR 1 a", "ZRANGE {s}z 0 -1", "ZRANGE {s}z 0 -1 WITHSCORES", "ZRANGE {s}none 0 -1 WITHSCORES",
