@@ -20,6 +20,12 @@ const (
 	// RefusalsUndo undoes a whole script or EXEC if one of its commands meets a refusal that Redis does not have.
 	RefusalsUndo = Five
 
+	// NamedInScripts names the command that a script may not call, or that Millrace lacks.
+	NamedInScripts = Five
+
+	// CappedByCount lets a capped stream go on while the disks are nearly full, whatever the sizes of its entries.
+	CappedByCount = Five
+
 	// TakingStopsFirst lets a nearly full disk refuse the commands that take a job before those that keep one.
 	TakingStopsFirst = Five
 )

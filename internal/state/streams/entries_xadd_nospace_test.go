@@ -2,6 +2,7 @@ package streams_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -44,14 +45,14 @@ func TestXAddWithoutSpace(t *testing.T) {
 		{"", "XADD s MAXLEN 2 4 f vvvv", passes},
 		{"", "XADD s 4 f vv", refused},
 		{"", "XADD s MAXLEN 4 4 f vv", refused},
-		{"", "XADD s MAXLEN 3 4 f vvv", refused},
+		{"", "XADD s MAXLEN 3 4 f vvv", passes},
 		{"", "XADD s MINID ~ 1 4 f vv", refused},
 		{"", "XADD s MAXLEN ~ 1 LIMIT 1 4 f vv", refused}, // the limit is below a chunk
 		{"", "XADD new MAXLEN 1 4 f vv", refused},
 		{"XGROUP CREATE s g 0", "XADD s ACKED MAXLEN 3 4 f vv", refused},
 		{"XGROUP CREATE s g 0", "XADD s DELREF MAXLEN ~ 3 4 f vv", passes},
 		{"XCFGSET s TRIM-MAXLEN 3", "XADD s 4 f vv", passes},
-		{"XCFGSET s TRIM-MAXLEN 3", "XADD s 4 f vvv", refused},
+		{"XCFGSET s TRIM-MAXLEN 3", "XADD s 4 f vvv", passes},
 		{"XCFGSET s TRIM-MAXLEN 3", "XADD s DELAY 10 * f vv", refused},
 		{"XCFGSET s TRIM-MAXLEN 4", "XADD s 4 f vv", refused},
 		{"XCFGSET s TRIM-MAXBYTES 1mb", "XADD s 4 f vv", refused},
@@ -139,6 +140,45 @@ func TestXAddWithoutSpaceAtMaxBytes(t *testing.T) {
 		}
 		if settle(r, 1000); r.Do("XLEN s").Int > length+1 {
 			t.Errorf("TRIM-MAXBYTES %d: the stream has grown from %d entries to %s", most, length, r.Show("XLEN s"))
+		}
+	}
+}
+
+func TestLargerEntryIsRefusedAtLevelFour(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.State.SetLevel(level.Four)
+	r.Do("XADD s 1 f vv")
+	if got := withoutSpace(r, "XADD s MAXLEN 1 2 f vvv"); !strings.HasPrefix(got, "-NOSPACE") {
+		t.Error(got)
+	}
+}
+
+// Most entries are small, and some are a hundred times as large, or larger than the whole cap.
+func TestCappedStreamTakesEntriesOfAnySize(t *testing.T) {
+	for _, limit := range []string{"TRIM-MAXBYTES 64kb", "TRIM-MAXLEN 50", "TRIM-MAXBYTES 64kb TRIM-MAXLEN 200"} {
+		for _, group := range []bool{false, true} {
+			r, random := statetest.NewRig(t), rand.New(rand.NewPCG(1, 2))
+			line := func() string {
+				r.NowMS += random.Int64N(20)
+				size := map[int]int{0: 100_000, 1: 20_000, 2: 20_000, 3: 3000}[random.IntN(100)]
+				return "XADD s * k " + strings.Repeat("v", 200+size)
+			}
+			for range 400 {
+				r.Do(line())
+			}
+			if group {
+				r.Do("XGROUP CREATE s g 0")
+			}
+			r.Do("XCFGSET s " + limit)
+			settle(r, 1000)
+			for i := range 600 {
+				if got := withoutSpace(r, line()); got[0] == '-' {
+					t.Fatalf("%s, with a group: %t, XADD %d: %s", limit, group, i, got)
+				}
+			}
+			if n := r.Do("XLEN s").Int; n > 330 {
+				t.Errorf("%s: the stream has grown to %d entries", limit, n)
+			}
 		}
 	}
 }

@@ -134,7 +134,7 @@ type room struct {
 // enough reports whether the write has made its room.
 func (r *room) enough() bool {
 	if r.onDisk {
-		return r.freed >= r.added
+		return r.freed >= r.added || r.freed > 0 && r.tx.Level >= level.CappedByCount
 	}
 	most, _ := r.h.policy.fullBytes.get()
 	return r.freed >= r.added || r.h.policy.sizes.bytes+r.h.sched.bytes < most+r.freed
