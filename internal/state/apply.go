@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/script"
@@ -90,6 +92,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, refusal, s.undo(b, point)
 	}
 	s.noteLevel(tx.Level)
+	tx.reportTake(replies)
 	if err == nil {
 		err = s.streams.EndCall(b)
 	}
@@ -179,6 +182,10 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		case ran && !tx.SpendOn(in.Args, &v):
 			return nil, nil
 		}
+		if len(cmds) > 1 && tx.undoesExec(&in, &v) {
+			tx.aborted, tx.Spent = new(resp.Err(ownerror.ExecUndone+strings.TrimPrefix(string(v.Str), "ERR "))), tx.Budget+1
+			return nil, nil
+		}
 		replies[i] = v
 		if guardFails(in.Cmd, v) {
 			setNull(replies[i+1:])
@@ -186,6 +193,19 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		}
 	}
 	return replies, nil
+}
+
+// undoesExec reports whether the reply to a command of an EXEC is a refusal that Redis does not have. The other commands
+// must not be kept then, because one of them may have taken the job that this one was to keep.
+func (tx *call) undoesExec(in *keyspace.Invocation, reply *resp.Value) bool {
+	if !reply.IsErr() || in.DB == 0 || tx.Level < level.RefusalsUndo || !tx.Metered() {
+		return false
+	}
+	kind := ownerror.Of(reply.Str)
+	if in.Cmd != nil && in.Cmd.Group == keyspace.ScriptGroup { // a script may answer FULL for reasons of its own
+		return kind == ownerror.Missing
+	}
+	return kind != ownerror.None
 }
 
 // guardFails reports whether c is a Guard that has answered null.

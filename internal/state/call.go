@@ -21,6 +21,8 @@ type call struct {
 
 	state      *State        // nil in a read
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
+	removed    bool          // whether a command has removed something; see keyspace/take.go
+	claimed    int           // bytes of the elements that commands have claimed
 	aborted    *resp.Value   // the refusal that abort has got, or nil
 	reply      [1]resp.Value // of a call with one command
 }
@@ -41,7 +43,7 @@ func callOf(tx *keyspace.Tx) *call { return tx.Machine.(*call) }
 func (tx *call) begin(s *State, r kv.Reader, nowMS int64) {
 	tx.NowMS, tx.Level, tx.FirstSlot, tx.LastSlot = nowMS, s.recordLevel(), s.firstSlot, s.lastSlot
 	tx.KV, tx.Types, tx.Machine, tx.Budget = r, types, tx, math.MaxInt
-	tx.redirected, tx.aborted = false, nil
+	tx.redirected, tx.aborted, tx.removed, tx.claimed = false, nil, false, 0
 }
 
 // abort returns the error with which a command has its call undone and refused. The call must have a budget.
@@ -161,6 +163,12 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 	if tx.Changed && s.changes != nil {
 		s.changes.Add(1)
 	}
+	if tx.Changed && (keyspace.Removes(&c.Command) || keyspace.DeliversOnce(&c.Command, in.Args)) {
+		tx.removed = true
+		if keyspace.Claims(&c.Command) {
+			tx.claimed += 1 + len(in.Args[len(in.Args)-1])
+		}
+	}
 	if in.Enveloped {
 		v = streams.NameRoots(in, v)
 	}
@@ -168,6 +176,15 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 		v = script.AsClientError(v)
 	}
 	return v, true, nil
+}
+
+// reportTake tells the observer if the call, which has these replies, may have taken a job.
+func (tx *call) reportTake(replies []resp.Value) {
+	if o := tx.state.takes; o != nil && tx.removed {
+		if all := resp.Array(replies...); tx.claimed > 0 || keyspace.HasString(all) {
+			o.Took(tx.DB != 0, tx.claimed+keyspace.ReplyMemory(&all))
+		}
+	}
 }
 
 // runChecked is the part of run behind the checks.

@@ -38,6 +38,7 @@ type State struct {
 	keys        *keyspace.KeySampler  // see CountKeys; nil: not counted
 	proposed    bool                  // see SetProposed
 	useDatabase func(database.Number) // see OnDatabase; may be nil
+	takes       keyspace.TakeObserver // see ObserveTakes; may be nil
 	changed     *changes.Log          // see LogChanges; nil: not logged
 
 	halvings uint8 // see SetMemoryHalvings
@@ -137,6 +138,9 @@ func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }
 
 // CountChanges makes s add to n the number of commands that change something.
 func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
+
+// ObserveTakes makes s tell o about the calls that take jobs.
+func (s *State) ObserveTakes(o keyspace.TakeObserver) { s.takes, s.scripts.Takes = o, o }
 
 // LogChanges makes s tell l which keys it has changed.
 func (s *State) LogChanges(l *changes.Log) { s.changed = l }

@@ -17,6 +17,7 @@ const (
 	// RoomEnough refuses no script.
 	RoomEnough Room = iota
 	// RoomLow refuses a script whose first write needs room. So a worker that begins with a pop can drain its queue.
+	// From feature level 5 on, the script also passes if it removes something later.
 	RoomLow
 	// RoomScarce refuses a script if any of its writes needs room.
 	RoomScarce
@@ -27,12 +28,13 @@ const (
 //
 //	flags [ "\n" permissions "\n" user ]
 //
-// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce. From feature level 4 on, LimitMS may follow
+// The flags are letters: r for ReadOnly, l for RoomLow, s for RoomScarce, t for NoTakes. From feature level 4 on, LimitMS may follow
 // them in decimal digits. So the argument is empty for most calls.
 type Context struct {
 	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
 	Room     Room
-	LimitMS  int // the user's limit of work, in milliseconds; zero: none
+	NoTakes  bool // a script that takes a job is refused; see keyspace/take.go. It needs feature level 5
+	LimitMS  int  // the user's limit of work, in milliseconds; zero: none
 	// Permissions are those of a restricted user, from acl.User.Permissions. Empty means that all is allowed.
 	Permissions string
 	User        string // the name of that user, for error texts
@@ -40,11 +42,16 @@ type Context struct {
 
 var roomFlags = [...]string{RoomLow: "l", RoomScarce: "s"}
 
+const noTakesFlag = "t"
+
 // Call returns the command for a shard. argv is a client's EVAL or, with bySHA, EVALSHA. The keys keep their places.
 func (c Context) Call(argv [][]byte, bySHA bool) [][]byte {
 	arg := []byte(roomFlags[c.Room])
 	if c.ReadOnly {
 		arg = append(arg, 'r')
+	}
+	if c.NoTakes {
+		arg = append(arg, noTakesFlag...)
 	}
 	if c.LimitMS > 0 {
 		arg = strconv.AppendInt(arg, int64(c.LimitMS), 10)
@@ -65,7 +72,8 @@ func parseContext(arg []byte) (c Context) {
 	flags, rest, _ := bytes.Cut(arg, []byte("\n"))
 	permissions, user, _ := bytes.Cut(rest, []byte("\n"))
 	c = Context{ReadOnly: bytes.ContainsRune(flags, 'r'), Permissions: string(permissions), User: string(user)}
-	if digits := bytes.TrimLeft(flags, "rls"); len(digits) > 0 {
+	c.NoTakes = bytes.Contains(flags, []byte(noTakesFlag))
+	if digits := bytes.TrimLeft(flags, "rlst"); len(digits) > 0 {
 		ms, _ := strconv.ParseUint(string(digits), 10, 31) // the router has written them
 		c.LimitMS = int(ms)
 	}
@@ -85,11 +93,16 @@ func IsEval(argv [][]byte) bool {
 
 // WithRoom returns a copy of the commands of a call, in which scripts have at most so much room. The leader
 // cannot simply refuse a script when the disks fill up, because only its run shows what it writes.
-func WithRoom(cmds [][][]byte, room Room) [][][]byte {
+func WithRoom(cmds [][][]byte, room Room) [][][]byte { return withFlag(cmds, roomFlags[room]) }
+
+// WithoutTakes returns a copy of the commands of a call, in which scripts have [Context.NoTakes].
+func WithoutTakes(cmds [][][]byte) [][][]byte { return withFlag(cmds, noTakesFlag) }
+
+func withFlag(cmds [][][]byte, flag string) [][][]byte {
 	cmds = slices.Clone(cmds)
 	for i, argv := range cmds {
 		if last := len(argv) - 1; IsEval(argv) {
-			cmds[i] = append(argv[:last:last], append([]byte(roomFlags[room]), argv[last]...))
+			cmds[i] = append(argv[:last:last], append([]byte(flag), argv[last]...))
 		}
 	}
 	return cmds

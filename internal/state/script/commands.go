@@ -21,17 +21,25 @@ func lookupCommand(tx *keyspace.Tx, argv [][]byte) (*keyspace.Command, *resp.Val
 	}
 	switch {
 	case c == nil && slices.ContainsFunc(notInScripts, func(name string) bool { return command.IsWord(argv[0], name) }):
-		return nil, &errNotAllowed
+		return nil, naming(tx, &errNotAllowed, argv)
 	case c == nil, c.Is(command.Internal), c.Level > tx.Level, c.Run == nil && len(argv) > 1:
-		return nil, &errUnknown
+		return nil, naming(tx, &errUnknown, argv)
 	case malformed != nil:
 		return nil, &errArity
 	case c.Is(command.NoScript) && !c.Is(command.Blocking):
-		return nil, &errNotAllowed
+		return nil, naming(tx, &errNotAllowed, argv)
 	case c.Name == "xsched|set", c.Name == "xcfgset": // these need a node's time zones, or its bucket
-		return nil, &errNotAllowed
+		return nil, naming(tx, &errNotAllowed, argv)
 	}
 	return c, nil
+}
+
+// naming returns a refusal with the name of the command at its end. A script of a library has hundreds of lines.
+func naming(tx *keyspace.Tx, e *resp.Value, argv [][]byte) *resp.Value {
+	if tx.Level < level.NamedInScripts {
+		return e
+	}
+	return new(resp.Err(string(e.Str) + ": '" + command.Printable(argv[0], 64) + "'"))
 }
 
 // notInScripts are commands of the router. They are about a connection, a node or all shards, which a replica does not know.

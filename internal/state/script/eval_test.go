@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/script"
@@ -447,4 +448,27 @@ func TestFlushBetweenRunsOfOneScript(t *testing.T) {
 	if !strings.HasPrefix(got, "[:7, :7, +OK, -NOSCRIPT") {
 		t.Error(got)
 	}
+}
+
+// asynq moves a due job with a push that comes before the removal.
+func TestEvalThatRemovesLaterNeedsNoRoom(t *testing.T) {
+	const forward = `redis.call('lpush', 'pending', 'a'); return redis.call('zrem', 'due', 'a')`
+	for at, want := range map[uint8]string{level.Four: "NOSPACE", level.TakingStopsFirst: ":1"} {
+		c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
+		c.State.SetLevel(at)
+		c.Want(pcallArgs, "0 ZADD due 1 a", "1")
+		c.Context.Room = script.RoomLow
+		c.Want(forward, "0", want)
+		wantUndone(c, forward, "0", "NOSPACE")
+	}
+}
+
+func TestEvalWithoutTakes(t *testing.T) {
+	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
+	const due = `local job = redis.call('zrange', 'due', 0, 0)[1]; if job then redis.call('zrem', 'due', job) end; `
+	c.Context = script.Context{Room: script.RoomLow, NoTakes: true, LimitMS: 100}
+	c.Want(due+`return job`, "0", "$-1")
+	c.Want("#!lua flags=allow-oom\n"+pcallArgs, "0 ZADD due 1 a", "1")
+	wantUndone(c, due+`return job`, "0", "NOSPACE")
+	c.Want(due+`return redis.call('zadd', 'retry', 1, job)`, "0", ":1")
 }

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -9,6 +10,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/base/limit"
 	"millrace/internal/format/op"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/lang/filter"
 	"millrace/internal/lang/lua"
 	"millrace/internal/state/generic"
@@ -25,7 +27,12 @@ type host struct {
 	user    *acl.User // nil: all is allowed
 	slot    int       // of all keys that the script may use; withoutKeys: it may use none
 	wrote   bool      // whether it has run a command that writes keys
-	held    int       // bytes of the script's objects
+	changed bool      // whether a command has changed a key
+	added   bool      // whether one that needs room has
+	removed bool      // whether one has removed something; see keyspace/take.go
+	// mustRemove says that its first write has needed room that is lacking, so that it is kept only if it removes something.
+	mustRemove bool
+	held       int // bytes of the script's objects
 }
 
 const withoutKeys = -1
@@ -38,6 +45,9 @@ const (
 
 // errNoRoom ends a script that needs more room than the disks have.
 var errNoRoom = errors.New("stream: no room for the script")
+
+// errRefused ends a script whose command has met a refusal that Redis does not have. State.abort has the reply.
+var errRefused = errors.New("stream: a command of the script was refused")
 
 var (
 	errUnknown     = resp.Err("ERR Unknown Redis command called from script")
@@ -78,6 +88,9 @@ func (h *host) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 	}
 	v, err := script.Run(in)
 	h.tx.Hold(-h.held)
+	if takes := h.removed && h.context.NoTakes && keyspace.HasString(v); err == nil && (takes || h.mustRemove && !h.removed) {
+		return resp.Value{}, errNoRoom
+	}
 	return v, err
 }
 
@@ -90,8 +103,27 @@ func (h *host) Hold(bytes int) bool {
 	return h.tx.Hold(bytes)
 }
 
-// Call implements lua.Host.
+// Call implements lua.Host. It ends the script, which is then undone, if the command meets a refusal that Redis does not have.
+// Otherwise the job of a script that pops it and then fails to store it would be gone.
 func (h *host) Call(argv [][]byte) (resp.Value, error) {
+	v, err := h.call(argv)
+	if err != nil || !v.IsErr() || h.tx.Level < level.RefusalsUndo || h.tx.Spent > h.tx.Budget {
+		return v, err
+	}
+	kind := ownerror.Of(v.Str)
+	if probes := kind != ownerror.Limit && !h.changed; kind == ownerror.None || probes { // a script may try a command with pcall
+		return v, nil
+	}
+	// The word ERR is replaced, because phpredis answers false for it, which Laravel takes for an empty queue.
+	if cause, ok := bytes.CutPrefix(v.Str, []byte("ERR ")); ok {
+		v = resp.Err(ownerror.ScriptUndone + string(cause))
+	}
+	stateOf(h.tx).abort = new(v)
+	return resp.Value{}, errRefused
+}
+
+// call runs a command of the script.
+func (h *host) call(argv [][]byte) (resp.Value, error) {
 	tx := h.tx
 	units := 0
 	if !tx.Metered() {
@@ -116,6 +148,8 @@ func (h *host) Call(argv [][]byte) (resp.Value, error) {
 		h.wrote = h.wrote || !generic.Publishes(&c.Command)
 	case c.Name == "xadd" && h.context.Room == RoomLow && tx.Level >= level.Four:
 		argv = op.WithoutSpace(argv, 1) // it frees no more than it takes, so the next write still decides
+	case h.context.Room == RoomLow && tx.Level >= level.TakingStopsFirst:
+		h.mustRemove = true
 	default:
 		return resp.Value{}, errNoRoom
 	}
@@ -125,6 +159,9 @@ func (h *host) Call(argv [][]byte) (resp.Value, error) {
 	}
 	if tx.OutOfSpace {
 		return resp.Value{}, errNoRoom
+	}
+	if tx.Changed {
+		h.changed, h.added, h.removed = true, h.added || c.NeedsRoom(), h.removed || keyspace.Removes(&c.Command)
 	}
 	if redirected {
 		v = errPartitioned
