@@ -25,6 +25,9 @@ type Quota struct {
 	// When the allowance of a whole second is there again, in nanoseconds. For example, after 500 of
 	// 1,000 commands at once, commandsWhole is half a second ahead. Guarded by mu.
 	commandsWhole, bytesWhole int64
+	// See ScarceSince. Guarded by mu.
+	scarce      bool
+	scarceSince int64
 }
 
 const second = 1_000_000_000 // nanoseconds
@@ -140,6 +143,26 @@ func (q *Quota) Low(used int64) bool { return q.disk != 0 && used > q.disk }
 
 // Scarce reports whether used is more than halfway from the user's limit to 100: above 85 for a limit of 70.
 func (q *Quota) Scarce(used int64) bool { return q.disk != 0 && used > (q.disk+100)/2 }
+
+// ScarceSince reports whether the disks are [Quota.Scarce] at now, and since when all calls of it have found them so.
+func (q *Quota) ScarceSince(now, used int64) (since int64, scarce bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if scarce = q.Scarce(used); scarce != q.scarce {
+		q.scarce, q.scarceSince = scarce, now
+	}
+	return q.scarceSince, scarce
+}
+
+// Reserve is Take for a command that waits instead of being refused. It returns how long after now the command may run.
+func (q *Quota) Reserve(now int64, bytes int) (wait time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	spend(&q.commandsWhole, now, 1, q.commands)
+	wait = time.Duration(max(q.commandsWhole, q.bytesWhole, now+second) - now - second)
+	spend(&q.bytesWhole, now, bytes, q.bytes)
+	return wait
+}
 
 // Take takes a command of some bytes from the allowance that is left at now, in nanoseconds. If nothing is left, it
 // takes nothing and returns the limit that was reached: "commands" or "bytes". A command may have more

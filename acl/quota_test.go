@@ -86,3 +86,19 @@ func TestQuota(t *testing.T) {
 		}
 	}
 }
+
+func TestReserve(t *testing.T) {
+	q := user(t, "limit:commands=2 limit:bytes=1000").Quota
+	for i, step := range []struct {
+		at    time.Duration
+		bytes int
+		wait  time.Duration
+	}{
+		{0, 1, 0}, {0, 1, 0}, {0, 1, time.Second / 2}, {0, 1, time.Second},
+		{time.Minute, 3000, 0}, {time.Minute, 1, 2 * time.Second},
+	} {
+		if got := q.Reserve(int64(step.at), step.bytes); got != step.wait {
+			t.Errorf("step %d waits for %v, want %v", i, got, step.wait)
+		}
+	}
+}

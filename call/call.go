@@ -60,6 +60,9 @@ type Call struct {
 	// different lanes in another order than they came. After ErrOverloaded for a Write it may refuse
 	// all further ones of that lane, so the sender repeats them in a new lane.
 	Lane uint32
+	// UserStage says how far the disks are filled beyond the limit of the call's user, from 0 to 3; see internal/service/room.
+	// It is zero below feature level 5.
+	UserStage uint8
 	// BlockMS is how long Block and Wait may wait for data. Zero is for ever.
 	BlockMS uint64
 	// Trace is nil unless the command was chosen to be traced.

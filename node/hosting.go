@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/wake"
+	"millrace/internal/service/room"
 	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
@@ -174,6 +175,7 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.CountScripts(h.replicas.counts.scripts)
 	state.CountKeys(h.replicas.counts.keys.Count)
 	state.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
+	state.ObserveTakes(&h.space.ledger)
 	state.OnUnattended(h.replicas.unattended.Send)
 	state.ShareLargeCalls(&h.limits.largeCall)
 	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, func() bool { return h.space.lacking(s.ID) }))
@@ -241,7 +243,7 @@ func (h *hosting) room(id uint32, leader string, bytes int64, snapshot bool) err
 		return h.space.takes(bytes, nil)
 	}
 	return h.space.takes(bytes, func() bool {
-		if h.space.fullShard(id) != diskRoom {
+		if h.space.fullShard(id) != room.Enough {
 			return true
 		}
 		m, ok := h.members.gossip.Lookup(leader)

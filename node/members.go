@@ -83,6 +83,8 @@ func (ms *members) gossipMeta() gossip.Meta {
 	id := ms.dir.ClusterID()
 	m := gossip.Meta{Levels: level.Served, InCluster: id != "", Draining: ms.leaving(), Secrets: ms.secretsMark.Load()}
 	m.Short, m.Full, m.Scarce = ms.space.short.Load(), ms.space.low.Load(), ms.space.scarce.Load()
+	takes := ms.space.ledger.Takes()
+	m.Exhausted, m.TakenZero, m.TakenNumbered = ms.space.exhausted.Load(), takes.Zero, takes.Numbered
 	if d := ms.space.disk(); d.Total > 0 {
 		m.DiskMiB, m.DiskUsed = uint32(min(d.Total>>20, math.MaxUint32)), uint8(100*(d.Used>>20)/max(d.Total>>20, 1))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/tick"
+	"millrace/internal/service/room"
 	"millrace/internal/service/tier/keeper"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
@@ -60,21 +61,23 @@ type space struct {
 	log *slog.Logger
 	dir string
 	// brake is keeper.Keeper.Brake, or nil on a node without a bucket. It is set before the node takes calls.
-	brake func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
+	brake  func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
+	ledger room.Ledger
 
-	short   atomic.Bool                          // whether room is short; see shortReserves
-	shorts  atomic.Pointer[map[uint32]bool]      // the shards with a replica on another node whose room is short
-	wasted  waste                                // of refused calls since the last check
-	low     atomic.Bool                          // whether the disk is nearly full
-	scarce  atomic.Bool                          // whether half of the reserve is gone, too
-	full    atomic.Pointer[map[uint32]diskState] // see fullShards
-	fullAt  atomic.Int64                         // ns since the Unix epoch: the last flush that met a full disk
-	free    atomic.Uint64                        // free bytes at the last check
-	total   atomic.Uint64                        // bytes of the disk
-	fullest atomic.Int64                         // percent of the fullest disk of the cluster that are taken
-	last    atomic.Uint64                        // the last room; see maxLastRoom
-	taken   atomic.Uint64                        // bytes taken from other replicas since the last check
-	held    atomic.Bool                          // some were refused since the last check
+	short     atomic.Bool                           // whether room is short; see shortReserves
+	shorts    atomic.Pointer[map[uint32]bool]       // the shards with a replica on another node whose room is short
+	wasted    waste                                 // of refused calls since the last check
+	low       atomic.Bool                           // whether the disk is nearly full
+	scarce    atomic.Bool                           // whether half of the reserve is gone, too
+	exhausted atomic.Bool                           // whether only an eighth of the reserve is left
+	full      atomic.Pointer[map[uint32]room.Stage] // see fullShards
+	fullAt    atomic.Int64                          // ns since the Unix epoch: the last flush that met a full disk
+	free      atomic.Uint64                         // free bytes at the last check
+	total     atomic.Uint64                         // bytes of the disk
+	fullest   atomic.Int64                          // percent of the fullest disk of the cluster that are taken
+	last      atomic.Uint64                         // the last room; see maxLastRoom
+	taken     atomic.Uint64                         // bytes taken from other replicas since the last check
+	held      atomic.Bool                           // some were refused since the last check
 }
 
 // reserveOf returns the reserve of a disk of total bytes.
@@ -82,7 +85,7 @@ func reserveOf(total uint64) uint64 {
 	return max(min(total/reserveShare, maxReserve), min(total/minReserveShare, minReserve))
 }
 
-// check reads the free space and sets short, low and scarce. It reports whether low has changed.
+// check reads the free space and sets short, low, scarce and exhausted. It reports whether low has changed.
 func (s *space) check(now time.Time) (changed bool, err error) {
 	u, err := s.fs.GetDiskUsage(s.dir)
 	if err != nil {
@@ -94,6 +97,8 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	s.taken.Store(0)
 	reserve := reserveOf(u.TotalBytes)
 	s.wasted.reset()
+	s.ledger.Measure(now, u.AvailBytes, reserve)
+	s.exhausted.Store(u.AvailBytes < room.Exhausted.Below(reserve))
 	shortBelow := shortReserves * reserve
 	if s.short.Load() {
 		shortBelow += reserve / 8 // as below
@@ -104,7 +109,7 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	}
 	full := now.Sub(time.Unix(0, s.fullAt.Load())) < fullFor
 	low := u.AvailBytes < reserve || full
-	s.scarce.Store(u.AvailBytes < reserve/2 || full)
+	s.scarce.Store(u.AvailBytes < room.Scarce.Below(reserve) || full)
 	s.short.Store(u.AvailBytes < shortBelow || low)
 	s.low.Store(low)
 	return low != was, nil
@@ -141,8 +146,8 @@ func (s *space) await(done <-chan struct{}) bool {
 var errLastRoom = errors.New("the disk has only the room left that this node needs to start; it takes no more data until there is room")
 
 // takes returns errLastRoom if bytes that another replica sends would go into the last room.
-// A leader refuses all growth if its own disk or those of most replicas are nearly full, which
-// leaderLow tells. So its records are taken: they are, or lead to, deletions.
+// A leader rations growth if its own disk or those of most replicas are nearly full, which
+// leaderLow tells. So its records are taken: they are deletions, lead to some, or keep a job.
 // They may go into the last room, but not beyond. leaderLow is nil for a snapshot, which is no deletion.
 func (s *space) takes(bytes int64, leaderLow func() bool) error {
 	const copies = 2 // the log and the state
@@ -156,45 +161,55 @@ func (s *space) takes(bytes int64, leaderLow func() bool) error {
 	return errLastRoom
 }
 
-// fullShard returns how full the disks of most replicas of a shard are: diskRoom, diskLow or diskScarce.
-func (s *space) fullShard(id uint32) diskState {
+// fullShard returns the stage that the disks of most replicas of a shard have reached.
+func (s *space) fullShard(id uint32) room.Stage {
 	if full := s.full.Load(); full != nil {
 		return (*full)[id]
 	}
-	return diskRoom
+	return room.Enough
 }
 
-// diskState is what a node's disk means for the shards with a replica on it.
-type diskState int
+// diskAway takes the place of the stage of a node that does not answer.
+const diskAway = room.Exhausted + 1
 
-const (
-	diskRoom   diskState = iota
-	diskLow              // it is nearly full
-	diskScarce           // half of the reserve is gone, too
-	diskAway             // the node does not answer
-)
-
-// fullShards returns the shards of m for which disks that are nearly full leave no majority of replicas
-// with room. Their state is diskScarce if there is none even with disks that have half of their reserve.
-func fullShards(m *placement.Map, state func(node string) diskState) map[uint32]diskState {
-	out := make(map[uint32]diskState)
+// fullShards returns the shards of m for which disks that are nearly full leave no majority of replicas with room.
+// The stage of a shard is the last one that no majority stays below.
+func fullShards(m *placement.Map, stageOf func(node string) room.Stage) map[uint32]room.Stage {
+	out := make(map[uint32]room.Stage)
 	for i := range m.Shards {
 		var n [diskAway + 1]int
 		for _, node := range m.Shards[i].Replicas {
-			n[state(node)]++
+			n[stageOf(node)]++
 		}
-		switch all := len(m.Shards[i].Replicas); {
-		case n[diskScarce] > 0 && 2*(n[diskRoom]+n[diskLow]) <= all:
-			out[m.Shards[i].ID] = diskScarce
-		case n[diskLow]+n[diskScarce] > 0 && 2*n[diskRoom] <= all:
-			out[m.Shards[i].ID] = diskLow
+		all, below := len(m.Shards[i].Replicas), 0
+		for stage := room.Low; stage <= room.Exhausted; stage++ {
+			below += n[stage-1]
+			if reached := below+n[diskAway] < all; reached && 2*below <= all {
+				out[m.Shards[i].ID] = stage
+			}
 		}
 	}
 	return out
 }
 
+// stageOf returns the stage of a disk, from the flags that check sets and gossip spreads.
+func stageOf(low, scarce, exhausted bool) room.Stage {
+	switch {
+	case exhausted:
+		return room.Exhausted
+	case scarce:
+		return room.Scarce
+	case low:
+		return room.Low
+	}
+	return room.Enough
+}
+
+// stage returns the stage of this node's disk.
+func (s *space) stage() room.Stage { return stageOf(s.low.Load(), s.scarce.Load(), s.exhausted.Load()) }
+
 // lacking reports whether the disk is nearly full, or those of most replicas of a shard.
-func (s *space) lacking(shard uint32) bool { return s.low.Load() || s.fullShard(shard) != diskRoom }
+func (s *space) lacking(shard uint32) bool { return s.low.Load() || s.fullShard(shard) != room.Enough }
 
 // shortFor reports whether the disk of any replica of a shard is short of room.
 func (s *space) shortFor(shard uint32) bool {
@@ -219,7 +234,7 @@ func (ms *members) watchSpace(ctx context.Context) error {
 	held := false
 	for {
 		changed, err := ms.space.check(time.Now())
-		low, scarce := ms.space.low.Load(), ms.space.scarce.Load()
+		low := ms.space.low.Load()
 		switch {
 		case err != nil:
 			ms.log.Warn("the free space of the disk cannot be read", "error", err)
@@ -229,31 +244,24 @@ func (ms *members) watchSpace(ctx context.Context) error {
 			ms.log.Info("there is room on the disk again", "free_bytes", ms.space.free.Load())
 		}
 		ms.announce() // sends nothing if all is as before
-		fullest := uint8(0)
+		fullest, takes := uint8(0), room.Takes{}
 		for _, m := range ms.gossip.Members() { // this node is one of them
 			if m.Alive {
 				fullest = max(fullest, m.Meta.DiskUsed)
+				takes = room.Takes{Zero: takes.Zero || m.Meta.TakenZero, Numbered: takes.Numbered || m.Meta.TakenNumbered}
 			}
 		}
+		ms.space.ledger.SetElsewhere(takes)
 		ms.space.fullest.Store(int64(fullest))
 		if m := ms.maps.Table().Map(); m.ClusterID != "" {
-			full := fullShards(m, func(node string) diskState {
-				member, ok := ms.gossip.Lookup(node)
-				isLow, isScarce := member.Meta.Full, member.Meta.Scarce
+			full := fullShards(m, func(node string) room.Stage {
 				if node == ms.id {
-					ok, isLow, isScarce = true, low, scarce
-				} else {
-					ok = ok && member.Alive
+					return ms.space.stage()
 				}
-				switch {
-				case !ok:
-					return diskAway
-				case isScarce:
-					return diskScarce
-				case isLow:
-					return diskLow
+				if member, ok := ms.gossip.Lookup(node); ok && member.Alive {
+					return stageOf(member.Meta.Full, member.Meta.Scarce, member.Meta.Exhausted)
 				}
-				return diskRoom
+				return diskAway
 			})
 			ms.space.full.Store(&full)
 			ms.space.shorts.Store(new(shortShards(m, func(node string) bool {

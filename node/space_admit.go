@@ -13,6 +13,7 @@ import (
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/room"
 	"millrace/internal/service/tier/keeper"
 	"millrace/internal/state"
 	"millrace/internal/state/script"
@@ -29,24 +30,96 @@ import (
 //	scarce   also refuses deliveries, and the XADDs that free as much as they add, because the log grows with them
 //
 // Only the run of an XADD or a script shows whether it grows anything. So these are marked, and the state machine refuses them.
+// From feature level 5 on, package room comes first: it lets the writes pass that may keep a job, and refuses those that take one.
 
 var errLagging = resp.Err("NOSPACE Uploads of the stream to the bucket have stalled, and the disks are short of room. The command was not done.")
 
 // admit returns the call that the shard gets for c: c itself, or a changed copy. If it returns nil, res is the answer.
 func (s *space) admit(c *call.Call, featureLevel func() uint8) (_ *call.Call, res call.Result) {
-	switch {
-	case s.refuses(c):
-		// If most replicas have room, one of them is about to lead, and takes the call as it is.
-		if s.fullShard(c.Shard) == diskLow && !s.scarceFor(c.Shard) && featureLevel() >= level.Four {
-			return s.withoutGrowth(c, func([][]byte) bool { return true }, call.Result{Err: call.ErrNoSpace})
+	if stage := s.stageFor(c); stage != room.Enough {
+		if c, res = s.ration(c, stage, featureLevel()); c == nil || s.lacking(c.Shard) {
+			return c, res
 		}
-		return nil, call.Result{Err: call.ErrNoSpace}
-	case s.lacking(c.Shard):
-		return withoutHandovers(s.markScripts(c)), res
-	case s.brake != nil && s.shortFor(c.Shard) && (c.Kind == call.Write || asksRoom(c)):
+	}
+	if s.brake != nil && s.shortFor(c.Shard) && (c.Kind == call.Write || asksRoom(c)) {
 		return s.brakeLagging(c, featureLevel())
 	}
 	return c, res
+}
+
+// stageFor returns the stage that counts for c: that of this disk, of the disks of most replicas, or of its user's limit.
+// It is room.Enough for a call that writes no data.
+func (s *space) stageFor(c *call.Call) room.Stage {
+	stage := max(s.stage(), s.fullShard(c.Shard), room.Stage(c.UserStage))
+	if stage != room.Enough && c.Shard != placement.MetaShard && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) {
+		return stage
+	}
+	return room.Enough
+}
+
+// ration is admit from the stage room.Low on.
+func (s *space) ration(c *call.Call, stage room.Stage, featureLevel uint8) (_ *call.Call, res call.Result) {
+	noSpace := call.Result{Err: call.ErrNoSpace}
+	scriptRoom := script.RoomLow
+	if stage == room.Exhausted || stage == room.Scarce && featureLevel < level.TakingStopsFirst {
+		scriptRoom = script.RoomScarce
+	}
+	if featureLevel >= level.TakingStopsFirst {
+		p := room.ProfileOf(c.Cmds)
+		verdict := s.ledger.Judge(&p, c.Lane, stage)
+		if verdict == room.Refuse {
+			return nil, noSpace
+		}
+		if stage >= room.Scarce {
+			c = withScripts(c, script.WithoutTakes)
+		}
+		if verdict == room.Pass {
+			return delayed(c, func(res call.Result) bool { return lacksRoom(res) || res.Err == nil && s.ledger.Produces(&p) }), res
+		}
+		if hasScript(c) { // asynq repeats a refused script without a pause, and each one is in the log
+			c = delayed(c, lacksRoom)
+		}
+	}
+	switch {
+	case !grows(c, stage >= room.Scarce):
+		return withoutHandovers(withScripts(c, func(cmds [][][]byte) [][][]byte { return script.WithRoom(cmds, scriptRoom) })), res
+	case stage == room.Low && featureLevel >= level.Four && (s.fullShard(c.Shard) == room.Low || !s.low.Load()):
+		return s.withoutGrowth(c, func([][]byte) bool { return true }, noSpace)
+	}
+	return nil, noSpace // if most replicas have room, one of them is about to lead, and takes the call as it is
+}
+
+// delayed returns a copy of c whose answer waits for room.Delay if slow says so. The answer waits and not the call, so a client
+// that gives up meanwhile has lost nothing.
+func delayed(c *call.Call, slow func(call.Result) bool) *call.Call {
+	changed := *c
+	changed.Done = func(res call.Result) {
+		if slow(res) {
+			time.AfterFunc(room.Delay, func() { c.Done(res) })
+		} else {
+			c.Done(res)
+		}
+	}
+	return &changed
+}
+
+// lacksRoom reports whether the state machine has refused a marked call.
+func lacksRoom(res call.Result) bool {
+	return res.Err == nil && bytes.HasPrefix(res.Reply, []byte("-NOSPACE The disks are nearly full"))
+}
+
+func hasScript(c *call.Call) bool {
+	return c.Kind == call.Write && slices.ContainsFunc(c.Cmds, script.IsEval)
+}
+
+// withScripts returns a copy of c with the commands that mark returns, or c if it has no script.
+func withScripts(c *call.Call, mark func(cmds [][][]byte) [][][]byte) *call.Call {
+	if !hasScript(c) {
+		return c
+	}
+	marked := *c
+	marked.Cmds = mark(c.Cmds)
+	return &marked
 }
 
 // brakeLagging is admit while room is short.
@@ -121,9 +194,9 @@ func (s *space) withoutGrowth(c *call.Call, barred func(argv [][]byte) bool, ref
 		return nil, refusal
 	}
 	marked.Done = func(res call.Result) {
-		if res.Err == nil && bytes.HasPrefix(res.Reply, []byte("-NOSPACE The disks are nearly full")) {
+		if lacksRoom(res) {
 			if res = refusal; wasted != nil {
-				wasted.Add(logBytes(c))
+				wasted.Add(int64(room.LogBytes(c.Cmds)))
 			}
 		}
 		c.Done(res)
@@ -155,43 +228,6 @@ func (w *waste) reset() {
 	for i := range w {
 		w[i].Store(0)
 	}
-}
-
-// logBytes returns about the bytes that c takes in the log, in a record of its own.
-func logBytes(c *call.Call) int64 {
-	const recordBytes = 128
-	n := recordBytes
-	for _, argv := range c.Cmds {
-		for _, arg := range argv {
-			n += len(arg)
-		}
-	}
-	return int64(n)
-}
-
-// scarceFor reports whether half of the reserve is gone on this disk, or on those of most replicas of a shard.
-func (s *space) scarceFor(shard uint32) bool {
-	return s.scarce.Load() || s.fullShard(shard) == diskScarce
-}
-
-// refuses reports whether c may need room although the disk is nearly full, or those of most replicas.
-func (s *space) refuses(c *call.Call) bool {
-	return s.lacking(c.Shard) && (c.Kind == call.Write || c.Kind == call.Block || asksRoom(c)) &&
-		c.Shard != placement.MetaShard && grows(c, s.scarceFor(c.Shard))
-}
-
-// markScripts returns a copy of c in which scripts know that the disks are nearly full. It returns c if they are not, or if c has no script.
-func (s *space) markScripts(c *call.Call) *call.Call {
-	if c.Kind != call.Write || !s.lacking(c.Shard) || !slices.ContainsFunc(c.Cmds, script.IsEval) {
-		return c
-	}
-	room := script.RoomLow
-	if s.scarceFor(c.Shard) {
-		room = script.RoomScarce
-	}
-	marked := *c
-	marked.Cmds = script.WithRoom(c.Cmds, room)
-	return &marked
 }
 
 // withoutHandovers returns c, or a copy of it in which no partition takes the delayed entries of another. Like its own ones, they wait for room.

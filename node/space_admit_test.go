@@ -13,6 +13,7 @@ import (
 	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
+	"millrace/internal/service/room"
 	"millrace/internal/service/tier/keeper"
 	"millrace/placement"
 )
@@ -115,7 +116,7 @@ func TestCappedStreamsGoOnWithoutSpace(t *testing.T) {
 	n.ask("XCFGSET bytes TRIM-MAXBYTES 1024")
 	n.until("entries are cold", func() bool { return n.policy("cold", "cold-entries") > 0 })
 	n.disk.free.Store(lowBytes)
-	n.until("the shard lacks room", func() bool { return n.n.space.fullShard(1) == diskLow })
+	n.until("the shard lacks room", func() bool { return n.n.space.fullShard(1) == room.Low })
 	for range 30 {
 		n.ask("XADD s MAXLEN ~ 20 * k %s", value)
 		n.ask("XADD parted MAXLEN 10 * k %s", value)
@@ -140,20 +141,20 @@ func admitLine(s *space, line string, featureLevel uint8) (*call.Call, call.Resu
 func TestXAddsThatAreNotTried(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
-		most  diskState // of the replicas
+		most  room.Stage // of the replicas
 		level uint8
 		after int // refused XADDs of 8 KiB
 		tried bool
 	}{
-		{"room is low", diskLow, level.Four, 1, true},
-		{"its refusals fill the log", diskLow, level.Four, 2, false},
-		{"room is scarce", diskScarce, level.Four, 0, false},
-		{"replicas do not know the mark", diskLow, level.Three, 0, false},
-		{"another replica is about to lead", diskRoom, level.Four, 0, false},
+		{"room is low", room.Low, level.Four, 1, true},
+		{"its refusals fill the log", room.Low, level.Four, 2, false},
+		{"room is scarce", room.Scarce, level.Four, 0, false},
+		{"replicas do not know the mark", room.Low, level.Three, 0, false},
+		{"another replica is about to lead", room.Enough, level.Four, 0, false},
 	} {
 		s, line := new(space), "XADD s MAXLEN 1 * k "+strings.Repeat("v", 8<<10)
 		s.low.Store(true)
-		s.full.Store(&map[uint32]diskState{1: tc.most})
+		s.full.Store(&map[uint32]room.Stage{1: tc.most})
 		for range tc.after {
 			c, _, _ := admitLine(s, line, tc.level)
 			c.Done(call.Result{Reply: []byte("-NOSPACE The disks are nearly full\r\n")})

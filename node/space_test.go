@@ -11,7 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
+	"millrace/internal/service/room"
 	"millrace/internal/state/script"
 	"millrace/placement"
 )
@@ -72,24 +74,36 @@ func TestReserveOfSmallDisks(t *testing.T) {
 	}
 }
 
-// TestSpaceRefuses shows which commands are refused while the disk is nearly full.
 func TestSpaceMarksScripts(t *testing.T) {
-	s := new(space)
 	eval := [][]byte{[]byte("EVAL"), []byte("return 1"), []byte("0")}
-	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{script.Context{}.Call(eval, false)}}
-	if s.markScripts(c) != c {
-		t.Error("marked while there is room")
-	}
-	s.low.Store(true)
-	for _, room := range []script.Room{script.RoomLow, script.RoomScarce} {
-		s.scarce.Store(room == script.RoomScarce)
-		want := script.Context{Room: room}.Call(eval, false)
-		if marked := s.markScripts(c); s.refuses(c) || marked == nil || !slices.EqualFunc(marked.Cmds[0], want, bytes.Equal) {
-			t.Errorf("refused: %t; marked as %v, want %q", s.refuses(c), marked, want)
+	for _, tc := range []struct {
+		stage room.Stage
+		level uint8
+		want  script.Context
+	}{
+		{room.Enough, level.Five, script.Context{}},
+		{room.Low, level.Five, script.Context{Room: script.RoomLow}},
+		{room.Scarce, level.Four, script.Context{Room: script.RoomScarce}},
+		{room.Scarce, level.Five, script.Context{Room: script.RoomLow, NoTakes: true}},
+		{room.Exhausted, level.Five, script.Context{Room: script.RoomScarce, NoTakes: true}},
+	} {
+		s := new(space)
+		s.full.Store(&map[uint32]room.Stage{1: tc.stage})
+		c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{script.Context{}.Call(eval, false)}}
+		marked, _ := s.admit(c, func() uint8 { return tc.level })
+		if want := tc.want.Call(eval, false); marked == nil || !slices.EqualFunc(marked.Cmds[0], want, bytes.Equal) {
+			t.Errorf("stage %d at level %d: marked as %v, want %q", tc.stage, tc.level, marked, want)
 		}
 	}
 }
 
+// refuses reports whether s keeps c out of the log at feature level 3, which has no exceptions.
+func refuses(s *space, c *call.Call) bool {
+	admitted, _ := s.admit(c, func() uint8 { return level.Three })
+	return admitted == nil
+}
+
+// TestSpaceRefuses shows which commands are refused while the disk is nearly full.
 func TestSpaceRefuses(t *testing.T) {
 	s := new(space)
 	ask := func(shard uint32, kind call.Kind, cmds ...string) bool {
@@ -101,7 +115,7 @@ func TestSpaceRefuses(t *testing.T) {
 			}
 			c.Cmds = append(c.Cmds, argv)
 		}
-		return s.refuses(c)
+		return refuses(s, c)
 	}
 	if ask(1, call.Write, "XADD") {
 		t.Error("refused while there is room")
@@ -202,18 +216,19 @@ func TestFullShards(t *testing.T) {
 	}}
 	for _, tc := range []struct {
 		name    string
-		b, c, d diskState // a has room
-		want    map[uint32]diskState
+		b, c, d room.Stage // a has room
+		want    map[uint32]room.Stage
 	}{
-		{"two are low", diskLow, diskLow, diskRoom, map[uint32]diskState{1: diskLow, 4: diskLow}},
-		{"and one is away", diskLow, diskLow, diskAway, map[uint32]diskState{1: diskLow, 2: diskLow, 4: diskLow}},
-		{"one of them is scarce", diskScarce, diskLow, diskRoom, map[uint32]diskState{1: diskLow, 4: diskScarce}},
-		{"both are scarce", diskScarce, diskScarce, diskRoom, map[uint32]diskState{1: diskScarce, 4: diskScarce}},
-		{"one is scarce, and one is away", diskRoom, diskScarce, diskAway, map[uint32]diskState{2: diskScarce}},
-		{"one is away", diskRoom, diskRoom, diskAway, map[uint32]diskState{}},
+		{"two are low", room.Low, room.Low, room.Enough, map[uint32]room.Stage{1: room.Low, 4: room.Low}},
+		{"and one is away", room.Low, room.Low, diskAway, map[uint32]room.Stage{1: room.Low, 2: room.Low, 4: room.Low}},
+		{"one of them is scarce", room.Scarce, room.Low, room.Enough, map[uint32]room.Stage{1: room.Low, 4: room.Scarce}},
+		{"both are scarce", room.Scarce, room.Scarce, room.Enough, map[uint32]room.Stage{1: room.Scarce, 4: room.Scarce}},
+		{"one is scarce, and one is away", room.Enough, room.Scarce, diskAway, map[uint32]room.Stage{2: room.Scarce}},
+		{"one is exhausted", room.Exhausted, room.Scarce, room.Enough, map[uint32]room.Stage{1: room.Scarce, 4: room.Exhausted}},
+		{"one is away", room.Enough, room.Enough, diskAway, map[uint32]room.Stage{}},
 	} {
-		full := fullShards(m, func(node string) diskState {
-			return map[string]diskState{"b": tc.b, "c": tc.c, "d": tc.d}[node]
+		full := fullShards(m, func(node string) room.Stage {
+			return map[string]room.Stage{"b": tc.b, "c": tc.c, "d": tc.d}[node]
 		})
 		if !maps.Equal(full, tc.want) {
 			t.Errorf("%s: full are %v, want %v", tc.name, full, tc.want)
@@ -221,12 +236,12 @@ func TestFullShards(t *testing.T) {
 		s := new(space)
 		s.full.Store(&full)
 		for _, shard := range m.Shards {
-			for name, from := range map[string]diskState{"XADD": diskLow, "XREADGROUP": diskScarce, "XACK": diskAway} {
+			for name, from := range map[string]room.Stage{"XADD": room.Low, "XREADGROUP": room.Scarce, "XACK": diskAway} {
 				argv := [][]byte{[]byte(name)}
 				for range 10 {
 					argv = append(argv, []byte("x"))
 				}
-				if got := s.refuses(&call.Call{Shard: shard.ID, Kind: call.Write, Cmds: [][][]byte{argv}}); got != (tc.want[shard.ID] >= from) {
+				if got := refuses(s, &call.Call{Shard: shard.ID, Kind: call.Write, Cmds: [][][]byte{argv}}); got != (tc.want[shard.ID] >= from) {
 					t.Errorf("%s: %s to shard %d: refused is %v", tc.name, name, shard.ID, got)
 				}
 			}

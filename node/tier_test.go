@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/redis/go-redis/v9"
+
+	"millrace/internal/service/room"
 )
 
 // fillingFS is a file system whose free space a test sets while the node runs.
@@ -21,10 +23,11 @@ type fillingFS struct {
 
 // The free bytes of a fillingFS for each state of a disk.
 const (
-	roomyBytes  = 20 << 30
-	shortBytes  = 2 << 30
-	lowBytes    = 3 << 28
-	scarceBytes = 1 << 28
+	roomyBytes     = 20 << 30
+	shortBytes     = 2 << 30
+	lowBytes       = 3 << 28
+	scarceBytes    = 1 << 28
+	exhaustedBytes = 1 << 26
 )
 
 func (f *fillingFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
@@ -150,7 +153,7 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	// A group reads cold entries for as long as it reads local ones: until half of the reserve is gone.
 	n.refuses("NOSPACE", "XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
 	n.disk.free.Store(lowBytes)
-	n.until("half of the reserve is free", func() bool { return !n.n.space.scarce.Load() && n.n.space.fullShard(1) != diskScarce })
+	n.until("half of the reserve is free", func() bool { return !n.n.space.scarce.Load() && n.n.space.fullShard(1) != room.Scarce })
 	if !n.n.space.lacking(1) {
 		t.Fatal("the shard has room")
 	}

@@ -61,7 +61,7 @@ func runEval(c *conn, q *request, argv [][]byte) {
 		c.fail(q, err)
 		return
 	}
-	argv, refusal := c.scriptCall(q.cmd, argv)
+	argv, refusal := c.scriptCall(q, q.cmd, argv)
 	if refusal != "" {
 		c.refuse(q, refusal)
 		return
@@ -87,7 +87,7 @@ func (c *conn) scriptShard(q *request, keys [][]byte) (uint32, error) {
 }
 
 // scriptCall returns the command with which a shard runs a client's script, or a refusal. It has the rules that the user has now.
-func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refusal string) {
+func (c *conn) scriptCall(q *request, cmd *command.Command, argv [][]byte) (_ [][]byte, refusal string) {
 	bySHA := strings.HasPrefix(cmd.Name, "evalsha")
 	if bySHA && (len(argv[1]) != shaDigits || c.r.beforeScripts()) {
 		return nil, string(script.ErrNoScript.Str)
@@ -108,8 +108,8 @@ func (c *conn) scriptCall(cmd *command.Command, argv [][]byte) (_ [][]byte, refu
 	if !u.Unlimited() {
 		context.Permissions, context.User = u.Permissions(), u.Name
 	}
-	if used := c.r.access.diskUsed; u.Quota != nil && used != nil {
-		switch percent := used(); {
+	if u.Quota != nil {
+		switch percent, _ := c.r.diskUsedFor(q); {
 		case u.Quota.Scarce(percent):
 			context.Room = script.RoomScarce
 		case u.Quota.Low(percent):
@@ -130,7 +130,7 @@ func (c *conn) sealScript(q *request, it *queued) {
 	kind := call.Write
 	switch {
 	case runsScript(it.cmd):
-		argv, it.denied = c.scriptCall(it.cmd, it.argv)
+		argv, it.denied = c.scriptCall(q, it.cmd, it.argv)
 	case managesScripts(it.cmd) && !c.r.beforeScripts():
 		argv, kind, it.denied = c.r.storeCall(it.cmd, it.argv)
 	default:

@@ -44,6 +44,9 @@ func nameLines() []line {
 	}
 }
 
+// crossesDatabases reports whether cmd is one of the lines of acrossDatabases.
+func crossesDatabases(cmd *command.Command) bool { return cmd.Name == "move" || cmd.Name == "swapdb" }
+
 // acrossDatabases is the line of a command that is refused, because it needs two databases.
 func acrossDatabases(usage string, arity int, since, summary string) line {
 	name, _, _ := strings.Cut(usage, " ")

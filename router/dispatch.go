@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
@@ -18,7 +19,7 @@ import (
 
 const (
 	textNoTier      = "ERR tiered storage is not configured"
-	textExecRefused = "EXECABORT Transaction discarded because of: " // and another error
+	textExecRefused = ownerror.ExecUndone // and another error
 )
 
 // dispatch starts the command argv and returns its request, which is in the list.

@@ -1,12 +1,16 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"time"
 
 	"millrace/call"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/service/room"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/router/internal/merged"
@@ -165,10 +169,42 @@ func (q *request) refusalFor(err error) fanout.Refusal {
 		return fanout.Refusal(redirect.Text())
 	}
 	text, _ := errorText(err)
-	if text == textTooLarge {
+	switch {
+	case text == textTooLarge:
 		text = q.c.r.activeSizes().textCall()
+	case text == textNoSpace && q.c.r.userStage(q) != room.Enough:
+		q.c.r.stats.beyondQuota.Add(1)
+		text = textUserSpace
 	}
 	return fanout.Refusal(text)
+}
+
+// refusalKind returns the kind of an encoded reply.
+func refusalKind(reply []byte) ownerror.Kind {
+	if text, ok := bytes.CutPrefix(reply, []byte("-")); ok {
+		return ownerror.Of(text)
+	}
+	return ownerror.None
+}
+
+// noteRefusal counts an error reply in a numbered database if Redis would not give it. It also logs the first one of each
+// kind in a minute, because a client that swallows the error leaves no other trace of it.
+func (q *request) noteRefusal(reply []byte) {
+	kind := refusalKind(reply)
+	if q.db == 0 || q.inExec || kind == ownerror.None {
+		return
+	}
+	r, name := q.c.r, ""
+	count := &r.stats.refusals[kind]
+	count.total.Add(1)
+	if now, next := r.now(), count.logAfter.Load(); now < next || !count.logAfter.CompareAndSwap(next, now+int64(time.Minute)) {
+		return
+	}
+	if q.cmd != nil {
+		name = q.cmd.Name
+	}
+	text, _, _ := bytes.Cut(cut(reply[1:], 2*maxEcho), []byte(", with args")) // they may be secret
+	r.log.Warn("a command was refused that Redis would run", "client", q.c.sock.addr, "db", int(q.db), "command", name, "error", string(bytes.TrimSpace(text)))
 }
 
 // errorReply encodes an error; errors look the same in both protocol versions.

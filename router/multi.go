@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state"
 	"millrace/internal/state/generic"
@@ -210,6 +212,10 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			return
 		}
 	}
+	if err := q.discardFor(local...); err != nil && kind == call.Write {
+		c.fail(q, err)
+		return
+	}
 	q.again = func(fresh *request) { c.execSerially(fresh, tx.queue, local) } // a root has refused it
 	switch {
 	case len(cmds) == 0:
@@ -219,6 +225,17 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	default: // a single read is sent as it would be outside of a transaction
 		c.execPipelined(q, fanout.Call{Shard: shard, Kind: kind, Cmds: cmds, Multi: len(cmds) > 1 || kind == call.Write}, local)
 	}
+}
+
+// discardFor returns the refusal of a whole EXEC in a numbered database, if one of the replies that the router has for its commands
+// is a refusal that Redis does not have. Another command may take the job that this one was to keep.
+func (q *request) discardFor(replies ...[]byte) error {
+	for _, reply := range replies {
+		if q.db != 0 && refusalKind(reply) != ownerror.None {
+			return fanout.Refusal(textExecRefused + strings.TrimPrefix(strings.TrimSpace(string(reply[1:])), "ERR "))
+		}
+	}
+	return nil
 }
 
 // hasPartitioned reports whether a key of a transaction is believed to be a partitioned stream.

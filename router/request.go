@@ -88,6 +88,7 @@ func (q *request) conclude(reply []byte, err error) []byte {
 	q.code = nil
 	if head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)); failed { // the error of a script may be long
 		q.code = new(head.Code())
+		q.noteRefusal(reply)
 	}
 	return reply
 }

@@ -270,23 +270,6 @@ func (s *session) stillPermits(q *request) bool {
 	return u != nil && (u.Unlimited() || u.Check(q.cmd, q.argv).Reason == acl.Allowed)
 }
 
-// takeQuota charges a command to its user, or returns a refusal if the user has reached a limit. Commands
-// that log in are free, so that a limit of the default user does not keep others out.
-func (s *session) takeQuota(q *request) (refusal string) {
-	quota, diskUsed := s.user.Quota, s.access.diskUsed
-	if q.cmd.Is(command.NoAuth) {
-		return ""
-	}
-	if diskUsed != nil && quota.Fills(q.cmd, diskUsed()) && (!q.cmd.Declares(q.argv) || quota.Scarce(diskUsed())) {
-		return textUserSpace
-	}
-	if reached := quota.Take(q.start, words(q.argv)); reached != "" {
-		return "OVERLOADED The user has reached its limit of " + reached + " per second (limit:" + reached + "). The command was not done."
-	}
-	q.quota = quota
-	return ""
-}
-
 // deniedLater returns the text of a refusal if the user may no longer run a command that MULTI has queued, or "".
 func (s *session) deniedLater(q *request, cmd *command.Command, argv [][]byte) string {
 	why := ""

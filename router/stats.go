@@ -11,6 +11,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/latency"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/pubsub"
 )
@@ -24,6 +25,7 @@ type stats struct {
 	deniedKeys     atomic.Int64 // commands with a key that a user may not use
 	deniedChannels atomic.Int64 // likewise, with a channel
 	beyondQuota    atomic.Int64 // commands of a user that had reached a limit
+	quotaWaits     atomic.Int64 // commands that waited for a limit instead
 	authTimeouts   atomic.Int64
 	crowdedOut     atomic.Int64
 	protocolErrors atomic.Int64
@@ -42,10 +44,18 @@ type stats struct {
 	// Calls that ended without a reply, by class.
 	noLeader, timedOut, overloaded, inDoubt, otherFailed atomic.Int64
 
+	refusals [ownerror.Kinds]refusalCount // in numbered databases
+
 	byCommand map[*command.Command]*commandStats // of the table; never changes
 
 	mu     sync.Mutex
 	errors map[string]int64 // error replies by first word; guarded by mu
+}
+
+// refusalCount counts the refusals of one kind; see request.noteRefusal.
+type refusalCount struct {
+	total    atomic.Int64
+	logAfter atomic.Int64 // Router.now from which the next one is logged
 }
 
 // commandStats counts one command.
@@ -242,6 +252,9 @@ func (r *Router) Counters() []Counter {
 	kinds("access_denied_total", "object", "Commands that the rules of a user refused, by what was not allowed: the command, a key or a channel.",
 		kindCount{"command", s.deniedCommands.Load()}, kindCount{"key", s.deniedKeys.Load()}, kindCount{"channel", s.deniedChannels.Load()})
 	count("user_limit_refusals_total", "Commands that were refused because their user had reached a limit.", &s.beyondQuota)
+	count("user_limit_waits_total", "Commands in the databases 1 to 15 that have waited because their user had reached a limit.", &s.quotaWaits)
+	kinds("refusals_total", "kind", "Refusals in the databases 1 to 15 that Redis would not give, by their reason: a limit, a missing command, "+
+		"a nearly full disk, an overload, or a key that is closed to writes.", s.refusalKinds()...)
 	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.budget.large.Waited().Seconds()})
 	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
 		kindCount{"in", s.bytesIn.Load()}, kindCount{"out", s.bytesOut.Load()})
@@ -277,6 +290,14 @@ func pubsubCounters(st pubsub.Stats) []Counter {
 type kindCount struct {
 	kind string
 	n    int64
+}
+
+// refusalKinds returns the counts of refusals. All kinds are there from the start, so that an alert sees the first one.
+func (s *stats) refusalKinds() (out []kindCount) {
+	for kind := ownerror.None + 1; kind < ownerror.Kinds; kind++ {
+		out = append(out, kindCount{kind.String(), s.refusals[kind].total.Load()})
+	}
+	return out
 }
 
 // errorKinds counts the error replies by their first words, in the order of the words.

@@ -29,6 +29,10 @@ type Meta struct {
 	Full bool
 	// Scarce means that half of the room that is left on a nearly full disk is gone, too.
 	Scarce bool
+	// Exhausted means that only an eighth of that room is left.
+	Exhausted bool
+	// TakenZero and TakenNumbered mean that the node has lately seen a job taken from database 0, and from another one.
+	TakenZero, TakenNumbered bool
 	// DiskMiB is the size of the node's disk, and DiskUsed the part of it that is taken, in percent.
 	DiskMiB  uint32
 	DiskUsed uint8
@@ -45,7 +49,7 @@ type Meta struct {
 //	+---------+-------+----------+------+--------+------+---------+---------+-------+--------+------+-------+--------+
 //
 // A later version may append fields but never changes these. So bytes after host are
-// skipped, as are unknown flags. start is in milliseconds since the Unix epoch; it
+// skipped. All eight flags are in use. start is in milliseconds since the Unix epoch; it
 // tells which of two processes with one name was first. Other nodes dial host rather
 // than the IP of the packet, because a host name stays valid when the IP changes.
 type announcement struct {
@@ -64,6 +68,10 @@ const (
 	flagFull      = 1 << 2
 	flagScarce    = 1 << 3
 	flagShort     = 1 << 4
+
+	flagExhausted     = 1 << 5
+	flagTakenZero     = 1 << 6
+	flagTakenNumbered = 1 << 7
 )
 
 func (a announcement) encode() []byte {
@@ -91,6 +99,15 @@ func (a announcement) encode() []byte {
 	}
 	if a.Scarce {
 		flags |= flagScarce
+	}
+	if a.Exhausted {
+		flags |= flagExhausted
+	}
+	if a.TakenZero {
+		flags |= flagTakenZero
+	}
+	if a.TakenNumbered {
+		flags |= flagTakenNumbered
 	}
 	b = binary.BigEndian.AppendUint32(append(b, flags), a.DiskMiB)
 	b = append(b, a.DiskUsed, byte(len(a.host)))
@@ -133,6 +150,10 @@ func decodeAnnouncement(b []byte) (announcement, error) {
 			Scarce:     b[33]&flagScarce != 0,
 			DiskMiB:    binary.BigEndian.Uint32(b[34:]),
 			DiskUsed:   b[38],
+
+			Exhausted:     b[33]&flagExhausted != 0,
+			TakenZero:     b[33]&flagTakenZero != 0,
+			TakenNumbered: b[33]&flagTakenNumbered != 0,
 		},
 		host: host,
 	}, nil

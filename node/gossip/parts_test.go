@@ -25,15 +25,15 @@ func TestMetaGolden(t *testing.T) {
 	a := announcement{
 		start: time.UnixMilli(0x0102030405),
 		host:  "node-1",
-		Meta:  Meta{Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Short: true, Full: true, Scarce: true, DiskMiB: 0x21222324, DiskUsed: 85},
+		Meta:  Meta{Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Short: true, Full: true, Scarce: true, Exhausted: true, TakenZero: true, TakenNumbered: true, DiskMiB: 0x21222324, DiskUsed: 85},
 	}
-	want := "01" + "0000000102030405" + "0103" + "1f0b" + "18eb" + "25ae" + "0102030405060708" + "1112131415161718" + "1f" + "21222324" + "55" + "06" + hex.EncodeToString([]byte("node-1"))
+	want := "01" + "0000000102030405" + "0103" + "1f0b" + "18eb" + "25ae" + "0102030405060708" + "1112131415161718" + "ff" + "21222324" + "55" + "06" + hex.EncodeToString([]byte("node-1"))
 	if got := hex.EncodeToString(a.encode()); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
-	// A later version may append fields and use further flags.
+	// A later version may append fields.
 	later := append(a.encode(), 1, 2, 3)
-	later[0], later[33] = 2, 0xff
+	later[0] = 2
 	if got, err := decodeAnnouncement(later); err != nil || got != a {
 		t.Errorf("%+v, %v", got, err)
 	}

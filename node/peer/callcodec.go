@@ -26,6 +26,7 @@ import (
 //
 // Flag 1 is Multi. With flag 2, | TraceID 16 | SpanID 8 | stands before n.
 // With flag 4, from level 3 on, a request ID follows that: | Term u64 | Sender u64 | Serial u64 |.
+// From level 5 on, the flags 8 and 16 are the two bits of UserStage.
 
 const callFixed = 8 + 1 + 1 + 1 + 4 + 4 + 8 + 4
 
@@ -35,6 +36,9 @@ const (
 
 	flagRequestID = 4
 	requestIDSize = 3 * 8
+
+	stageShift = 3
+	stageFlags = 3 << stageShift
 )
 
 const (
@@ -80,7 +84,7 @@ func callSize(c *call.Call) int {
 
 func appendCall(b []byte, c *call.Call) []byte {
 	b = binary.BigEndian.AppendUint64(b, c.Term)
-	var flags byte
+	flags := c.UserStage << stageShift & stageFlags
 	if c.Multi {
 		flags |= flagMulti
 	}
@@ -132,7 +136,7 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 	c.TimeoutMS = r.U32()
 	c.Lane = r.U32()
 	c.BlockMS = r.U64()
-	c.Multi = flags&flagMulti != 0
+	c.Multi, c.UserStage = flags&flagMulti != 0, flags&stageFlags>>stageShift
 	if flags&flagTrace != 0 {
 		t := new(call.Trace)
 		copy(t.TraceID[:], r.Take(uint64(len(t.TraceID))))
@@ -143,7 +147,7 @@ func decodeCall(c *call.Call, payload []byte, words *wordArena) error {
 		c.RequestID = &call.RequestID{Term: r.U64(), Sender: r.U64(), Serial: r.U64()}
 		r.Require(c.Kind == call.Write || c.Kind == call.Read)
 	}
-	if c.Kind < call.Read || c.Kind > call.Follow || flags&^(flagMulti|flagTrace|flagRequestID) != 0 || c.Proto != 2 && c.Proto != 3 {
+	if c.Kind < call.Read || c.Kind > call.Follow || flags&^(flagMulti|flagTrace|flagRequestID|stageFlags) != 0 || c.Proto != 2 && c.Proto != 3 {
 		r.Bad = true
 	}
 	n := int(r.U32())

@@ -250,6 +250,9 @@ func (l *lane) prepare() *call.Call {
 	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
 		a.call.RequestID = p.d.requests.issue(l.term, now)
 	}
+	if cfg.UserStage != nil {
+		a.call.UserStage = cfg.UserStage(j)
+	}
 	if j.Stale {
 		a.call.Kind = call.ReadStale
 	}

@@ -1,0 +1,79 @@
+package router
+
+import (
+	"time"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/service/dispatch"
+	"millrace/internal/service/room"
+	"millrace/internal/state/keyspace"
+)
+
+// The limits of a user refuse commands in database 0. In a numbered database, such a refusal could fall between the command that
+// takes a job and the one that keeps it. So there a command beyond a rate waits, and the shard's leader applies limit:disk by the
+// rules for a full disk, which it alone can follow; see package room.
+
+// takeQuota charges a command to its user, or returns a refusal if the user has reached a limit. Commands
+// that log in are free, so that a limit of the default user does not keep others out.
+func (s *session) takeQuota(q *request) (refusal string) {
+	quota := s.user.Quota
+	if q.cmd.Is(command.NoAuth) {
+		return ""
+	}
+	if used, ok := q.c.r.diskUsedFor(q); ok && quota.Fills(q.cmd, used) && (!q.cmd.Declares(q.argv) || quota.Scarce(used)) {
+		return textUserSpace
+	}
+	if q.db != 0 {
+		if wait := quota.Reserve(q.start, words(q.argv)); wait > 0 {
+			s.access.stats.quotaWaits.Add(1)
+			s.host.hold(wait)
+			if mayTake := keyspace.Pops(q.cmd) || runsScript(q.cmd); mayTake && hungUp(s.sock.nc) { // nobody would get the job
+				return textOverloaded
+			}
+		}
+	} else if reached := quota.Take(q.start, words(q.argv)); reached != "" {
+		return "OVERLOADED The user has reached its limit of " + reached + " per second (limit:" + reached + "). The command was not done."
+	}
+	q.quota = quota
+	return ""
+}
+
+// leaderLimitsDisk reports whether the leader applies the limit:disk of q's user.
+func (r *Router) leaderLimitsDisk(q *request) bool {
+	return q.db != 0 && r.access.diskUsed != nil && (r.level == nil || r.level() >= level.TakingStopsFirst)
+}
+
+// diskUsedFor returns the percentage of the fullest disk that is taken, if the router itself applies the limit:disk of q's user.
+func (r *Router) diskUsedFor(q *request) (percent int64, ok bool) {
+	if r.access.diskUsed == nil || r.leaderLimitsDisk(q) {
+		return 0, false
+	}
+	return r.access.diskUsed(), true
+}
+
+// userStage returns how full the disks are for the user of q, if the leader applies its limit. The user's takes stop at room.Scarce.
+// So after room.HandOverTime at that stage it holds no job any more, and the takes of other users no longer let its writes pass.
+func (r *Router) userStage(q *request) room.Stage {
+	if q.quota == nil || !r.leaderLimitsDisk(q) {
+		return room.Enough
+	}
+	used := r.access.diskUsed()
+	switch since, scarce := q.quota.ScarceSince(r.now(), used); {
+	case scarce && time.Duration(r.now()-since) > room.HandOverTime:
+		return room.Exhausted
+	case scarce:
+		return room.Scarce
+	case q.quota.Low(used):
+		return room.Low
+	}
+	return room.Enough
+}
+
+// userStageOf is userStage for dispatch.Config.
+func (r *Router) userStageOf(sent *dispatch.Job) uint8 {
+	if j, ok := sent.Owner.(*job); ok {
+		return uint8(r.userStage(j.req))
+	}
+	return 0
+}
