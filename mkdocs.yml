@@ -72,6 +72,7 @@ nav:
       - reference/lua.md
       - reference/pubsub.md
       - reference/errors.md
+      - reference/refusals.md
       - reference/limits.md
       - reference/settings.md
       - reference/parameters.md

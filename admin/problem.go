@@ -185,6 +185,8 @@ var (
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
 	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work or memory than one call may do, and was undone. A job queue that repeats this script stalls.",
 		"millrace script list names the script, and the error names the limit and its setting; mend the script, or raise that setting; see docs/reference/scripts.md")
+	CommandsRefused = kind("commands-refused", Warning, "Commands in the databases 1 to 15 were refused for a reason that Redis does not have. Some clients swallow such errors, so their applications may not know.",
+		"the node's log names the client, the command and the error; see docs/reference/refusals.md")
 	PopsDropped = kind("pops-dropped", Warning, "A popped element was not confirmed, and could not return to its key. Unless its client had received it, a job is lost.",
 		"find what wrote another type to the key of a queue, or which mirror took it over; see docs/design/pops.md")
 )

@@ -36,6 +36,7 @@ tests:
       - {series: 'millrace_problems{code="figures-old"}', values: '1x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
       - {series: 'millrace_scripts_over_budget_total', values: '0+1x60'}
+      - {series: 'millrace_refusals_total{kind="limit"}', values: '0+1x60'}
       - {series: 'millrace_pops_dropped_total', values: '0+1x60'}
       - {series: 'millrace_problems{code="tier-unreachable"}', values: '1x60'}
       - {series: 'millrace_problems{code="tier-lost"}', values: '1x60'}
@@ -89,6 +90,7 @@ tests:
           - {labels: '{alertname="MillraceTierUploadsFailing"}', value: 1}
           - {labels: '{alertname="MillraceDeadLetters"}', value: 1}
           - {labels: '{alertname="MillraceScriptsOverBudget"}', value: 1}
+          - {labels: '{alertname="MillraceCommandsRefused"}', value: 1}
           - {labels: '{alertname="MillracePopsDropped"}', value: 1}
   - name: no alert fires
     interval: 1m
@@ -122,6 +124,7 @@ tests:
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '0x60'}
       - {series: 'millrace_dead_letters_total', values: '3x60'}
       - {series: 'millrace_scripts_over_budget_total', values: '3x60'}
+      - {series: 'millrace_refusals_total{kind="limit"}', values: '3x60'}
       - {series: 'millrace_pops_dropped_total', values: '3x60'}
       - {series: 'millrace_tier_reachable', values: '1x60'}
       - {series: 'millrace_tier_uploads_total', values: '0+9x60'}

@@ -26,6 +26,7 @@ errors:
   "TIERLOST": "Not done: the bucket lacks a segment with cold entries, or it is damaged or cannot be decrypted. The error names the object and the IDs. `millrace tier drop` [gives them up](../how-to/tiering.md#give-up-a-lost-segment)."
   "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, the bucket did not give cold entries in time, or the node stops."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
+  "UNDONE": "Not done: a command of a script has met [a refusal that Redis does not have](refusals.md), and the whole call was undone."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
   "WRONGPART": "Not done: the command names a single partition, and must be sent to the partitioned stream; or the entry's key belongs to another partition."
   "WRONGPASS": "The user or the password is wrong, or the user is switched off."
@@ -160,6 +161,8 @@ log:
     "The client has passed [the limit of its output](../how-to/sizing.md#memory-of-clients) that `limit` names. Let it read while it sends."
   "subscribers closed: they would miss messages":
     "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
+  "a command was refused that Redis would run":
+    "Look up [the refusal](refusals.md), and check that the application has noticed it. One line stands for all refusals of its kind in a minute."
   "client closed in place of an error reply":
     "The client is in [a numbered database](databases.md), or its user has [the rule `errors:close`](../how-to/pipelines.md#close-the-connection-in-place-of-an-error). Look up [the error](errors.md)."
   "client closed: it does not read what MONITOR sends":
