@@ -10,11 +10,11 @@ import (
 var fileCommands = command.Table{"xadd": {Name: "xadd"}}
 
 func TestParseFile(t *testing.T) {
-	users, err := ParseFile(fileCommands, "# ours\n\nuser default off\n  USER Ann\tON  >\"pw\" #"+Hash("old")+" ~a:* -pfcount (+xadd ~log) \n")
+	users, err := ParseFile(fileCommands, "# ours\n\nuser default off\n  USER Ann\tON  >\"pw\" #"+Hash("old")+" ~a:* -geopos (+xadd ~log) \n")
 	if err != nil || len(users) != 2 {
 		t.Fatalf("%v, %v", users, err)
 	}
-	want := "on sanitize-payload #" + Hash(`"pw"`) + " #" + Hash("old") + " ~a:* resetchannels -@all -pfcount (~log resetchannels -@all +xadd)"
+	want := "on sanitize-payload #" + Hash(`"pw"`) + " #" + Hash("old") + " ~a:* resetchannels -@all -geopos (~log resetchannels -@all +xadd)"
 	if users[0].Name != Default || users[0].Enabled || users[1].Name != "Ann" || users[1].Rules() != want {
 		t.Errorf("%s: %s\n%s: %s", users[0].Name, users[0].Rules(), users[1].Name, users[1].Rules())
 	}

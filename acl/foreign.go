@@ -15,7 +15,7 @@ var foreignCommands = strings.Fields(`
 	clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
 	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
 	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx
-	pfadd pfcount pfdebug pfmerge pfselftest post
+	pfdebug pfselftest post
 	restore-asking setbit sflush sintercard
 	smove sort sort_ro stralgo
 	trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
@@ -34,7 +34,7 @@ var foreignSubcommands = map[string]string{
 // foreignCategories are the categories of the modules that come with Redis 8 and Valkey.
 var foreignCategories = []string{"array", "bloom", "cms", "cuckoo", "json", "search", "tdigest", "timeseries", "topk"}
 
-// isForeign reports whether name is such a command or subcommand, as "pfadd" and "hotkeys|get" are. The commands of
+// isForeign reports whether name is such a command or subcommand, as "geoadd" and "hotkeys|get" are. The commands of
 // modules have a dot, as in "json.get".
 func isForeign(name string) bool {
 	parent, sub, isSub := strings.Cut(name, "|")

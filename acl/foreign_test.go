@@ -6,7 +6,7 @@ import (
 )
 
 func TestRulesAboutCommandsThatMillraceLacks(t *testing.T) {
-	const rules = "+@all -pfcount +geoadd -hotkeys +hotkeys|get -client|capa +pfadd|jobs -json.set +ft.config|get -@search -set"
+	const rules = "+@all -geopos +geoadd -hotkeys +hotkeys|get -client|capa +geodist|jobs -json.set +ft.config|get -@search -set"
 	u := user(t, "on nopass ~* alldbs "+rules+" (+smove ~a)")
 	users, err := Parse(table, map[string]Rules{"joe": {Text: u.Rules()}}, NewDefault(""))
 	if err != nil {
@@ -21,7 +21,7 @@ func TestRulesAboutCommandsThatMillraceLacks(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, d.Reason, want)
 		}
 	}
-	for rule := range strings.FieldsSeq("-pfcoun +hotkeys|ge -hotkeys|help|x +hotkeys|help|x +hotkeys| -pfadd|jobs +@serch +json. +.get db=1 resetdbs") {
+	for rule := range strings.FieldsSeq("-geopo +hotkeys|ge -hotkeys|help|x +hotkeys|help|x +hotkeys| -geodist|jobs +@serch +json. +.get db=1 resetdbs") {
 		if _, err := New("joe").Apply(table, []string{rule}); err == nil {
 			t.Errorf("%s is accepted", rule)
 		}

@@ -12,6 +12,8 @@ type Flags uint16
 // The flags of a command.
 const (
 	Write Flags = 1 << iota
+	// ReadOnly commands change nothing. With Write, a command changes only a cache within a value: it runs as a write, and
+	// clients know it as a read.
 	ReadOnly
 	DenyOOM
 	Fast

@@ -60,7 +60,10 @@ func TestSteps(t *testing.T) {
 		"SELECT 1; MOVE s 0":                            "left out: the command MOVE",
 		"RENAME s other":                                "DEL s",
 		"RENAME other s":                                "DEL s; left out: RENAME of a key that does not match",
-		"PFADD s a; PFADD other a":                      "left out: the command PFADD",
+		"GEOADD s 1 1 a; GEOADD other 1 1 a":            "left out: the command GEOADD",
+		"PFADD s a; PFADD other a; PFCOUNT s":           "PFADD s a; PFCOUNT s",
+		"PFMERGE s{1}a s{1}b; PFMERGE other s":          "PFMERGE s{1}a s{1}b",
+		"PFMERGE s other":                               "left out: PFMERGE of a key that does not match",
 		"RPUSH s a b; RPUSH other a":                    "RPUSH s a b",
 		"LPUSH s" + strings.Repeat(" a", 33):            "LPUSH s" + strings.Repeat(" a", 32) + "; LPUSH s a",
 		"RPOPLPUSH s{1}a s{1}b":                         "RPOPLPUSH s{1}a s{1}b",
@@ -77,7 +80,7 @@ func TestSteps(t *testing.T) {
 }
 
 func TestCommandsThatEndAnImport(t *testing.T) {
-	for _, line := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1", "RESTORE-ASKING s 0 x", "PFADD s a"} {
+	for _, line := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1", "RESTORE-ASKING s 0 x", "SETBIT s 0 1"} {
 		if _, err := stepsOf(&Import{Options: Options{Match: "*", Strict: true}}, line); err == nil {
 			t.Errorf("%s is accepted", line)
 		}

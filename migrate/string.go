@@ -75,6 +75,9 @@ func (stringType) repeatable(name string, _ []string) bool {
 }
 
 func (stringType) translate(r *round, name string, args []string, keys []int) error {
+	if name == "PFMERGE" {
+		return r.mergeSketches(args)
+	}
 	if !strings.HasPrefix(name, "MSET") {
 		r.set(args)
 		return nil

@@ -16,7 +16,7 @@ var dataTypes = []dataType{
 	{name: "set", handler: sets, lines: []string{"set_member"}},
 	{name: "hash", handler: hashes, lines: []string{"field"}},
 	{name: "zset", handler: sortedSets, lines: []string{"member"}},
-	{name: "string", handler: stringType{}, oneRecord: true, lines: []string{"string"}, translates: []string{"SET", "SETEX", "PSETEX", "GETSET", "MSET", "MSETNX", "MSETEX"}},
+	{name: "string", handler: stringType{}, oneRecord: true, lines: []string{"string"}, translates: []string{"SET", "SETEX", "PSETEX", "GETSET", "MSET", "MSETNX", "MSETEX", "PFMERGE"}},
 }
 
 // dataType is all that generic code knows about a type.

@@ -119,8 +119,9 @@ func commandInfo(cmd *command.Command) resp.Value {
 	if cmd.Group == command.PubSub && slices.Contains(cmd.Categories, "pubsub") {
 		flags = append(flags, resp.Simple("pubsub"))
 	}
+	changesNoData := generic.Publishes(cmd) || cmd.Is(command.ReadOnly)
 	for _, f := range flagNames {
-		if cmd.Is(f.flag) && (f.flag != command.Write || !generic.Publishes(cmd)) { // it changes no key
+		if cmd.Is(f.flag) && (f.flag != command.Write || !changesNoData) {
 			flags = append(flags, resp.Simple(f.name))
 		}
 	}

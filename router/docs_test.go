@@ -78,7 +78,7 @@ func usageOf(t *testing.T, cmd *command.Command) string {
 
 // pageGroups are the sections of the page: the groups of COMMAND DOCS.
 var pageGroups = []struct{ group, title string }{
-	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"bitmap", "Bits"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
+	{"stream", "Streams"}, {"generic", "Keys"}, {"string", "Strings"}, {"bitmap", "Bits"}, {"hyperloglog", "HyperLogLogs"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"}, {"sorted-set", "Sorted sets"}, {"transactions", "Transactions"}, {"connection", "Connections"},
 	{"cluster", "Cluster"}, {"server", "Server"}, {"scripting", "Scripts"},
 	{"pubsub", "Publish and subscribe"},
 }
@@ -87,7 +87,7 @@ var pageGroups = []struct{ group, title string }{
 var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
 	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
-	{"SETBIT GETBIT BITCOUNT PFADD PFCOUNT GEOADD GEOSEARCH", "no HyperLogLogs or positions; BITFIELD reads and writes bits"},
+	{"SETBIT GETBIT BITCOUNT GEOADD GEOSEARCH", "no positions; BITFIELD reads and writes bits"},
 	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
 }
 

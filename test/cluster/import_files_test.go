@@ -147,7 +147,7 @@ func TestImportLongTrim(t *testing.T) {
 func TestImportKeepsNoOldValues(t *testing.T) {
 	r := newRigWithoutRedis(t)
 	commands := encodeCommands(`MSET moved 1 union 1 bits 1 sorted 1 {a}renamed 1 restored 1 huge 1 kept 1; MOVE moved 1; ZDIFFSTORE union 1 none; BITOP NOT bits kept
-		SORT kept BY nosort STORE sorted; PFADD {a}count x; RENAME {a}count {a}renamed; RESTORE restored 0 list REPLACE; SETBIT kept 0 0
+		SORT kept BY nosort STORE sorted; SETBIT {a}count 0 1; RENAME {a}count {a}renamed; RESTORE restored 0 list REPLACE; SETBIT kept 0 0
 		SET huge ` + strings.Repeat("x", 17<<20))
 	r.importCommands(10, `left out: the command BITOP +1 +bits`, commands)
 	r.wantReplies(`KEYS * => kept`)

@@ -18,8 +18,11 @@ func TestImportFollowsSets(t *testing.T) {
 	if err := runLines(source, "SADD a 1 2 3 4 5 x y; SMOVE a b x; SREM a y; SPOP a; SPOP a 2; BITFIELD bits INCRBY u8 #1 7"); err != nil {
 		t.Fatal(err)
 	}
+	if err := runLines(source, "PFADD mon a b; PFADD tue b c; PFCOUNT mon; PFADD week z; PFMERGE week mon tue none; PFADD mon d; PFMERGE {mon}2 mon"); err != nil {
+		t.Fatal(err)
+	}
 	r.arrives(source, "mark")
-	r.run(0, `equal +5 `, "verify", from)
+	r.run(0, `equal +9 `, "verify", from)
 	r.run(0, "has ended", r.cutOver(from)...)
 
 	files := []string{filepath.Join(t.TempDir(), "all.jsonl"), filepath.Join(t.TempDir(), "all.rdb")}
@@ -28,10 +31,10 @@ func TestImportFollowsSets(t *testing.T) {
 	}
 	for _, file := range []string{files[0], "rdb:" + files[1]} {
 		do(t, r.target, "FLUSHALL")
-		r.run(0, `keys +5 `, "--from="+file)
-		r.run(0, `equal +5 `, "verify", from)
+		r.run(0, `keys +9 `, "--from="+file)
+		r.run(0, `equal +9 `, "verify", from)
 	}
-	r.run(0, `equal +5 `, "verify", "--from="+files[0])
+	r.run(0, `equal +9 `, "verify", "--from="+files[0])
 	r.wantReplies(`
 		SREM b x => 1
 		SADD b z => 1`)

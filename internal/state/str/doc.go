@@ -1,4 +1,4 @@
-// Package str implements Redis's strings, including counters and bit fields.
+// Package str implements Redis's strings, including counters, bit fields and HyperLogLogs.
 //
 // A string is one record beside its metadata. Every change writes the whole record again: after SET k abc, APPEND k d reads
 // three bytes and writes four. A string therefore has at most keyspace.MaxStringBytes. STRLEN reads only the metadata.

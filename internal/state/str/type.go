@@ -16,7 +16,7 @@ var Type = keyspace.DataType{
 	Name:   "string",
 	Commands: []*keyspace.Command{
 		&appendCmd, &bitfield, &bitfieldRO, &decr, &decrby, &delex, &digest, &get, &getdel, &getex, &getrange, &getset, &incr, &incrby, &incrbyfloat,
-		&lcs, &mget, &mset, &msetex, &msetnx, &psetex, &set, &setex, &setnx, &setrange, &strlen, &substr,
+		&lcs, &mget, &mset, &msetex, &msetnx, &pfadd, &pfcount, &pfmerge, &psetex, &set, &setex, &setnx, &setrange, &strlen, &substr,
 	},
 	Kinds:       string(kindValue),
 	Decode:      func(_ byte, b []byte) (*keyspace.Key, bool) { return newKey(), len(b) == 0 },

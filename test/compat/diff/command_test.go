@@ -200,6 +200,7 @@ var docsDifferences = []tableDifference{
 	{"hscan", "arguments", "NOVALUES is newer."},
 	{"hscan", "arguments", "NOVALUES is newer."},
 	{"migrate", "*", "It is refused."},
+	{"pfmerge", "arguments", "Newer releases show that the sources are optional."},
 	{"psubscribe", "arguments", "Newer releases have no block around the pattern."},
 	{"replconf", "doc_flags", "It is refused."},
 	{"set", "arguments", "IFEQ, IFNE and those of digests are newer."},

@@ -332,6 +332,7 @@ func rules() []rule {
 		{4, v50, (*gen).hashes},
 		{4, v50, (*gen).sets},
 		{2, v50, (*gen).bitfield},
+		{3, v50, (*gen).sketches},
 		{8, v50, (*gen).zsets},
 		{8, v50, (*gen).lists},
 		{2, v50, (*gen).multi},
@@ -368,6 +369,7 @@ func (g *gen) spoil(words []string) []string {
 	case "XGROUP", "XINFO", "LCS", "LMOVE", "RPOPLPUSH":
 		from = 3
 	case "XIDMPRECORD", "XSETID", "DEL", "UNLINK", "EXISTS", "TOUCH", "MGET", "MSET", "MSETNX", "MSETEX", "KEYS", "RENAME", "RENAMENX", "COPY",
+		"PFCOUNT", "PFMERGE",
 		"SUNION", "SINTER", "SDIFF", "SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE", "ZUNIONSTORE", "ZINTERSTORE": // every word is a key, or no word may change
 		return words
 	case "XREAD", "XREADGROUP":

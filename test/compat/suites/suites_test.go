@@ -20,7 +20,7 @@ var names = []string{
 	"unit/type/stream", "unit/type/stream-cgroups", "unit/type/string", "unit/type/incr",
 	"unit/type/hash", "unit/type/set", "unit/type/zset", "unit/bitfield", "unit/expire", "unit/keyspace", "unit/scan", "unit/multi", "unit/dump",
 	"unit/type/list", "unit/type/list-3",
-	"unit/pubsub", "unit/pubsubshard",
+	"unit/pubsub", "unit/pubsubshard", "unit/hyperloglog",
 	"unit/auth", "unit/acl", "unit/acl-v2", scripting,
 }
 
@@ -51,7 +51,7 @@ var edits = []struct{ file, old, new string }{
     if {$::dump_logs && $failed} {`},
 	// Redis's encodings do not exist here, so their settings have no effect.
 	{"tests/test_helper.tcl", "proc r {args} {\n", `proc r {args} {
-    if {[string match -nocase {config set *} $args] && [regexp {listpack|ziplist|stream-node|hash-|set-|proto-max|list-compress} [lindex $args 2]]} { return OK }
+    if {[string match -nocase {config set *} $args] && [regexp {listpack|ziplist|stream-node|hash-|hll-|set-|proto-max|list-compress} [lindex $args 2]]} { return OK }
 `},
 	// These tests skip servers that somebody else has started, because they change their users. This one has no others.
 	{"tests/unit/acl.tcl", `{"acl external:skip"}`, `{"acl"}`},
