@@ -53,7 +53,7 @@ const (
 // byUnblock reports whether the reason is CLIENT UNBLOCK.
 func (e ending) byUnblock() bool { return e == endUnblocked || e == endError }
 
-// A blocked read ends within its BLOCK time plus two seconds. A pop has longer; see deadline. A call whose command has yet
+// A blocked read ends within its BLOCK time plus two seconds. Some have longer; see limits. A call whose command has yet
 // to run behind other work of its shard waits for it, because null would be a guess and an error would refuse it.
 const (
 	// blockGrace is the time by which a leader's null may be late. Even with a short BLOCK time, a shard
@@ -74,21 +74,14 @@ func graced(end int64) int64 { return extended(end, blockGrace) }
 // extended adds d to a time, up to forever.
 func extended(end int64, d time.Duration) int64 { return min(end, forever-int64(d)) + int64(d) }
 
-// deadline returns when the jobs are given up. A pop waits for a leader as long as a write does: workers pop with a timeout
-// of a second or two, and would otherwise lose their connection in each election.
-func (b *blockedRead) deadline() int64 {
-	if b.pop != nil {
-		return extended(b.end, max(blockGrace, b.r.lim.Patience))
+// limits returns when the jobs are given up, if the BLOCK time lasts until end. A pop waits for a leader as long as a write does,
+// and so does each read in a numbered database: workers block for a second or less, and would otherwise lose their connection in an election.
+func (b *blockedRead) limits(end int64) dispatch.Limits {
+	var patience time.Duration
+	if b.pop != nil || b.q.db != 0 {
+		patience = b.r.lim.Patience
 	}
-	return graced(b.end)
-}
-
-// grace returns how long the jobs outlast the last work of their leader, even after the deadline.
-func (b *blockedRead) grace() time.Duration {
-	if b.pop != nil {
-		return max(progressGrace, b.r.lim.Patience)
-	}
-	return progressGrace
+	return dispatch.Limits{Deadline: extended(end, max(blockGrace, patience)), BlockUntil: end, Grace: max(progressGrace, patience)}
 }
 
 // enterBlocked counts a blocked client, and reports whether there is room for it.
@@ -132,7 +125,7 @@ func (b *blockedRead) sendAhead() {
 	end := b.blockEnd()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.calls.SendAhead(&b.jobs[0].Job, dispatch.Limits{Deadline: graced(end), BlockUntil: end, Grace: progressGrace}) {
+	if p.calls.SendAhead(&b.jobs[0].Job, b.limits(end)) {
 		b.end = end
 	}
 }
@@ -246,7 +239,7 @@ func (b *blockedRead) startJobs(until int64) {
 		return
 	}
 	p := b.q.c.pipe
-	p.start(b.jobs, dispatch.Limits{Deadline: b.deadline(), BlockUntil: b.end, Grace: b.grace()})
+	p.start(b.jobs, b.limits(b.end))
 	b.since = b.r.now()
 	b.waitUntil(until)
 	p.calls.Flush()
@@ -315,10 +308,11 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	p, j := b.q.c.pipe, &b.jobs[0]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b.startJobs(b.deadline())
+	limits := b.limits(b.end)
+	b.startJobs(limits.Deadline)
 	if !j.done && b.stopped == 0 {
 		if b.r.now() >= b.until {
-			b.waitUntil(j.Postponed(b.until, b.grace()))
+			b.waitUntil(j.Postponed(b.until, limits.Grace))
 		}
 		switch b.stopped = b.interrupted(); b.stopped {
 		case 0:

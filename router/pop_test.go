@@ -105,6 +105,21 @@ func TestShortPopOutlastsElection(t *testing.T) {
 	}
 }
 
+// Symfony Messenger reads with BLOCK 1, and exits if its connection is closed.
+func TestShortReadInDatabaseOutlastsElection(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Minute })
+	c := g.dial()
+	c.wantAll("SELECT 1 => +OK", "XGROUP CREATE s g 0 MKSTREAM => +OK", `XADD s 1-1 k v => "1-1"`)
+	elected := time.Now().Add(2 * blockGrace)
+	g.cl.setFault(func(string, *call.Call) fault {
+		if time.Now().Before(elected) {
+			return fault{err: call.ErrNotSent}
+		}
+		return fault{}
+	})
+	c.want("XREADGROUP GROUP g ann BLOCK 1 STREAMS s >", `[["s", [["1-1", ["k", "v"]]]]]`)
+}
+
 func TestPopWithoutLeaderEnds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrInDoubt} })
