@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"flag"
-	"fmt"
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -147,29 +144,6 @@ func noViews(t *testing.T, via *Node) {
 	})
 }
 
-// smallDisk returns a directory on a file system in memory, and a function that sets its size. A process with a
-// mount namespace of its own holds it. The test is skipped where the system does not allow that.
-func smallDisk(t *testing.T) (dir string, resize func(kiB int)) {
-	dir = t.TempDir()
-	const script = `mount -t tmpfs tmpfs "$0" && echo && while read size; do mount -t tmpfs -o remount,size=$size tmpfs "$0" && echo || exit; done`
-	cmd := exec.Command("unshare", "--user", "--map-root-user", "--mount", "sh", "-c", script, dir)
-	sizes, _ := cmd.StdinPipe()
-	out, _ := cmd.StdoutPipe()
-	if err := cmd.Start(); err != nil {
-		t.Skip("needs unshare:", err)
-	}
-	t.Cleanup(func() { sizes.Close(); cmd.Wait() })
-	done := bufio.NewScanner(out)
-	if !done.Scan() {
-		t.Skip("needs a mount namespace")
-	}
-	return fmt.Sprintf("/proc/%d/root%s", cmd.Process.Pid, dir), func(kiB int) {
-		if fmt.Fprintf(sizes, "%dk\n", kiB); !done.Scan() {
-			t.Fatalf("the disk does not take a size of %d KiB", kiB)
-		}
-	}
-}
-
 // bytesIn returns the size of all files below dir.
 func bytesIn(dir string) (bytes int64) {
 	filepath.WalkDir(dir, func(name string, _ fs.DirEntry, _ error) error {
@@ -187,7 +161,7 @@ func TestBackupOnFullDisk(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const plenty = 1 << 20
-	disk, resize := smallDisk(t)
+	disk, resize := SmallDisk(t)
 	c, repo := Start(t, Options{Nodes: 1, Shards: 2}), t.TempDir()
 	addNoise(t, c, 1000) // 4 MiB
 	wantFull := func(env []string, args ...string) {
@@ -210,7 +184,7 @@ func TestBackupOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	small, resize := smallDisk(t)
+	small, resize := SmallDisk(t)
 	resize(1 << 10)
 	for _, name := range []string{"all.rdb", "all.jsonl"} {
 		wantFull(nil, "export", filepath.Join(small, name), "--from-backup", repo)
@@ -226,7 +200,7 @@ func TestBackupOnFullDisk(t *testing.T) {
 		sizes = append(sizes, 8, 12, 16, 24, 32, 64, 128, 256, 512, 2<<10, 3584)
 	}
 	for _, kiB := range sizes {
-		disk, resize := smallDisk(t)
+		disk, resize := SmallDisk(t)
 		resize(kiB)
 		if kiB <= 1<<10 {
 			wantFull([]string{"TMPDIR=" + disk}, "backup", "verify", repo, "--deep")

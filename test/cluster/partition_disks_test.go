@@ -17,7 +17,7 @@ func TestStreamLargerThanAnyDisk(t *testing.T) {
 	const entries = 1 << 30 / valueBytes
 	var disks []string
 	for range nodes {
-		disk, resize := smallDisk(t)
+		disk, resize := SmallDisk(t)
 		resize(diskKiB)
 		disks = append(disks, disk)
 	}

@@ -20,7 +20,7 @@ func TestTierLargerThanDisks(t *testing.T) {
 	skipIfShort(t)
 	var disks []string
 	for range 3 {
-		disk, resize := smallDisk(t)
+		disk, resize := SmallDisk(t)
 		resize(512 << 10)
 		disks = append(disks, disk)
 	}

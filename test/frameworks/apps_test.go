@@ -45,6 +45,11 @@ var (
 		worker:  []string{"php", "-d", "memory_limit=512M", "artisan.php", "queue:work", "--sleep=0", "--memory=512", "--quiet"},
 		workers: 2, retries: true, patience: time.Minute,
 	}
+	messenger = app{
+		name: "messenger", producer: []string{"php", "messenger.php"},
+		worker:  []string{"php", "messenger.php", "work"},
+		workers: 1, retries: true, patience: time.Minute,
+	}
 
 	// The applications in Go get their commands from built.
 	asynq      = app{name: "asynq", workers: 1, key: "{default}", retries: true, patience: 150 * time.Second} // it recovers a job within 2 min

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -68,11 +67,7 @@ func survive(t *testing.T, a app, db, kills int) {
 	if y.acked != kills*jobsPerFault {
 		t.Errorf("%d jobs were acknowledged, and %d refused", y.acked, y.refused)
 	}
-	for _, number := range r.acked {
-		if _, err := os.Stat(filepath.Join(r.dir, fmt.Sprint(number, ".failed"))); a.retries && kindOf(number) == "failing" && err != nil {
-			t.Errorf("job %d has not failed", number)
-		}
-	}
+	r.checkFailures()
 }
 
 // TestShort is the part that the gate runs.
@@ -83,7 +78,7 @@ func TestShort(t *testing.T) {
 
 func TestJobs(t *testing.T) {
 	parallel(t)
-	for db, apps := range [][]app{0: {asynq, redsync, centrifuge}, 1: {celery, rq, sidekiq, laravel, asynq, redsync, centrifuge}} {
+	for db, apps := range [][]app{0: {asynq, redsync, centrifuge}, 1: {celery, rq, sidekiq, laravel, messenger, asynq, redsync, centrifuge}} {
 		for _, a := range apps {
 			t.Run(fmt.Sprintf("%s-db%d", a.name, db), func(t *testing.T) {
 				t.Parallel()

@@ -38,6 +38,7 @@ type run struct {
 	jobs    io.Writer   // the producer's input
 	answers chan string // its output; closed at its end
 	sent    int         // the greatest job number so far
+	failing []int       // the jobs that are to fail once
 	acked   []int
 	refused int
 }
@@ -61,6 +62,11 @@ func newRun(t *testing.T, a app, url string) *run {
 func (r *run) read(name string) string {
 	b, _ := os.ReadFile(filepath.Join(r.dir, name))
 	return string(b)
+}
+
+// file returns the path of a file of a job.
+func (r *run) file(number int, extension string) string {
+	return filepath.Join(r.dir, fmt.Sprint(number, ".", extension))
 }
 
 // command returns a process of the application, in a group of its own, because workers have children.
@@ -99,8 +105,8 @@ func (r *run) startWorkers() {
 	}
 }
 
-// startProducer starts the producer, and returns once a job has run.
-func (r *run) startProducer() {
+// openProducer starts the producer.
+func (r *run) openProducer() {
 	cmd := r.command(r.t.Context(), r.app.producer...)
 	cmd.Stdout = nil
 	out, err := cmd.StdoutPipe()
@@ -125,9 +131,14 @@ func (r *run) startProducer() {
 		for range r.answers {
 		}
 	})
+}
+
+// startProducer starts the producer, and returns once a job has run.
+func (r *run) startProducer() {
+	r.openProducer()
 	// Job 0 is repeated, because a subscriber misses what is published before it has subscribed.
 	await(r.t, "the first job", func() bool {
-		fmt.Fprintln(r.jobs, "0 plain")
+		fmt.Fprintln(r.jobs, "0 plain 0")
 		r.collect(1, stepTimeout)
 		time.Sleep(10 * poll)
 		return r.read("done") != ""
@@ -144,22 +155,35 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// kindOf returns the kind of a job: of ten, two are delayed and one fails.
-func kindOf(number int) string {
-	switch number % 10 {
-	case 3, 8:
-		return "delayed"
-	case 5:
-		return "failing"
-	}
-	return "plain"
-}
-
-// send gives the producer n more jobs, and does not wait for it.
+// send gives the producer n more jobs, and does not wait for it. Of ten, two are delayed and one fails.
 func (r *run) send(n int) {
 	for range n {
-		r.sent++
-		fmt.Fprintln(r.jobs, r.sent, kindOf(r.sent))
+		switch (r.sent + 1) % 10 {
+		case 3, 8:
+			r.sendJob("plain", 1)
+		case 5:
+			r.sendJob("failing", 0)
+		default:
+			r.sendJob("plain", 0)
+		}
+	}
+}
+
+// sendJob gives the producer the next job, and does not wait for it.
+func (r *run) sendJob(kind string, delaySeconds int) {
+	r.sent++
+	if kind == "failing" {
+		r.failing = append(r.failing, r.sent)
+	}
+	fmt.Fprintln(r.jobs, r.sent, kind, delaySeconds)
+}
+
+// checkFailures shows that the acknowledged failing jobs did fail, so that the framework had to repeat them.
+func (r *run) checkFailures() {
+	for _, number := range r.failing {
+		if _, err := os.Stat(r.file(number, "failed")); err != nil && r.app.retries && slices.Contains(r.acked, number) {
+			r.t.Errorf("job %d has not failed", number)
+		}
 	}
 }
 
@@ -216,6 +240,7 @@ func (r *run) salvage() tally {
 	if y := r.finish(); len(y.lost) == 0 {
 		return y
 	}
+	r.t.Log("the workers are restarted, because jobs are missing")
 	r.stopWorkers()
 	r.startWorkers()
 	return r.finish()

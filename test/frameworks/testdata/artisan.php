@@ -1,6 +1,7 @@
 <?php
 // The application for Laravel, in one file. Beside Laravel's commands it has `produce` and `backlog COUNT`.
 require 'Illuminate/autoload.php';
+require 'job.php';
 
 use Illuminate\Contracts\Debug\ExceptionHandler;
 use Illuminate\Foundation\Bootstrap;
@@ -13,18 +14,13 @@ class Work implements Illuminate\Contracts\Queue\ShouldQueue
     public $tries = 5;
     public $backoff = 1;
 
-    public function __construct(public string $number, public string $kind)
+    public function __construct(public string $number, public string $kind, public string $data = '')
     {
     }
 
     public function handle()
     {
-        $runs = getenv('RUNS');
-        if ($this->kind === 'failing' && !file_exists("$runs/$this->number.failed")) {
-            touch("$runs/$this->number.failed");
-            throw new RuntimeException('the first attempt fails');
-        }
-        file_put_contents("$runs/done", "$this->number\n", FILE_APPEND);
+        run($this->number, $this->kind, $this->data);
     }
 }
 
@@ -36,10 +32,10 @@ class Kernel extends Illuminate\Foundation\Console\Kernel
     protected function commands()
     {
         $this->command('produce', function () {
-            while ([$number, $kind] = fscanf(STDIN, '%s %s')) {
+            while ([$number, $kind, $delay] = fscanf(STDIN, '%s %s %d')) {
                 try {
-                    $job = new Work($number, $kind);
-                    $kind === 'delayed' ? app('queue')->later(1, $job) : app('queue')->push($job);
+                    $job = new Work($number, $kind, payload($number));
+                    $delay ? app('queue')->later($delay, $job) : app('queue')->push($job);
                     echo "acked $number\n";
                 } catch (RedisException $e) {
                     echo "refused $number ", json_encode($e->getMessage()), "\n";

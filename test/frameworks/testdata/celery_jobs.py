@@ -2,9 +2,9 @@
 import os
 import sys
 
-from celery import Celery
+from celery import Celery, chord
 
-from job import run
+from job import payload, run
 
 app = Celery("celery_jobs", broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
 # By default, a job that a worker has fetched and then dropped returns only after an hour.
@@ -12,18 +12,36 @@ app.conf.broker_transport_options = {"visibility_timeout": 20}
 
 
 @app.task(name="work", autoretry_for=(RuntimeError,), default_retry_delay=1)
-def work(number, kind):
-    run(number, kind)
+def work(number, kind, data):
+    run(number, kind, data)
     return number
+
+
+@app.task(name="part")
+def part(data):
+    return data
+
+
+@app.task(name="join")
+def join(results, number):
+    first, second = results
+    run(number, "plain", first if first == second else None)
+
+
+def enqueue(number, kind, countdown):
+    data = payload(number)
+    if kind == "chord":
+        return chord([part.s(data).set(countdown=countdown), part.s(data)])(join.s(number))
+    return work.apply_async((number, kind, data), countdown=countdown)
 
 
 if __name__ == "__main__":
     for line in sys.stdin:
-        number, kind = line.split()
+        number, kind, delay = line.split()
         try:
-            result = work.apply_async((number, kind), countdown=1 if kind == "delayed" else None)
+            result = enqueue(number, kind, int(delay) or None)
         except Exception as e:
-            print("refused", number, repr(e), flush=True)
+            print("refused", number, repr(e)[-200:], flush=True)
             continue
         # The first job also shows that results come back, which takes pub/sub.
         if number == "0" and result.get(timeout=120) != number:

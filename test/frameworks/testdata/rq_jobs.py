@@ -6,14 +6,17 @@ from datetime import timedelta
 from redis import Redis
 from rq import Queue, Retry
 
+from job import payload
+
 queue = Queue(connection=Redis.from_url(os.environ["REDIS_URL"]))
 for line in sys.stdin:
-    number, kind = line.split()
+    number, kind, delay = line.split()
+    job, retry = ("job.run", number, kind, payload(number)), Retry(max=3, interval=1)
     try:
-        if kind == "delayed":
-            queue.enqueue_in(timedelta(seconds=1), "job.run", number, kind)
+        if int(delay):
+            queue.enqueue_in(timedelta(seconds=int(delay)), *job, retry=retry)
         else:
-            queue.enqueue("job.run", number, kind, retry=Retry(max=3, interval=1))
+            queue.enqueue(*job, retry=retry)
         print("acked", number, flush=True)
     except Exception as e:
-        print("refused", number, repr(e), flush=True)
+        print("refused", number, repr(e)[-200:], flush=True)

@@ -3,11 +3,18 @@ require "sidekiq"
 
 Sidekiq.options[:poll_interval_average] = 1 # so that the scheduler is at work when a leader is killed
 
+def payload(number)
+  file = "#{ENV["RUNS"]}/#{number}.data"
+  File.exist?(file) ? File.read(file) : ""
+end
+
 class Work
   include Sidekiq::Worker
   sidekiq_retry_in { 1 }
 
-  def perform(number, kind)
+  def perform(number, kind, data)
+    sleep 0.05 while File.exist?("#{ENV["RUNS"]}/#{number}.hold")
+    raise "the data has changed" if data != payload(number)
     marker = "#{ENV["RUNS"]}/#{number}.failed"
     if kind == "failing" && !File.exist?(marker)
       File.write(marker, "")
@@ -20,8 +27,9 @@ end
 if $PROGRAM_NAME == __FILE__
   $stdout.sync = true
   $stdin.each_line do |line|
-    number, kind = line.split
-    kind == "delayed" ? Work.perform_in(1, number, kind) : Work.perform_async(number, kind)
+    number, kind, delay = line.split
+    job = [number, kind, payload(number)]
+    delay == "0" ? Work.perform_async(*job) : Work.perform_in(delay.to_i, *job)
     puts "acked #{number}"
   rescue Redis::BaseError => e
     puts "refused #{number} #{e.inspect}"

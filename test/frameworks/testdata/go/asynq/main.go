@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/hibiken/asynq"
@@ -21,17 +22,14 @@ func main() {
 			RetryDelayFunc:           func(int, error, *asynq.Task) time.Duration { return time.Second },
 		})
 		job.Check(worker.Run(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
-			return job.Run(string(t.Payload()), t.Type())
+			number, data, _ := strings.Cut(string(t.Payload()), " ")
+			return job.Run(number, t.Type(), data)
 		})))
 		return
 	}
 	client := asynq.NewClient(server)
-	job.Produce(func(number, kind string) error {
-		var options []asynq.Option
-		if kind == "delayed" {
-			options = append(options, asynq.ProcessIn(time.Second))
-		}
-		_, err := client.Enqueue(asynq.NewTask(kind, []byte(number)), options...)
+	job.Produce(func(number, kind string, delay time.Duration) error {
+		_, err := client.Enqueue(asynq.NewTask(kind, []byte(number+" "+job.Payload(number))), asynq.ProcessIn(delay))
 		return err
 	})
 }

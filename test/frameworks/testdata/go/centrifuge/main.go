@@ -21,7 +21,7 @@ const channel = "jobs"
 func main() {
 	node := newNode()
 	if !job.IsWorker() {
-		job.Produce(func(number, _ string) error {
+		job.Produce(func(number, _ string, _ time.Duration) error {
 			_, err := node.Publish(channel, []byte(number), centrifuge.WithHistory(10_000, time.Hour))
 			return err
 		})
@@ -31,7 +31,7 @@ func main() {
 	c := client.NewJsonClient("ws"+strings.TrimPrefix(server.URL, "http"), client.Config{})
 	sub, err := c.NewSubscription(channel)
 	job.Check(err)
-	sub.OnPublication(func(e client.PublicationEvent) { job.Check(job.Run(string(e.Data), "plain")) })
+	sub.OnPublication(func(e client.PublicationEvent) { job.Check(job.Run(string(e.Data), "plain", "")) })
 	job.Check(sub.Subscribe())
 	job.Check(c.Connect())
 	select {}

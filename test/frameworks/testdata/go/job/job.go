@@ -20,21 +20,23 @@ func Path(name string) string { return filepath.Join(os.Getenv("RUNS"), name) }
 
 // Produce calls enqueue for each job on the standard input. In database 0 it repeats a call that fails, as on a Redis Cluster:
 // a write may end in doubt there, and a cluster client talks to the leader itself.
-func Produce(enqueue func(number, kind string) error) {
+func Produce(enqueue func(number, kind string, delay time.Duration) error) {
 	repeats := 0
 	if strings.HasSuffix(os.Getenv("REDIS_URL"), "/0") {
 		repeats = 100
 	}
 	for {
 		var number, kind string
-		if _, err := fmt.Scanln(&number, &kind); err != nil {
+		var seconds int
+		if _, err := fmt.Scanln(&number, &kind, &seconds); err != nil {
 			return
 		}
-		err := enqueue(number, kind)
+		delay := time.Duration(seconds) * time.Second
+		err := enqueue(number, kind, delay)
 		for i := 0; err != nil && i < repeats; i++ {
 			log.Print(err)
 			time.Sleep(200 * time.Millisecond)
-			err = enqueue(number, kind)
+			err = enqueue(number, kind, delay)
 		}
 		if err != nil {
 			fmt.Printf("refused %v %q\n", number, err)
@@ -44,8 +46,25 @@ func Produce(enqueue func(number, kind string) error) {
 	}
 }
 
+// Payload returns the data of a job. Most jobs have none.
+func Payload(number string) string {
+	data, _ := os.ReadFile(Path(number + ".data"))
+	return string(data)
+}
+
+func isHeld(number string) bool {
+	_, err := os.Stat(Path(number + ".hold"))
+	return err == nil
+}
+
 // Run does a job.
-func Run(number, kind string) error {
+func Run(number, kind, data string) error {
+	for isHeld(number) {
+		time.Sleep(50 * time.Millisecond)
+	}
+	if data != Payload(number) {
+		return errors.New("the data has changed")
+	}
 	if kind == "failing" && os.Mkdir(Path(number+".failed"), 0o700) == nil {
 		return errors.New("the first attempt fails")
 	}

@@ -20,7 +20,7 @@ func main() {
 	job.Check(err)
 	mutex := redsync.New(goredis.NewPool(redis.NewClient(server))).NewMutex("jobs")
 	if !job.IsWorker() {
-		job.Produce(func(number, _ string) error {
+		job.Produce(func(number, _ string, _ time.Duration) error {
 			time.Sleep(10 * time.Millisecond) // so that the workers are at work when a leader is killed
 			return os.WriteFile(job.Path(number+".waits"), nil, 0o600)
 		})
@@ -34,7 +34,7 @@ func main() {
 		job.Check(os.Mkdir(job.Path("locked"), 0o700))
 		if waiting, _ := filepath.Glob(job.Path("*.waits")); len(waiting) > 0 {
 			name := filepath.Base(waiting[0])
-			job.Check(job.Run(name[:len(name)-len(".waits")], "plain"))
+			job.Check(job.Run(name[:len(name)-len(".waits")], "plain", ""))
 			job.Check(os.Remove(waiting[0]))
 		}
 		job.Check(os.Remove(job.Path("locked")))
