@@ -309,8 +309,9 @@ const (
 	// ballastFile only takes up room. When the disk is full, an operator removes it, so that
 	// the node has room to start and clients can delete data. See also dropBallast.
 	ballastFile = "ballast"
-	// ballastShare limits the ballast to 1/100 of the disk.
-	ballastShare = 100
+	// ballastShare limits the ballast to 1/20 of the disk. Its room must hold the memtables that a start rebuilds from the log,
+	// because no deletion frees anything before they are flushed.
+	ballastShare = 20
 	// hollowBelow is the room that a file system may count for a file without any blocks of data.
 	hollowBelow = 64 << 10
 )
