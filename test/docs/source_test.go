@@ -150,7 +150,7 @@ func (s *source) logMessages(level string) []finding {
 var (
 	errorWord = regexp.MustCompile(`^-?([A-Z]{3,}) [^<\[]`)
 	// errorName matches the names of functions that make an error reply, and of constants that hold one.
-	errorName = regexp.MustCompile(`^(resp\.Err|(\w+\.)?(refuse|refusal)|errorReply|text[A-Z]\w*)$`)
+	errorName = regexp.MustCompile(`^(resp\.Err|(\w+\.)?(refuse|refusal)|errorReply|ScriptUndone|text[A-Z]\w*)$`)
 )
 
 // errorWords returns each first word of the error replies.

@@ -262,6 +262,13 @@ groups:
         annotations:
           summary: "Scripts were undone, because they had spent their budget."
           runbook_url: docs/reference/problems.md#scripts-over-budget
+      - alert: MillraceCommandsRefused
+        expr: sum by (job, kind) (increase(millrace_refusals_total[10m])) > 0
+        for: 0s
+        labels: {severity: warning, code: commands-refused}
+        annotations:
+          summary: "Commands were refused that Redis would run. The reason is: {{ $labels.kind }}."
+          runbook_url: docs/reference/problems.md#commands-refused
       - alert: MillracePopsDropped
         expr: max by (job) (increase(millrace_pops_dropped_total[10m])) > 0
         for: 0s
