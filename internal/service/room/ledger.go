@@ -83,8 +83,9 @@ func (t *tally) open() bool { return t.credit.Load() != t.seen || !t.until.IsZer
 
 // debt is what a connection has written beyond its credit.
 type debt struct {
-	bytes  int64 // negative: credit that it has not used
-	credit int64 // tally.credit when bytes was computed
+	bytes  int64  // negative: credit that it has not used
+	credit int64  // tally.credit when bytes was computed
+	barred uint32 // the Profile.target of the first call that was refused beyond the share; zero: none
 }
 
 func (l *Ledger) tallyOf(numbered bool) *tally {
@@ -187,21 +188,31 @@ func (l *Ledger) Judge(p *Profile, lane uint32, stage Stage) Verdict {
 
 // charge adds a call to the debt of its connection, or reports that there is no room for it. Only the earlier debt must be
 // within the connection's share, so that one job of any size can be kept as long as it fits. l.mu is held.
+//
+// The key that has been refused stays so, but the connection has a second share for other keys. For example, a job of Sidekiq
+// pushes further jobs until it gets NOSPACE. It then fails, and its own retry is stored over the same connection.
 func (l *Ledger) charge(p *Profile, lane uint32, stage Stage) bool {
 	free := int64(min(l.freeBytes, stage.Below(l.reserveBytes))) // the fullest disks may be those of other nodes
 	share := (free - int64(Exhausted.Below(l.reserveBytes))) / connectionShare
 	need := int64(copies * p.bytes)
 	credit, d := l.tallyOf(p.numbered).credit.Load(), l.debts[lane]
-	owed := max(d.bytes-max(credit-d.credit, 0), -share)
-	if share <= 0 || owed > share || need > free-int64(l.reserveBytes/lastShare) {
-		return false
+	d.bytes, d.credit = max(d.bytes-max(credit-d.credit, 0), -share), credit
+	if d.bytes <= share {
+		d.barred = 0
+	} else if d.barred == 0 {
+		d.barred = p.target
+	}
+	withinShare := d.bytes <= share || d.bytes <= 2*share && p.target != d.barred
+	fits := share > 0 && withinShare && need <= free-int64(l.reserveBytes/lastShare)
+	if fits {
+		d.bytes += int64(p.bytes)
+		l.freeBytes -= uint64(need)
 	}
 	if l.debts == nil || len(l.debts) >= maxRemembered {
 		l.debts = make(map[uint32]debt)
 	}
-	l.debts[lane] = debt{bytes: owed + int64(p.bytes), credit: credit}
-	l.freeBytes -= uint64(need)
-	return true
+	l.debts[lane] = d
+	return fits
 }
 
 // Produces reports whether a call that has just run is that of a producer: it has lengthened a queue, and removed nothing.

@@ -2,6 +2,7 @@ package room
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -114,6 +115,21 @@ func TestFloodLeavesRoomForWorkers(t *testing.T) {
 		if l.Judge(job, producers, Scarce) != Pass {
 			t.Errorf("beside %d producers, the worker is refused", producers)
 		}
+	}
+}
+
+func TestJobThatFloodsCanBeRetried(t *testing.T) {
+	l, child := ledgerAt(Low), profile("SADD queues q; LPUSH q "+strings.Repeat("v", 1000))
+	l.Took(true, 1000)
+	for l.Judge(child, 1, Low) == Pass {
+	}
+	if l.Judge(profile("ZADD retry 1 job"), 1, Low) != Pass || l.Judge(child, 1, Low) == Pass {
+		t.Error("the retry is refused, or the flood goes on")
+	}
+	for i := 0; l.Judge(profile(fmt.Sprint("SET k", i, " ", strings.Repeat("v", 10_000))), 1, Low) == Pass; i++ {
+	}
+	if l.freeBytes < Scarce.Below(reserve) {
+		t.Errorf("one connection leaves %d MiB", l.freeBytes>>20)
 	}
 }
 

@@ -1,6 +1,7 @@
 package room
 
 import (
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -24,6 +25,7 @@ type Profile struct {
 	data     bool     // a command needs room, and is no bookkeeping
 	internal bool     // a command needs room, and comes from a node instead of a client
 	pushes   bool     // it lengthens a list, or a stream without a trim
+	target   uint32   // checksum of its last script, or of the last key that needs room
 	scripts  [][]byte // the source or the SHA-1 of each of its scripts
 }
 
@@ -44,13 +46,13 @@ func ProfileOf(cmds [][][]byte) (p Profile) {
 		}
 		switch c := &found.Command; {
 		case script.IsEval(argv):
-			p.scripts = append(p.scripts, argv[1])
+			p.scripts, p.target = append(p.scripts, argv[1]), crc32.ChecksumIEEE(argv[1])
 		case command.Delivers[c.Name]:
 			p.delivers = true
 		case keyspace.Removes(c):
 			p.removes, p.takes, p.claims = true, p.takes || keyspace.Pops(c), p.claims || keyspace.Claims(c)
 		case c.NeedsRoom() && !c.Declares(argv):
-			p.grows, p.internal = true, p.internal || c.Is(command.Internal)
+			p.grows, p.internal, p.target = true, p.internal || c.Is(command.Internal), crc32.ChecksumIEEE(argv[min(1, len(argv)-1)])
 			p.data, p.pushes = p.data || !isBookkeeping(c, argv), p.pushes || pushes(c, argv)
 		case !c.Is(command.Write):
 			reads = reads || strings.Contains(c.Keys.Access, "access")
