@@ -3,24 +3,12 @@ package acl
 import (
 	"slices"
 	"strings"
+
+	"millrace/internal/format/ownerror"
 )
 
 // A user of Redis or Valkey may have rules about commands that Millrace lacks. Such a rule is kept and shown, and takes
 // effect if a later version has the command. Other unknown names are refused, so that a typing error in "-flushall" is noticed.
-
-// foreignCommands are the commands without subcommands that Redis 6 to 8 or Valkey 8 and 9 have, and Millrace lacks.
-var foreignCommands = strings.Fields(`
-	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
-	arscan arseek arset bitcount bitop bitpos
-	clusterscan delifeq gcra geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
-	georadiusbymember_ro geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex host: hpersist
-	hpexpire hpexpireat hpexpiretime hpttl hrandfield hsetex httl increx
-	pfdebug pfselftest post
-	restore-asking setbit sflush sintercard
-	smove sort sort_ro stralgo
-	trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember
-	vrange vrem vsetattr vsim zdiff zdiffstore zinter zintercard zlexcount zrandmember zrangestore
-	zremrangebylex zunion`)
 
 // foreignSubcommands are the subcommands that these servers have and Millrace lacks, by command.
 var foreignSubcommands = map[string]string{
@@ -45,5 +33,5 @@ func isForeign(name string) bool {
 	if module, verb, ok := strings.Cut(parent, "."); ok {
 		return module != "" && verb != "" && !hasBlank(name)
 	}
-	return !isSub && (isContainer || slices.Contains(foreignCommands, name))
+	return !isSub && (isContainer || ownerror.IsForeign(name))
 }

@@ -46,6 +46,7 @@ var limits = []string{
 	"the name of a group or a consumer",
 	// sizes of commands and transactions
 	"the command has more than", "the command names more than", "the command adds more than", "SPOP takes at most",
+	"ZPOPMIN takes at most", "ZPOPMAX takes at most",
 	"the command, or the transaction,", "the transaction is larger than", "more keys are watched than", "a script may publish at most",
 	// work
 	"the command needs more than", "the command would ", "the command may have to read", "the command needs too many cold", "the pattern takes",
