@@ -163,7 +163,7 @@ func settingsSet(m *Map, args []string) (*Map, error) {
 		}
 		s.FlushDB = value == "on"
 	default:
-		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate, moves and flushdb, leader-locality for regions, and tier-grace for tiered storage", args[0])
+		return refuse("there is no setting %.40q that can change: there are replicas, balance, auto-split, snapshot-rate and moves, flushdb for caches, leader-locality for regions, and tier-grace for tiered storage", args[0])
 	}
 	if s != m.Settings {
 		m = m.next()
