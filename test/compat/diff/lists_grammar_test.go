@@ -72,7 +72,13 @@ func (g *gen) lists() []string {
 }
 
 // saneLists replaces the least integer as a count or a rank, which Redis before 7.2 negates with an overflow, and later refuses.
+// It also replaces an index of LSET that Redis would cut to 32 bits.
 func (g *gen) saneLists(words []string) {
+	if is(words[0], "LSET") && len(words) > 2 {
+		if n, err := strconv.ParseInt(words[2], 10, 64); err == nil && n != int64(int32(n)) {
+			words[2] = "1000000"
+		}
+	}
 	if i := slices.Index(words, "-9223372036854775808"); i >= 0 && !g.has(v72) && (is(words[0], "LREM") || is(words[0], "LPOS")) {
 		words[i] = "-9223372036854775807"
 		g.saneLists(words)
