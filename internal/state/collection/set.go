@@ -164,7 +164,7 @@ var smembers = keyspace.Command{
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "set", "slow"},
 		Since:      "1.0.0", Group: "set",
-		Summary:    "Answers all members of a set.",
+		Summary:    "Lists every member of a set.",
 		Complexity: "O(N) for N members.",
 		Tips:       []string{"nondeterministic_output_order"},
 	},

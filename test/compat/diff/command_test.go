@@ -135,6 +135,7 @@ var infoDifferences = []tableDifference{
 	{"bzpopmin", "flags", "As of BLPOP."},
 	{"bzpopmax", "flags", "As of BLPOP."},
 	{"xinfo|groups", "arity", "POLICY is Millrace's own."},
+	{"sinterstore", "keys", "Newer releases say that it overwrites its destination."},
 	{"zrank", "arity", "WITHSCORE is newer."},
 	{"zrevrank", "arity", "WITHSCORE is newer."},
 	{"wait", "flags", "It is a blocking command since 7.2."},

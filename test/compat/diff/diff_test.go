@@ -340,7 +340,7 @@ func (p *pair) differs(cmds [][]string, a, b []resp.Value) int {
 	var queued [][]string // since MULTI
 	multi, restored := false, false
 	for i, words := range cmds {
-		restored = restored || words[0] == exchange
+		restored = restored || words[0] == exchange || is(words[0], "SINTERSTORE") || is(words[0], "SDIFFSTORE")
 		ok := a[i].String() == b[i].String()
 		switch {
 		case is(words[0], "MULTI") && !multi:

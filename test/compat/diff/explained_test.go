@@ -39,7 +39,7 @@ func drop(v *resp.Value, oracle version) {
 // difference is an intended difference between the replies of Millrace and Redis.
 type difference struct {
 	before   version        // applies to oracles older than this; zero: to all
-	restored bool           // applies only after an exchange of dumps
+	restored bool           // applies only after an exchange of dumps, SINTERSTORE or SDIFFSTORE
 	command  *regexp.Regexp // matches the arguments, joined by spaces
 	// alike makes the replies equal in the part that the reason explains, and in no other.
 	alike  func(ours, theirs *resp.Value)
@@ -96,7 +96,7 @@ var explained = []difference{
 		restored: true,
 		command:  regexp.MustCompile(`(?i)^(SMEMBERS|SSCAN) `),
 		alike:    unordered,
-		reason:   "RESTORE sorts the leading integers of a set here, also those of a listpack.",
+		reason:   "A set that is made as a whole has its leading integers sorted here, also those of a listpack.",
 	},
 	{
 		command: regexp.MustCompile(`(?i)^(SPOP|SRANDMEMBER) `),
