@@ -105,7 +105,7 @@ func PopMembers(tx *keyspace.Tx, key []byte, greatest bool, count int64, mostByt
 		return t.add(score, member)
 	})
 	if refusal != nil && tx.Level >= level.LargeMembers {
-		refusal = manyPopped(tx, "a pop", m)
+		refusal = manyPopped(tx, map[bool]string{false: "ZPOPMIN", true: "ZPOPMAX"}[greatest], m)
 	}
 	if err == nil && refusal == nil {
 		refusal, err = dropTaken(tx, m, &t)
