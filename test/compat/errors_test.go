@@ -11,6 +11,9 @@ import (
 // Each is the whole reply to some command of a script below internal/state, and the tests
 // that play the scripts compare it byte for byte.
 var errorTexts = []string{
+	// HyperLogLogs
+	"WRONGTYPE Key is not a valid HyperLogLog string value.",
+	"INVALIDOBJ Corrupted HLL object detected",
 	// many commands
 	"WRONGTYPE Operation against a key holding the wrong kind of value",
 	"ERR syntax error",
