@@ -14,7 +14,7 @@ func TestReplyCacheForgets(t *testing.T) {
 	want := func(term, serial uint64, v call.Verdict) {
 		t.Helper()
 		if res := r.inquire(call.RequestID{Term: term, Serial: serial}, 9); res.Err != nil || call.Verdict(res.Reply[0]) != v {
-			t.Errorf("term %d, serial %d: %q, %v; want %c", term, serial, res.Reply, res.Err, v)
+			t.Errorf("term %d, serial %d: %.20q, %v; want %c", term, serial, res.Reply, res.Err, v)
 		}
 	}
 	r.missTerm(2)
@@ -38,10 +38,19 @@ func TestReplyCacheForgets(t *testing.T) {
 	want(4, 6, call.NeverApplied)
 	want(3, 101, call.Applied)
 
-	for i := range uint64(maxKeptBytes/maxKeptReply + 1) {
-		r.add(call.RequestID{Term: 5, Serial: 1 + i}, make([]byte, maxKeptReply))
+	for i := range uint64(maxKeptBytes/maxSmallReply + 1) {
+		r.add(call.RequestID{Term: 5, Serial: 1 + i}, make([]byte, maxSmallReply))
 	}
 	want(5, 1, call.Forgotten)
+	want(5, 2, call.Applied)
+
+	// The largest jobs displace only each other.
+	for i := range uint64(3) {
+		r.add(call.RequestID{Term: 6, Serial: 1 + i}, make([]byte, maxKeptReply))
+	}
+	want(6, 1, call.Forgotten)
+	want(6, 2, call.Applied)
+	want(6, 3, call.Applied)
 	want(5, 2, call.Applied)
 }
 
