@@ -19,7 +19,8 @@ func (b slowCancels) Cancel(node string, c *call.Call) {
 }
 
 // waitingWorker returns a rig with slow cancellations, in which client 1, of the user app, is blocked in a command.
-func waitingWorker(t *testing.T, command string, change func(*Config)) (g *rig, worker, admin *client, cancels <-chan func()) {
+// awaitCancel waits for a cancellation, and returns the function that delivers it.
+func waitingWorker(t *testing.T, command string, change func(*Config)) (g *rig, worker, admin *client, awaitCancel func() func()) {
 	sent := make(chan func(), 1)
 	g = newRig(t, 1, func(cfg *Config) {
 		if cfg.Backend = (slowCancels{cfg.Backend, sent}); change != nil {
@@ -34,7 +35,10 @@ func waitingWorker(t *testing.T, command string, change func(*Config)) (g *rig, 
 	worker.want("AUTH app secret", "+OK")
 	worker.send(command)
 	g.blocked(0, 1)
-	return g, worker, admin, sent
+	return g, worker, admin, func() func() {
+		eventually(t, "the call is canceled", func() bool { return len(sent) > 0 })
+		return <-sent
+	}
 }
 
 // A job that is added behind the command that ends a wait stays where it is, however late the shard hears of the end.
@@ -54,10 +58,10 @@ func TestEndedWaitTakesNothing(t *testing.T) {
 		{groupRead, "CLIENT UNBLOCK 1", ":1", "XADD {q}s 1-1 k v", ""},
 	} {
 		t.Run(tc.wait+", "+tc.end, func(t *testing.T) {
-			g, worker, admin, cancels := waitingWorker(t, tc.wait, nil)
+			g, worker, admin, awaitCancel := waitingWorker(t, tc.wait, nil)
 			end := strings.Split(strings.Replace(tc.end, "{addr}", worker.nc.LocalAddr().String(), 1), ";")
 			admin.sendWhole(append(end, tc.add)...)
-			deliver := <-cancels
+			deliver := awaitCancel()
 			other := g.dial()
 			for range 5 { // others are served meanwhile, and a push that did not wait would be done by now
 				other.want("DEL other", ":0")
@@ -75,9 +79,9 @@ func TestEndedWaitTakesNothing(t *testing.T) {
 }
 
 func TestUnblockAfterJobAnswersZero(t *testing.T) {
-	g, worker, admin, cancels := waitingWorker(t, "BLPOP q 0", nil)
+	g, worker, admin, awaitCancel := waitingWorker(t, "BLPOP q 0", nil)
 	admin.send("CLIENT UNBLOCK 1")
-	<-cancels
+	awaitCancel()
 	g.dial().want("RPUSH q job", ":1")
 	admin.recvAll(":0")
 	worker.recvAll(`["q", "job"]`)
