@@ -71,9 +71,20 @@ func (c collection[E]) build(b *builder, k *fileKey) {
 	}
 }
 
-// walk visits the pages of a value. Redis may return an element twice.
+// walk visits the pages of a value. Redis may return an element twice, and more or fewer than COUNT.
 func (c collection[E]) walk(server *pool, key string, visit func(page []resp.Value) error) error {
-	return server.eachPage([]string{c.scanCommand, key}, []string{"COUNT", "100"}, visit)
+	for cursor, next := "0", firstRows; ; {
+		v, count, err := server.page(next, func(count int) []string {
+			return []string{c.scanCommand, key, cursor, "COUNT", strconv.Itoa(count)}
+		})
+		if err != nil {
+			return err
+		}
+		cursor, next = admin.Plain(v.Elems[0]), nextCount(count, v)
+		if err := visit(v.Elems[1].Elems); err != nil || cursor == "0" {
+			return err
+		}
+	}
 }
 
 func (c collection[E]) fetch(from *comparer, t *Tally, kind string, k *rdb.Key) error {

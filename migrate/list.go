@@ -76,15 +76,17 @@ func addPushes[E ~string | ~[]byte](b *builder, elements iter.Seq[E]) {
 
 // walkList visits the pages of a list from left to right. A page has about pageBytes if its elements are as large as those before.
 func (p *pool) walkList(key string, visit func(page []resp.Value) error) error {
-	for from, count := 0, 16; ; {
-		page, err := p.do("LRANGE", key, strconv.Itoa(from), strconv.Itoa(from+count-1))
+	for from, next := 0, firstRows; ; {
+		page, count, err := p.page(next, func(count int) []string {
+			return []string{"LRANGE", key, strconv.Itoa(from), strconv.Itoa(from + count - 1)}
+		})
 		if err == nil {
 			err = visit(page.Elems)
 		}
 		if err != nil || len(page.Elems) < count {
 			return err
 		}
-		from, count = from+count, min(count*pageBytes/replyBytes(page)+1, 4*count, pageRows)
+		from, next = from+count, nextCount(count, page)
 	}
 }
 

@@ -3,11 +3,10 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,8 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
-	"millrace/internal/format/database"
-	"millrace/kv"
+	"millrace/internal/tool/keyscan"
 	"millrace/resp"
 )
 
@@ -48,7 +46,7 @@ func newPool(ctx context.Context, s Server) *pool {
 // with calls use with a connection, and again with a new one after an error that may pass. So use must be safe to repeat.
 func (p *pool) with(use func(*admin.Conn) error) error {
 	err := p.try(use)
-	for since := time.Now(); admin.Passing(err); err = p.try(use) {
+	for since := time.Now(); admin.Passing(err) && !tooLarge(err); err = p.try(use) {
 		if time.Since(since) > patience {
 			if p.outageLog == nil {
 				break
@@ -61,6 +59,12 @@ func (p *pool) with(use func(*admin.Conn) error) error {
 		}
 	}
 	return err
+}
+
+// tooLarge reports whether a reply was beyond the bound of the connection, or of a node of Millrace.
+func tooLarge(err error) bool {
+	fault, ok := errors.AsType[*resp.ProtocolError](err)
+	return ok && strings.HasPrefix(fault.Text, "reply of more than") || admin.Refused(err, "ERR the reply would take more than")
 }
 
 // try calls use once. It closes the connection after an error, because a transaction may be open on it.
@@ -125,56 +129,20 @@ func (p *pool) info(section string) (fields info, err error) {
 
 // scan calls visit with each page of the keys that match. A page may be empty. With a kind, it may leave out keys of other types.
 func (p *pool) scan(match Pattern, kind string, visit func(keys []string) error) error {
-	if p.scansOneNode() {
-		return p.scanSlots(match, visit)
+	if oneNode, _ := keyscan.SeesOneNode(p.do); oneNode { // a user may lack the right to ask
+		return keyscan.BySlots(p.doAll, match.has, visit)
 	}
 	options := []string{"COUNT", "1000", "MATCH", string(match)}
 	if kind != "" {
 		options = append(options, "TYPE", kind)
 	}
-	return p.eachPage([]string{"SCAN"}, options, func(keys []resp.Value) error { return visit(texts(keys)) })
-}
-
-// eachPage calls visit with each page of SCAN, or of a command like it. The cursor stands between command and options.
-func (p *pool) eachPage(command, options []string, visit func(page []resp.Value) error) error {
 	for cursor := ""; cursor != "0"; {
-		v, err := p.do(slices.Concat(command, []string{cmp.Or(cursor, "0")}, options)...)
+		v, err := p.do(slices.Concat([]string{"SCAN", cmp.Or(cursor, "0")}, options)...)
 		if err != nil {
 			return err
 		}
 		cursor = admin.Plain(v.Elems[0])
-		if err := visit(v.Elems[1].Elems); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// scansOneNode reports whether the server is Millrace with the keyspace-scope node, in which SCAN leaves out the shards that other nodes lead.
-func (p *pool) scansOneNode() bool {
-	if about, _ := p.info("millrace"); about["cluster_id"] == "" {
-		return false
-	}
-	if about, _ := p.info("cluster"); about["cluster_enabled"] == "0" { // a numbered database
-		return false
-	}
-	v, _ := p.do("CONFIG", "GET", "keyspace-scope") // a user may lack the right
-	return field(v, "keyspace-scope") == "node"
-}
-
-// scanSlots is scan for such a server. It asks for the keys of each slot.
-func (p *pool) scanSlots(match Pattern, visit func(keys []string) error) error {
-	const slotsAtOnce = 64
-	for first := 0; first < kv.Slots; first += slotsAtOnce {
-		questions := make([][]string, slotsAtOnce)
-		for i := range questions {
-			questions[i] = []string{"CLUSTER", "GETKEYSINSLOT", strconv.Itoa(first + i), strconv.Itoa(math.MaxInt32)}
-		}
-		slots, err := p.doAll(questions...)
-		for i := 0; err == nil && i < len(slots); i++ {
-			err = visit(slices.DeleteFunc(texts(slots[i].Elems), func(key string) bool { return !match.has(key) || database.Of([]byte(key)) != 0 }))
-		}
-		if err != nil {
+		if err := visit(texts(v.Elems[1].Elems)); err != nil {
 			return err
 		}
 	}
@@ -226,7 +194,25 @@ const (
 	// A page has up to pageRows, and about pageBytes if its rows are as large as those of the page before.
 	pageRows  = 1000
 	pageBytes = 256 << 10
+	// firstRows is the size of the first page of a list or a collection.
+	firstRows = 16
 )
+
+// page asks for count rows, and for fewer as long as the reply is too large. It returns the count of the last question.
+func (p *pool) page(count int, ask func(count int) []string) (resp.Value, int, error) {
+	for {
+		v, err := p.do(ask(count)...)
+		if count == 1 || !tooLarge(err) {
+			return v, count, err
+		}
+		count = max(count/4, 1)
+	}
+}
+
+// nextCount returns the number of rows to ask for after a page for which count rows were asked.
+func nextCount(count int, page resp.Value) int {
+	return min(count*pageBytes/replyBytes(page)+1, 4*count, pageRows)
+}
 
 // replyBytes returns about the size of a reply, which is above zero.
 func replyBytes(v resp.Value) int {

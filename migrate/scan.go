@@ -194,7 +194,7 @@ func (c *comparer) fetchDumpOrPages(t *Tally, kind string, k *rdb.Key, read func
 func (c *comparer) fetchDump(t *Tally, k *rdb.Key, s settings) error {
 	payload, err := c.source.do("DUMP", string(k.Name))
 	switch {
-	case admin.Refused(err, "ERR"):
+	case admin.Refused(err, "ERR") || tooLarge(err):
 		return errNoDump
 	case err != nil || payload.IsNull():
 		return err

@@ -227,7 +227,7 @@ func (im *Import) copyDetailsOf(key string, group resp.Value) error {
 func (p *pool) walk(ask func(from, count string) []string, visit func(rows []resp.Value) error) error {
 	for from, count := "-", admin.Page; ; {
 		page, err := p.do(ask(from, strconv.Itoa(count))...)
-		if admin.Refused(err, "ERR") && count > 1 { // the reply would be too large
+		if (tooLarge(err) || admin.Refused(err, "ERR")) && count > 1 { // Millrace has several refusals for a large reply
 			count /= 2
 			continue
 		}
@@ -242,7 +242,7 @@ func (p *pool) walk(ask func(from, count string) []string, visit func(rows []res
 			return nil
 		}
 		from = next.String()
-		count = min(count*pageBytes/replyBytes(page)+1, 4*count, pageRows)
+		count = nextCount(count, page)
 	}
 }
 
