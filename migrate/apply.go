@@ -46,7 +46,7 @@ func (im *Import) newRound(at place) *round {
 }
 
 // apply applies some whole commands from the start of b, returns their bytes, and moves at behind them.
-// With takers, the caller must save at before it calls again, and at may change although n is 0; see wipe.go.
+// With takers, the caller must save at before it calls again, and at may change although n is 0; see checkUse and wipe.go.
 func (im *Import) apply(b []byte, at *place) (n int, err error) {
 	defer im.collectTakers()
 	r := im.newRound(*at)
@@ -66,7 +66,14 @@ func (im *Import) apply(b []byte, at *place) (n int, err error) {
 		r.number = r.at.Offset
 		r.at.Offset += int64(size)
 		lastWrite := r.at.LastWrite
-		if err := r.take(words); err != nil {
+		err = r.take(words)
+		if errors.Is(err, errFirstWrite) { // the next call takes the command
+			n, r.at.Offset = n-size, r.number
+			if err = im.claim(r.Import, &r.at); err == nil {
+				break
+			}
+		}
+		if err != nil {
 			return 0, cmp.Or(r.flush(), err)
 		}
 		if r.at.LastWrite != lastWrite && mayBeExpiry(words) {
@@ -115,8 +122,8 @@ func (r *round) take(words []string) error {
 	}
 	origin, destination := r.whole.taker(r.at.Database), r.whole.taker(r.at.destination(name, words))
 	r.Import = cmp.Or(destination, origin, r.whole)
-	if r.Import != r.whole { // also if the command is left out, because a cut-over may copy its key
-		r.at.Written.add(r.Into)
+	if r.Import != r.whole && !r.at.Written.has(r.Into) { // also if the command is left out, because a cut-over may copy its key
+		return errFirstWrite
 	}
 	switch {
 	case origin == nil || destination == nil:

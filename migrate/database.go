@@ -21,6 +21,8 @@ type place struct {
 
 	// Only an import with takers has these.
 	Written databaseSet `json:"written,omitempty"` // the databases of the target that may have keys of the source
+	Shared  databaseSet `json:"shared,omitempty"`  // those in which checkUse has found keys that Replace has accepted
+	Ceded   databaseSet `json:"ceded,omitempty"`   // those in which it has found keys without Replace; they have no taker any more
 	Stage   int         `json:"stage,omitempty"`   // the stages that are done of the command at Offset; see wipe.go
 }
 

@@ -16,7 +16,7 @@ import (
 // takerConnections is slotConnections for the taker of a numbered database. There may be fifteen, and each has only one shard.
 const takerConnections = 64
 
-// route says where a database of the source goes. The routes of an import are fixed when it begins.
+// route says where a database of the source goes. The routes of an import are fixed when it begins, but see checkUse.
 type route struct {
 	From   uint64 `json:"from"`
 	Into   uint64 `json:"into"`
@@ -68,13 +68,42 @@ func (im *Import) planRoutes() ([]route, error) {
 // adopt makes a part the import that a spool describes.
 func (im *Import) adopt(st state) {
 	im.id, im.Match = st.ID, st.Match
-	if st.Routes == nil || im.takers != nil {
-		return
+	if st.Routes != nil && im.takers == nil {
+		im.takers = make(map[uint64]*Import)
+		for _, r := range st.Routes {
+			im.takers[r.From] = im.newTaker(r)
+		}
 	}
-	im.takers = make(map[uint64]*Import)
-	for _, r := range st.Routes {
-		im.takers[r.From] = im.newTaker(r)
+	maps.DeleteFunc(im.takers, func(_ uint64, db *Import) bool { return st.Applied.Ceded.has(db.Into) })
+}
+
+// errFirstWrite says that a command has made no steps, because it is the first for its database of the target.
+var errFirstWrite = errors.New("the import has not written into the database yet")
+
+// checkUse notes in at whether another application has begun to use the database of a taker, which may have been empty
+// for weeks. at must be saved before the taker writes, because its own keys would look the same.
+func (im *Import) checkUse(db *Import, at *place) error {
+	switch err := db.checkNoKeys(); {
+	case err == nil:
+	case !errors.Is(err, errHasKeys):
+		return db.inDatabase(err)
+	case im.Replace:
+		at.Shared.add(db.Into)
+	default:
+		db.Log.Warn("the database has got other keys in the cluster, so the import leaves it out", "into", db.Into)
+		at.Ceded.add(db.Into)
+		delete(im.takers, db.database)
 	}
+	return nil
+}
+
+// claim prepares the first write of a taker.
+func (im *Import) claim(db *Import, at *place) error {
+	err := im.checkUse(db, at)
+	if err == nil && !at.Ceded.has(db.Into) {
+		at.Written.add(db.Into)
+	}
+	return err
 }
 
 func (im *Import) newTaker(r route) *Import {

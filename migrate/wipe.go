@@ -51,6 +51,15 @@ func (im *Import) applyWipe(words []string, size int, at *place) (n int, err err
 	if err != nil {
 		return 0, err
 	}
+	for _, db := range im.takers {
+		if at.Stage > 0 || at.Written.has(db.Into) || !w.written.has(db.Into) {
+			continue
+		}
+		// SWAPDB brings it its first keys, which do not have their names before a later stage.
+		if err := im.checkUse(db, at); err != nil || at.Ceded.has(db.Into) {
+			return 0, err
+		}
+	}
 	stages := []func() error{w.deleteKeys}
 	if len(w.swapped) > 0 {
 		stages = []func() error{w.park, w.deleteKeys, w.unpark}
@@ -92,8 +101,8 @@ func (im *Import) newWipe(words []string, at place) (*wipe, error) {
 				return nil, err
 			}
 		case db == nil || !at.Written.has(db.Into):
-		case db.shared:
-			return nil, db.inDatabase(fmt.Errorf("the source has run %s, and the cluster had keys there before the import, which would be lost too: begin anew", name))
+		case db.shared || at.Shared.has(db.Into):
+			return nil, db.inDatabase(fmt.Errorf("the source has run %s, and the cluster had keys there before the import wrote any, which would be lost too: begin anew", name))
 		default:
 			w.emptied = append(w.emptied, db)
 			if other != nil {

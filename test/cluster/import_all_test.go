@@ -108,6 +108,42 @@ func TestImportSparesSharedDatabase(t *testing.T) {
 	r.wantReplies("EXISTS theirs mark => 2")
 }
 
+// TestImportSparesLateUser has another application begin to use two databases of the cluster before the source does.
+func TestImportSparesLateUser(t *testing.T) {
+	for _, flag := range []string{"--replace=false", "--replace"} {
+		t.Run(flag, func(t *testing.T) {
+			r := newImportRig(t)
+			zero, from := startRedis(t, t.TempDir())
+			follow := []string{"--follow", "--all-databases", flag, from, r.spool}
+			start := func() (kill func()) {
+				return background(t, r.bin, append([]string{"import", r.addr}, follow...)...)
+			}
+			kill := start()
+			r.arrives(zero, "mark")
+			r.wantIn(1, "SET theirs 1 => OK")
+			r.wantIn(2, "SET theirs 1 => OK")
+			do(t, onDatabase(t, zero, 1), "SET", "ours", 1)
+			do(t, onDatabase(t, zero, 3), "SET", "ours", 1)
+			do(t, zero, "SWAPDB", 2, 3)
+			r.arrives(zero, "mark")
+			kill()
+			do(t, onDatabase(t, zero, 2), "FLUSHDB")
+			do(t, onDatabase(t, zero, 1), "FLUSHDB")
+			keys := "DBSIZE => 1"
+			if flag == "--replace" {
+				r.run(1, "database 2: the source has run FLUSHDB, and the cluster had keys there", follow...)
+				keys = "EXISTS theirs ours => 2"
+			} else {
+				start()
+				r.arrives(zero, "mark")
+				r.run(10, "has ended", r.cutOver(from)...)
+			}
+			r.wantIn(1, keys)
+			r.wantIn(2, keys)
+		})
+	}
+}
+
 // TestFailedCutOverKeepsOtherPause lets a cut-over fail while somebody else has paused the source for longer.
 func TestFailedCutOverKeepsOtherPause(t *testing.T) {
 	r := newImportRig(t)
