@@ -25,8 +25,12 @@ const (
 	endFile        = "end"       // a cut-over asks the import to end
 )
 
-// spoolFormat must rise whenever a value or a command gives other steps. Position keys hold the numbers of steps, so
-// an import that went on with other steps would skip or repeat some. Version 0.1.0 has format 0.
+// spoolFormat must rise whenever a value or a command that was imported gives other steps. Position keys hold the numbers of
+// steps, so an import that went on with other steps would skip or repeat some. Version 0.1.0 has format 0.
+//
+// It need not rise for a command that was left out, as SUNIONSTORE and PFADD were by version 1.0.0. The steps of all other
+// commands keep their numbers. If the earlier version has died in a round with such a command, its key may miss it, as it would
+// have with that version, and the cut-over copies the key again.
 const spoolFormat = 2
 
 // spoolFormatAll is the format of a spool for all databases. Version 1.0.0 refuses it, because it would follow only one of them.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -40,4 +41,26 @@ func TestImportFollowsSets(t *testing.T) {
 		SADD b z => 1`)
 	r.run(12, `different +1 +b`, "verify", from)
 	r.run(12, `different +1 +b`, "verify", "--from="+files[0])
+}
+
+// TestImportResumesBehindLeftOutCommands resumes as after version 1.0.0, which has died in a round whose STORE and PF
+// commands it had left out. So the position is behind them, and the spool is not.
+func TestImportResumesBehindLeftOutCommands(t *testing.T) {
+	r := newImportRig(t)
+	source, from := startRedis(t, t.TempDir())
+	kill := r.follow(from)
+	lines(t, source, "SADD {s}a 1; SADD {s}b 2; PFADD {s}seen x")
+	r.arrives(source, "{s}mark")
+	kill()
+	lines(t, source, "SUNIONSTORE {s}a {s}a {s}b; PFADD {s}seen y")
+	_, offset, _ := strings.Cut(source.Info(t.Context(), "replication").Val(), "master_repl_offset:")
+	for _, position := range r.target.Keys(t.Context(), "millrace-import:*").Val() {
+		do(t, r.target, "SET", position, strings.Fields(offset)[0])
+	}
+	do(t, r.target, "DEL", "{s}a")
+	r.follow(from)
+	r.arrives(source, "{s}mark")
+	r.run(12, `(?s)different +1 .*missing +1 |missing +1 .*different +1 `, "verify", from)
+	r.run(0, "has ended", r.cutOver(from)...)
+	r.wantReplies("SCARD {s}a => 2\nPFCOUNT {s}seen => 2")
 }
