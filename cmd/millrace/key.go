@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/lang/glob"
 	"millrace/internal/tool/figures"
+	"millrace/internal/tool/keyscan"
 )
 
 // The verbs of this file find and delete the keys that fill a disk, whatever their types.
@@ -120,6 +123,15 @@ func (o *operator) deleteKey(in *invocation, db int, key string) error {
 
 // deleteMatches counts the keys that match, asks, and deletes those that match by then.
 func (o *operator) deleteMatches(in *invocation, db int, pattern string) error {
+	eachMatch := scanMatches
+	switch oneNode, err := keyscan.SeesOneNode(in.Do); {
+	case admin.Refused(err, "NOPERM"):
+		in.cmd.PrintErrln("warning: this user may not read keyspace-scope; if that is node, only the keys of the shards that this node leads are found")
+	case err != nil:
+		return err
+	case oneNode:
+		eachMatch = slotMatches
+	}
 	var found, deleted int64
 	err := eachMatch(in.Conn, pattern, func(keys []string) error {
 		found += int64(len(keys))
@@ -145,8 +157,21 @@ func (o *operator) deleteMatches(in *invocation, db int, pattern string) error {
 	})
 }
 
-// eachMatch calls f with the keys that each step of a SCAN finds.
-func eachMatch(c *admin.Conn, pattern string, f func(keys []string) error) error {
+// slotMatches is scanMatches for a connection whose SCAN covers only one node.
+func slotMatches(c *admin.Conn, pattern string, f func(keys []string) error) error {
+	match := func(key string) bool { return glob.Match([]byte(pattern), []byte(key)) }
+	return keyscan.BySlots(c.Pipeline, match, func(keys []string) error {
+		for some := range slices.Chunk(keys, 1000) { // a pipeline must have small replies
+			if err := f(some); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// scanMatches calls f with the keys that each step of a SCAN finds.
+func scanMatches(c *admin.Conn, pattern string, f func(keys []string) error) error {
 	for cursor := "0"; ; {
 		reply, err := c.Do("SCAN", cursor, "MATCH", pattern, "COUNT", "1000")
 		if err != nil {
