@@ -54,15 +54,20 @@ func existing(sets []*meta) []*meta {
 	return slices.DeleteFunc(sets, func(m *meta) bool { return m == nil })
 }
 
-// reads returns the greatest number of members that p reads or looks up.
+// reads returns the greatest number of members that p reads or looks up. A long member counts once more for each keyspace.ReadUnit of it.
 func (p setPlan) reads() uint64 {
-	var added uint64
+	var added, long uint64
 	for _, m := range p.add {
-		added += m.Length
+		added, long = added+m.Length, long+m.longBytes/keyspace.ReadUnit
 	}
-	n := added
+	n := added + long
 	for _, m := range slices.Concat(p.keep, p.remove) {
-		n += min(added, m.Length)
+		n += min(added, m.Length) + long
+	}
+	for _, m := range p.remove {
+		if m.Length < added { // it may be the one that is read
+			n += m.longBytes / keyspace.ReadUnit
+		}
 	}
 	return n
 }

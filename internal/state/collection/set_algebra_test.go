@@ -35,3 +35,17 @@ func TestBoundsOfCombinedSets(t *testing.T) {
 		}
 	}
 }
+
+func TestLongMembersCountInCombinedSets(t *testing.T) {
+	r := statetest.NewRig(t)
+	r.Run(statetest.Argv("SADD", "long", strings.Repeat("x", 1<<20)))
+	r.Do("SADD short a b")
+	for _, start := range []string{"SUNION long", "SINTER long", "SDIFF long", "SDIFF short"} {
+		if v := r.Do(start + " long"); v.IsErr() {
+			t.Errorf("%s long: %s", start, v.Str)
+		}
+		if v := r.Do(start + strings.Repeat(" long", 9000)); !strings.Contains(string(v.Str), "more than 2000000 members") {
+			t.Errorf("%s and 9,000 more keys: %q", start, v.Str)
+		}
+	}
+}
