@@ -75,7 +75,7 @@ var keyWorkLines = map[string][]string{
 	"pexpireat":        {"PEXPIREAT edge0 1"},
 	"pfadd":            {"PFADD new {members}"},
 	"pfcount":          {"PFCOUNT {members}", "PFCOUNT k"},
-	"pfmerge":          {"PFMERGE new {members}"},
+	"pfmerge":          {"PFMERGE {members}"},
 	"psetex":           {"PSETEX edge0 100 v"},
 	"restore":          {"RESTORE new 0 {dump}", "RESTORE edge0 0 {dump} REPLACE"},
 	"rename":           {"RENAME s {s}new", "RENAME {s}edge s", "RENAME s {s}edge"},

@@ -39,7 +39,7 @@ var pfcount = keyspace.Command{
 		Complexity: "O(N) for N keys.",
 		Check:      checkSketchKeys,
 	},
-	Work: keyspace.ElementsWork,
+	Work: unionWork,
 	Run:  runPFCount,
 }
 
@@ -55,14 +55,14 @@ var pfmerge = keyspace.Command{
 		Complexity: "O(N) for N keys.",
 		Check:      checkSketchKeys,
 	},
-	Work: keyspace.ElementsWork,
+	Work: unionWork,
 	Run:  runPFMerge,
 }
 
 var (
 	errNotSketch     = resp.Err("WRONGTYPE Key is not a valid HyperLogLog string value.")
 	errCorruptSketch = resp.Err("INVALIDOBJ Corrupted HLL object detected")
-	errManySketches  = resp.Err(fmt.Sprintf("ERR the command names more than %d keys; merge them in parts", keyspace.MaxElements))
+	errManySketches  = resp.Err(fmt.Sprintf("ERR the command names more than %d keys; merge them in parts", maxSketches))
 )
 
 // The work on sketches that costs one unit of the budget.
@@ -72,8 +72,14 @@ const (
 	estimateCost = 16
 )
 
+// maxSketches bounds the keys of PFCOUNT and PFMERGE. Both hold up their shard, and so many dense sketches take about 50 ms.
+const maxSketches = 1000
+
+// unionWork counts the registers of a dense sketch for each key, in addition to its look-up.
+var unionWork = keyspace.Work{Fixed: keyspace.ElementsWork.Fixed + estimateCost, Word: keyspace.ElementsWork.Word + 16384/passedUnit}
+
 func checkSketchKeys(argv [][]byte) *resp.Value {
-	if len(argv)-1 > keyspace.MaxElements {
+	if len(argv)-1 > maxSketches {
 		return &errManySketches
 	}
 	return nil
