@@ -86,8 +86,8 @@ var pageGroups = []struct{ group, title string }{
 // absent are commands of Redis that Millrace answers as unknown, with the reason.
 var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
-	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "sorted sets are kept beside streams, and not computed with"},
-	{"SETBIT GETBIT BITCOUNT GEOADD GEOSEARCH", "no positions; BITFIELD reads and writes bits"},
+	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "no use of them is known; ZRANGE with BYLEX names the members of a range"},
+	{"SETBIT GETBIT BITCOUNT GEOADD GEOSEARCH", "no geospatial commands; BITFIELD reads and writes bits"},
 	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
 }
 

@@ -10,8 +10,9 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// A field or a member is long if it has more than maxInlineBytes. A long name is no part of a key, because the storage keeps
-// many keys in memory. It is stored once, in chunks, under the number that its element got from meta.added:
+// A field or a member is long if it has more than maxInlineBytes. No key holds a whole long name, because the storage keeps
+// many keys in memory; only the key of a bucket, below, holds its first chunk. The name is stored in chunks, under the number that
+// its element got from meta.added:
 //
 //	key, after the kind            value
 //	+------------+-----------+     +---------+------------------------+--------------------------+
