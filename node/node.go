@@ -107,7 +107,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n.log = slog.New(slog.NewMultiHandler(log.Handler(), repeat.NewHandler(n.logged.Handler()))).With("node", id[:8])
 	n.space = &space{dir: cfg.DataDir, log: n.log}
 	if dir.ClusterID() != "" {
-		n.space.ledger.Restarted(time.Now())
+		n.space.ledger.Restarted()
 	}
 	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now()}
 	n.members.lowest.Store(id)

@@ -74,10 +74,10 @@ func (s *space) ration(c *call.Call, stage room.Stage, featureLevel uint8) (_ *c
 			c = withScripts(c, script.WithoutTakes)
 		}
 		if verdict == room.Pass {
-			return delayed(c, func(res call.Result) bool { return lacksRoom(res) || res.Err == nil && s.ledger.Produces(&p) }), res
+			return s.delayed(c, stage, func(res call.Result) bool { return lacksRoom(res) || res.Err == nil && s.ledger.Slows(&p) }), res
 		}
 		if hasScript(c) { // asynq repeats a refused script without a pause, and each one is in the log
-			c = delayed(c, lacksRoom)
+			c = s.delayed(c, stage, lacksRoom)
 		}
 	}
 	switch {
@@ -89,13 +89,13 @@ func (s *space) ration(c *call.Call, stage room.Stage, featureLevel uint8) (_ *c
 	return nil, noSpace // if most replicas have room, one of them is about to lead, and takes the call as it is
 }
 
-// delayed returns a copy of c whose answer waits for room.Delay if slow says so. The answer waits and not the call, so a client
+// delayed returns a copy of c whose answer waits a moment if slow says so. The answer waits and not the call, so a client
 // that gives up meanwhile has lost nothing.
-func delayed(c *call.Call, slow func(call.Result) bool) *call.Call {
+func (s *space) delayed(c *call.Call, stage room.Stage, slow func(call.Result) bool) *call.Call {
 	changed := *c
 	changed.Done = func(res call.Result) {
 		if slow(res) {
-			time.AfterFunc(room.Delay, func() { c.Done(res) })
+			time.AfterFunc(s.ledger.Delay(stage), func() { c.Done(res) })
 		} else {
 			c.Done(res)
 		}

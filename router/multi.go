@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/format/ownerror"
@@ -168,6 +169,9 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	if spans {
 		err = c.r.refuseSlots(tx.queue, watched)
 	}
+	if err == nil {
+		err = c.discardWhole(q, tx.queue)
+	}
 	if err != nil {
 		c.fail(q, err)
 		return
@@ -212,10 +216,6 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			return
 		}
 	}
-	if err := q.discardFor(local...); err != nil && kind == call.Write {
-		c.fail(q, err)
-		return
-	}
 	q.again = func(fresh *request) { c.execSerially(fresh, tx.queue, local) } // a root has refused it
 	switch {
 	case len(cmds) == 0:
@@ -227,11 +227,18 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	}
 }
 
-// discardFor returns the refusal of a whole EXEC in a numbered database, if one of the replies that the router has for its commands
-// is a refusal that Redis does not have. Another command may take the job that this one was to keep.
-func (q *request) discardFor(replies ...[]byte) error {
-	for _, reply := range replies {
-		if q.db != 0 && refusalKind(reply) != ownerror.None {
+// discardWhole returns the refusal of an EXEC that writes to a numbered database, if the router has a refusal for one of its
+// commands that Redis does not have. Another command may take the job that this one was to keep.
+func (c *conn) discardWhole(q *request, queue []queued) error {
+	early := c.r.level != nil && c.r.level() < level.RefusalsUndo
+	if q.db == 0 || early || !slices.ContainsFunc(queue, func(it queued) bool { return mayWrite(it.cmd) }) {
+		return nil
+	}
+	for _, it := range queue {
+		if !crossesDatabases(it.cmd) && refusalOf(it.cmd, it.argv) == nil {
+			continue
+		}
+		if reply := c.runLocally(q, it); refusalKind(reply) != ownerror.None {
 			return fanout.Refusal(textExecRefused + strings.TrimPrefix(strings.TrimSpace(string(reply[1:])), "ERR "))
 		}
 	}

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"slices"
 	"time"
 
 	"millrace/command"
@@ -28,15 +29,24 @@ func (s *session) takeQuota(q *request) (refusal string) {
 		if wait := quota.Reserve(q.start, words(q.argv)); wait > 0 {
 			s.access.stats.quotaWaits.Add(1)
 			s.host.hold(wait)
-			if mayTake := keyspace.Pops(q.cmd) || runsScript(q.cmd); mayTake && hungUp(s.sock.nc) { // nobody would get the job
+			if s.mayTake(q.cmd) && hungUp(s.sock.nc) { // nobody would get the job
 				return textOverloaded
 			}
+			q.start = s.access.now() // the time for retries begins now
 		}
 	} else if reached := quota.Take(q.start, words(q.argv)); reached != "" {
 		return "OVERLOADED The user has reached its limit of " + reached + " per second (limit:" + reached + "). The command was not done."
 	}
 	q.quota = quota
 	return ""
+}
+
+// mayTake reports whether the session's next command may take a job.
+func (s *session) mayTake(cmd *command.Command) bool {
+	if cmd.Name == "exec" && s.tx != nil {
+		return slices.ContainsFunc(s.tx.queue, func(it queued) bool { return s.mayTake(it.cmd) })
+	}
+	return keyspace.Pops(cmd) || runsScript(cmd)
 }
 
 // leaderLimitsDisk reports whether the leader applies the limit:disk of q's user.

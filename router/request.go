@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 
 	"millrace/acl"
@@ -89,6 +90,8 @@ func (q *request) conclude(reply []byte, err error) []byte {
 	if head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)); failed { // the error of a script may be long
 		q.code = new(head.Code())
 		q.noteRefusal(reply)
+	} else if only, ok := bytes.CutPrefix(reply, []byte("*1\r\n")); ok && q.db != 0 && q.cmd != nil && q.cmd.Name == "exec" {
+		q.noteRefusal(only) // an EXEC of one command has nothing to undo, so the refusal is its element
 	}
 	return reply
 }

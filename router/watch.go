@@ -108,13 +108,8 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]by
 	cmds := append(make([]queued, 0, 1+len(queue)), queued{cmd: &guardCmd.Command, argv: guard})
 	sent := make([]bool, len(queue))
 	for i, it := range queue {
-		refusal := it.refusal()
-		if sent[i] = refusal == nil && it.forShard(); sent[i] {
+		if sent[i] = it.refusal() == nil && it.forShard(); sent[i] {
 			cmds = append(cmds, it)
-		} else if refusal != nil || crossesDatabases(it.cmd) {
-			if err := q.discardFor(c.runLocally(q, it)); err != nil {
-				return nil, err
-			}
 		}
 	}
 	raw, err := q.execOnShards(cmds)

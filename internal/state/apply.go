@@ -161,7 +161,7 @@ func (tx *call) firstRedirect(cmds [][][]byte) (*resp.Value, error) {
 // runAll runs the commands of a write, as far as its budget allows.
 func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 	replies := tx.reply[:]
-	if len(cmds) != 1 {
+	if tx.several = len(cmds) > 1; len(cmds) != 1 {
 		replies = make([]resp.Value, len(cmds))
 	}
 	for i, argv := range cmds {
@@ -182,7 +182,7 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		case ran && !tx.SpendOn(in.Args, &v):
 			return nil, nil
 		}
-		if len(cmds) > 1 && tx.undoesExec(&in, &v) {
+		if tx.several && tx.undoesExec(&in, &v) {
 			tx.aborted, tx.Spent = new(resp.Err(ownerror.ExecUndone+strings.TrimPrefix(string(v.Str), "ERR "))), tx.Budget+1
 			return nil, nil
 		}
@@ -201,11 +201,8 @@ func (tx *call) undoesExec(in *keyspace.Invocation, reply *resp.Value) bool {
 	if !reply.IsErr() || in.DB == 0 || tx.Level < level.RefusalsUndo || !tx.Metered() {
 		return false
 	}
-	kind := ownerror.Of(reply.Str)
-	if in.Cmd != nil && in.Cmd.Group == keyspace.ScriptGroup { // a script may answer FULL for reasons of its own
-		return kind == ownerror.Missing
-	}
-	return kind != ownerror.None
+	ofScript := in.Cmd != nil && in.Cmd.Group == keyspace.ScriptGroup // it undoes its call by itself, and may answer FULL for reasons of its own
+	return !ofScript && ownerror.Of(reply.Str) != ownerror.None
 }
 
 // guardFails reports whether c is a Guard that has answered null.

@@ -21,6 +21,7 @@ type call struct {
 
 	state      *State        // nil in a read
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
+	several    bool          // whether the call has more than one command
 	removed    bool          // whether a command has removed something; see keyspace/take.go
 	claimed    int           // bytes of the elements that commands have claimed
 	aborted    *resp.Value   // the refusal that abort has got, or nil
@@ -77,6 +78,9 @@ func (*call) Lookup(argv [][]byte) (*keyspace.Command, *resp.Value) { return Loo
 
 // Scripts implements script.Machine.
 func (tx *call) Scripts() *script.State { return &tx.state.scripts }
+
+// InExec implements script.Machine.
+func (tx *call) InExec() bool { return tx.several }
 
 // Intents implements txn.Machine.
 func (tx *call) Intents() *txn.State { return &tx.state.intents }
@@ -182,7 +186,7 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 func (tx *call) reportTake(replies []resp.Value) {
 	if o := tx.state.takes; o != nil && tx.removed {
 		if all := resp.Array(replies...); tx.claimed > 0 || keyspace.HasString(all) {
-			o.Took(tx.DB != 0, tx.claimed+keyspace.ReplyMemory(&all))
+			o.Took(tx.DB, tx.claimed+keyspace.ReplyMemory(&all))
 		}
 	}
 }

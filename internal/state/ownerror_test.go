@@ -61,7 +61,7 @@ func TestMissingCommandInScript(t *testing.T) {
 	c.Want(`return redis.call('rpush', 'jobs', 'a', 'b', 'c')`, "0", ":3")
 	c.Want(pop+`redis.call('geoadd', 'k', 1, 1, 'a')`, "0", "-UNDONE The script was undone, because a command was refused: Unknown Redis command called from script: 'geoadd'")
 	c.Want(pop+`redis.pcall('select', 2)`, "0", "not allowed from script: 'select'")
-	if v := c.Apply(linesInOne("LPOP jobs")[0], c.Words(`redis.call('sort', 'k')`, "0")); !strings.HasPrefix(string(v[0].Str), "EXECABORT") {
+	if v := c.Apply(linesInOne("LPOP jobs")[0], c.Words(`redis.pcall('sort', 'k')`, "0")); !strings.HasPrefix(string(v[0].Str), "UNDONE") {
 		t.Errorf("an EXEC with such a script: %v", v)
 	}
 	c.Want(length, "0", ":3")
@@ -87,7 +87,7 @@ type takes struct {
 	onlyAdded bool
 }
 
-func (t *takes) Took(bool, int)                     { t.n++ }
+func (t *takes) Took(database.Number, int)          { t.n++ }
 func (t *takes) ScriptRan(_ []byte, onlyAdded bool) { t.onlyAdded = onlyAdded }
 
 func TestTakesAreReported(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 )
 
 // foreign are the commands without subcommands that Redis 6 to 8 or Valkey 8 and 9 have, and Millrace lacks. A command that a
-// later level brings must stay here, because the records of earlier levels still meet its refusal.
+// level after 5 brings must stay here, because the records of earlier levels still meet its refusal.
 var foreign = strings.Fields(`
 	arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
 	arscan arseek arset bitcount bitop bitpos

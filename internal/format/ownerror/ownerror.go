@@ -1,7 +1,7 @@
 // Package ownerror lists the error replies that Millrace gives and Redis does not. No program was written with them in mind,
 // so the state machine undoes a script or a transaction that meets one, and the router counts them for an alert.
 //
-// The list decides what replicas undo. So a change to a text that the state machine answers needs a feature level.
+// The list decides what replicas undo. So once a level is released, a new or changed entry must hold only from the next level on.
 package ownerror
 
 import (
@@ -17,7 +17,7 @@ type Kind uint8
 const (
 	None     Kind = iota
 	Limit         // a value, command, transaction or reply is too large, or is too much work
-	Missing       // Millrace lacks the command, or lacks it in scripts
+	Missing       // Millrace lacks the command, lacks it in scripts, or has it turned off
 	Space         // the disks are nearly full
 	Overload      // a queue or the memory of the node is full, or a user has too many clients
 	Closed        // an operator has closed the key to the write, with FULL-BYTES or a mirror
@@ -59,6 +59,7 @@ var limits = []string{
 // missing has the beginnings of refusals of the kind Missing, like limits. See commands.go for the others.
 var missing = []string{
 	"copying to another database is not supported", "a field of the hash has a time to live", "MOVE is not", "SWAPDB is not", "MIGRATE is not",
+	"FLUSHDB is not allowed", "FLUSHALL is not allowed",
 }
 
 // Of returns the kind of the text of an error reply.
@@ -91,7 +92,7 @@ func ofSentence(text []byte) Kind {
 	switch {
 	case slices.ContainsFunc(limits, begins):
 		return Limit
-	case slices.ContainsFunc(missing, begins),
+	case slices.ContainsFunc(missing, begins), begins("'") && bytes.Contains(text, []byte("' needs feature level")),
 		(begins("unknown command '") || begins("unknown Redis command called from script: '")) && IsForeign(quotedName(text)),
 		begins("this Redis command is not allowed from script: '") && slices.Contains(notInScripts, quotedName(text)):
 		return Missing

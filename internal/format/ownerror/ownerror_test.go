@@ -1,6 +1,10 @@
 package ownerror
 
-import "testing"
+import (
+	"fmt"
+	"hash/crc32"
+	"testing"
+)
 
 func TestOf(t *testing.T) {
 	for text, want := range map[string]Kind{
@@ -13,6 +17,8 @@ func TestOf(t *testing.T) {
 		"ERR Unknown Redis command called from script: 'frob'":            None,
 		"ERR This Redis command is not allowed from script: 'multi'":      None,
 		"ERR This Redis command is not allowed from script: 'SELECT'":     Missing,
+		"ERR FLUSHDB is not allowed: it removes all data":                 Missing,
+		"ERR 'pfadd' needs feature level 5, and the cluster is at 4":      Missing,
 		"ERR The command has more than 17 MiB":                            Limit,
 		"EXECABORT Transaction discarded because it needs more than":      Limit,
 		ScriptUndone + "the command adds more than 100000 elements":       Limit,
@@ -25,5 +31,12 @@ func TestOf(t *testing.T) {
 		if got := Of([]byte(text)); got != want {
 			t.Errorf("%q is of the kind %v, want %v", text, got, want)
 		}
+	}
+}
+
+// The lists decide what replicas undo. While level 5 is open, this sum may follow them. After its release, Of needs the level of the record.
+func TestListsArePinned(t *testing.T) {
+	if sum := crc32.ChecksumIEEE(fmt.Append(nil, words, limits, missing, foreign, notInScripts)); sum != 0xf011ba33 {
+		t.Errorf("the lists have changed: their sum is %#x", sum)
 	}
 }

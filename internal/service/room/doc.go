@@ -9,8 +9,8 @@
 //	Scarce     stops    pass if a job was taken within the last hour
 //	Exhausted  stops    are refused
 //
-// Producers pass together with the workers, and two rules keep them from using up the room. The reply to a call that lengthens a
-// queue is delayed, so that workers are faster. And a connection that has written far more than the takes explain is refused.
+// Producers pass together with the workers, so they must be kept from using up the room. Their replies are delayed, so that
+// workers are faster. And a connection that floods is refused, while the others go on; see allowance.go.
 //
 // A [Profile] describes a call, and the node's [Ledger] judges it. Nothing here is replicated: the verdict falls before the log.
 package room

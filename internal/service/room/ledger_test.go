@@ -2,7 +2,6 @@ package room
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -34,37 +33,39 @@ func TestVerdicts(t *testing.T) {
 	large := strings.Repeat("v", 100_000)
 	// The letters are the verdicts at Low, Scarce and Exhausted: first without a take, and then after one.
 	for lines, want := range map[string]string{
-		"LPUSH q job":                          "SSS PPS",
-		"ZADD retry 1 " + large:                "SSS PPS",
-		"XADD s * f v":                         "SSS PPS",
-		"SET k v":                              "SSS PPS",
-		"HSET job data " + large:               "SSS PPS",
-		"SADD queues q; LPUSH q job":           "SSS PPS",
-		"HSET worker state idle":               "PSS PPS",
-		"SET lock me NX PX 100":                "PSS PPS",
-		"ZADD leases XX 1 job":                 "PSS PPS",
-		"ZREM due job; RPUSH q job":            "PPR PPR",
-		"RPOP q":                               "SRR SRR",
-		"_POP 0123456789abcdef BRPOP q 0":      "SRR SRR",
-		"LMOVE q active LEFT LEFT":             "SRR SRR",
-		"LRANGE q 0 9; LTRIM q 10 -1":          "SRR SRR",
-		"XREADGROUP GROUP g c STREAMS s >":     "SRR SRR",
-		"ZREM due job":                         "SSR SSR",
-		"DEL q":                                "SSS SSS",
-		"LLEN q; DEL q":                        "SSS SSS",
-		"LTRIM q 10 -1":                        "SSS SSS",
-		"ZREMRANGEBYSCORE dead 0 9":            "SSS SSS",
-		"XGROUP CREATE s g 0 MKSTREAM":         "SSS SSS",
-		"_EVAL source 0 context":               "SSS PPS",
-		"_EVAL source 0 " + large + " context": "SSR PPR",
-		"_XLOAD {p0.0}s draft " + large:        "SSS SSS",
+		"LPUSH q job":                           "SSS PPS",
+		"ZADD retry 1 " + large:                 "SSS PPS",
+		"XADD s * f v":                          "SSS PPS",
+		"SET k v":                               "SSS PPS",
+		"HSET job data " + large:                "SSS PPS",
+		"SADD queues q; LPUSH q job":            "SSS PPS",
+		"HSET worker state idle":                "PSS PPS",
+		"SET lock me NX PX 100":                 "PSS PPS",
+		"ZADD delayed NX 1 " + large:            "PSS PPS",
+		"GET tries; DEL lock; ZADD retry 1 job": "PPS PPS",
+		"ZADD leases XX 1 job":                  "PSS PPS",
+		"ZREM due job; RPUSH q job":             "PPR PPR",
+		"RPOP q":                                "SRR SRR",
+		"_POP 0123456789abcdef BRPOP q 0":       "SRR SRR",
+		"LMOVE q active LEFT LEFT":              "SRR SRR",
+		"LRANGE q 0 9; LTRIM q 10 -1":           "SRR SRR",
+		"XREADGROUP GROUP g c STREAMS s >":      "SRR SRR",
+		"ZREM due job":                          "SSR SSR",
+		"DEL q":                                 "SSS SSS",
+		"LLEN q; DEL q":                         "SSS SSS",
+		"LTRIM q 10 -1":                         "SSS SSS",
+		"ZREMRANGEBYSCORE dead 0 9":             "SSS SSS",
+		"XGROUP CREATE s g 0 MKSTREAM":          "SSS SSS",
+		"_EVAL source 0 context":                "SSS PPS",
+		"_EVAL source 0 " + large + " context":  "SSR PPR",
+		"_XLOAD {p0.0}s draft " + large:         "SSS SSS",
 	} {
 		got := ""
 		for _, taken := range []bool{false, true} {
 			for stage := Low; stage <= Exhausted; stage++ {
 				l := ledgerAt(stage)
 				if taken {
-					l.Took(true, 10)
+					l.Took(1, 10)
 				}
 				got += string("SPR"[l.Judge(profile(lines), 1, stage)])
 			}
@@ -82,18 +83,32 @@ func TestHandOverTime(t *testing.T) {
 		l.Measure(start.Add(d), reserve-1, reserve)
 		return l.Judge(keep, 1, Low) == Pass
 	}
-	if l.Took(false, 10); passesAfter(0) {
+	if l.Took(0, 10); passesAfter(0) {
 		t.Error("a take in database 0 counts for the others")
 	}
-	if l.Took(true, 10); !passesAfter(0) || !passesAfter(HandOverTime-time.Second) || passesAfter(HandOverTime) || l.Takes() != (Takes{}) {
+	if l.Took(1, 10); !passesAfter(0) || !passesAfter(HandOverTime-time.Second) || passesAfter(HandOverTime) || l.Takes() != (Takes{}) {
 		t.Error("the hand-over does not last for HandOverTime")
 	}
 	if l.SetElsewhere(Takes{Numbered: true}); !passesAfter(HandOverTime) || l.Takes().Numbered {
 		t.Error("the take of another node does not count, or is passed on as one's own")
 	}
 	l.SetElsewhere(Takes{})
-	if l.Restarted(start.Add(2 * HandOverTime)); !passesAfter(2*HandOverTime+59*time.Second) || passesAfter(2*HandOverTime+time.Minute) {
+	if l.Restarted(); !passesAfter(2*HandOverTime) || !passesAfter(2*HandOverTime+59*time.Second) || passesAfter(2*HandOverTime+time.Minute) {
 		t.Error("a restart does not leave a minute")
+	}
+	l.Restarted()
+	if l.Measure(start.Add(3*HandOverTime), Scarce.Below(reserve)-1, reserve); !passesAfter(4*HandOverTime - time.Second) {
+		t.Error("a restart after the end of taking does not leave HandOverTime")
+	}
+}
+
+func TestCacheOfAnotherDatabaseIsRefused(t *testing.T) {
+	l := ledgerAt(Low)
+	l.Took(2, 10)
+	for lines, want := range map[string]Verdict{"SETEX page 60 v": Strict, "SETEX result 60 v; PUBLISH result v": Pass, "ZADD chord 1 v": Pass} {
+		if got := l.Judge(profile(lines), 1, Low); got != want {
+			t.Errorf("%s: verdict %d, want %d", lines, got, want)
+		}
 	}
 }
 
@@ -102,7 +117,7 @@ func TestFloodLeavesRoomForWorkers(t *testing.T) {
 	job := profile("LPUSH q " + strings.Repeat("v", 70_000))
 	for _, producers := range []uint32{1, 10, 100} {
 		l := ledgerAt(Low)
-		l.Took(true, 70_000)
+		l.Took(1, 70_000)
 		for passed := true; passed; {
 			passed = false
 			for lane := range producers {
@@ -118,18 +133,42 @@ func TestFloodLeavesRoomForWorkers(t *testing.T) {
 	}
 }
 
-func TestJobThatFloodsCanBeRetried(t *testing.T) {
-	l, child := ledgerAt(Low), profile("SADD queues q; LPUSH q "+strings.Repeat("v", 1000))
-	l.Took(true, 1000)
-	for l.Judge(child, 1, Low) == Pass {
+// A producer in PHP connects anew for each job.
+func TestNewConnectionsLeaveRoom(t *testing.T) {
+	l, job := ledgerAt(Scarce), profile("LPUSH q "+strings.Repeat("v", 70_000))
+	l.Took(1, 70_000)
+	l.Judge(job, 1, Scarce)
+	lane := uint32(2)
+	for ; l.Judge(job, lane, Scarce) == Pass; lane++ {
 	}
-	if l.Judge(profile("ZADD retry 1 job"), 1, Low) != Pass || l.Judge(child, 1, Low) == Pass {
-		t.Error("the retry is refused, or the flood goes on")
+	if l.Judge(job, 1, Scarce) != Pass || l.Judge(profile("ZADD retry 1 job"), lane+1, Scarce) != Pass {
+		t.Errorf("after %d connections, a job cannot be kept", lane)
 	}
-	for i := 0; l.Judge(profile(fmt.Sprint("SET k", i, " ", strings.Repeat("v", 10_000))), 1, Low) == Pass; i++ {
+}
+
+// The jobs of one worker push other jobs and store results until they are refused.
+func TestConnectionThatHasFloodedKeepsJobs(t *testing.T) {
+	value := strings.Repeat("v", 200_000)
+	l, push := ledgerAt(Low), profile("SADD queues q; LPUSH q "+value)
+	l.Took(1, 100)
+	for l.Judge(push, 1, Low) == Pass || l.Judge(profile("SET result "+value), 1, Low) == Pass {
 	}
-	if l.freeBytes < Scarce.Below(reserve) {
-		t.Errorf("one connection leaves %d MiB", l.freeBytes>>20)
+	if l.Judge(profile("ZADD retry 1 job"), 1, Low) != Pass || l.Judge(profile("SETEX result 60 "+value+"; PUBLISH result 1"), 1, Low) != Pass {
+		t.Error("a retry or a result is refused while workers take jobs")
+	}
+	if l.Took(1, len(value)); l.Judge(push, 1, Low) != Pass {
+		t.Error("the scheduler cannot push the job that it has just taken")
+	}
+	if l.Judge(push, 1, Low); l.Judge(push, 1, Low) == Pass || l.Judge(push, 1, Scarce) != Pass {
+		t.Error("one take lets the flood go on, or the debt outlasts the end of taking")
+	}
+}
+
+func TestDelayGrows(t *testing.T) {
+	l := ledgerAt(Low)
+	first := l.Delay(Low)
+	if l.Measure(start, reserve*3/4, reserve); first.Round(time.Millisecond) != minDelay || l.Delay(Low) != (minDelay+maxDelay)/2 || l.Delay(Scarce) != maxDelay {
+		t.Errorf("the delays are %v, %v and %v", first, l.Delay(Low), l.Delay(Scarce))
 	}
 }
 
@@ -138,7 +177,7 @@ func TestTakesPayForKeeps(t *testing.T) {
 	l, keep := ledgerAt(Low), profile("HSET unacked tag "+strings.Repeat("v", 5<<20))
 	for i := range 100 {
 		l.Measure(start.Add(time.Duration(i)*time.Second), reserve-1, reserve)
-		if l.Took(true, 5<<20); l.Judge(keep, 1, Low) != Pass {
+		if l.Took(1, 5<<20); l.Judge(keep, 1, Low) != Pass {
 			t.Fatalf("job %d is refused", i)
 		}
 	}
@@ -153,8 +192,8 @@ func TestProducers(t *testing.T) {
 		"LPUSH q job": true, "XADD s * f v": true, "HSET job f v; RPUSH q id": true, "_EVALSHA push 0 context": true,
 		"XADD s MAXLEN 9 * f v": false, "ZADD z 1 tag; HSET unacked tag job": false, "ZREM z job; RPUSH q job": false, "_EVALSHA pop 0 context": false,
 	} {
-		if got := l.Produces(profile(lines)); got != want {
-			t.Errorf("%s produces: %t", lines, got)
+		if got := l.Slows(profile(lines)); got != want {
+			t.Errorf("%s is slowed: %t", lines, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/format/database"
 	"millrace/resp"
 )
 
@@ -43,7 +44,7 @@ func HasString(v resp.Value) bool {
 // records call it, on every replica.
 type TakeObserver interface {
 	// Took is called after a call that may have taken jobs of so many bytes.
-	Took(numbered bool, bytes int)
+	Took(db database.Number, bytes int)
 	// ScriptRan says whether a script has added something and removed nothing. script is its source or its SHA-1, as the client has sent it.
 	ScriptRan(script []byte, onlyAdded bool)
 }

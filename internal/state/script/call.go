@@ -33,7 +33,7 @@ const (
 type Context struct {
 	ReadOnly bool // the client has sent EVAL_RO or EVALSHA_RO
 	Room     Room
-	NoTakes  bool // a script that takes a job is refused; see keyspace/take.go. It needs feature level 5
+	NoTakes  bool // a script that takes a job and does not keep it is refused; see keyspace/take.go. It needs feature level 5
 	LimitMS  int  // the user's limit of work, in milliseconds; zero: none
 	// Permissions are those of a restricted user, from acl.User.Permissions. Empty means that all is allowed.
 	Permissions string

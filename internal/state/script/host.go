@@ -29,6 +29,7 @@ type host struct {
 	wrote   bool      // whether it has run a command that writes keys
 	changed bool      // whether a command has changed a key
 	added   bool      // whether one that needs room has
+	kept    bool      // whether one has added to a type that can be a queue, which a counter is not
 	removed bool      // whether one has removed something; see keyspace/take.go
 	// mustRemove says that its first write has needed room that is lacking, so that it is kept only if it removes something.
 	mustRemove bool
@@ -88,7 +89,7 @@ func (h *host) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 	}
 	v, err := script.Run(in)
 	h.tx.Hold(-h.held)
-	if takes := h.removed && h.context.NoTakes && keyspace.HasString(v); err == nil && (takes || h.mustRemove && !h.removed) {
+	if takes := h.removed && !h.kept && h.context.NoTakes && keyspace.HasString(v); err == nil && (takes || h.mustRemove && !h.removed) {
 		return resp.Value{}, errNoRoom
 	}
 	return v, err
@@ -111,7 +112,8 @@ func (h *host) Call(argv [][]byte) (resp.Value, error) {
 		return v, err
 	}
 	kind := ownerror.Of(v.Str)
-	if probes := kind != ownerror.Limit && !h.changed; kind == ownerror.None || probes { // a script may try a command with pcall
+	probes := kind != ownerror.Limit && !h.changed && !h.tx.Machine.(Machine).InExec() // a script may try a command with pcall
+	if kind == ownerror.None || probes {
 		return v, nil
 	}
 	// The word ERR is replaced, because phpredis answers false for it, which Laravel takes for an empty queue.
@@ -161,7 +163,9 @@ func (h *host) call(argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, errNoRoom
 	}
 	if tx.Changed {
-		h.changed, h.added, h.removed = true, h.added || c.NeedsRoom(), h.removed || keyspace.Removes(&c.Command)
+		h.changed, h.added = true, h.added || c.NeedsRoom()
+		h.kept = h.kept || c.NeedsRoom() && c.Group != "string"
+		h.removed = h.removed || keyspace.Removes(&c.Command) || keyspace.DeliversOnce(&c.Command, argv)
 	}
 	if redirected {
 		v = errPartitioned

@@ -15,6 +15,8 @@ var Commands = []*keyspace.Command{&evalCmd, &evalSHACmd, &existsCmd, &flushCmd,
 type Machine interface {
 	// Scripts returns the State of the shard. Only a write may call it.
 	Scripts() *State
+	// InExec reports whether the call has other commands beside the script.
+	InExec() bool
 	// RunForScript runs a command that a script calls. redirected says that its reply is a redirect. A command that needs
 	// a cold block returns an error, which ends the script.
 	RunForScript(c *keyspace.Command, argv [][]byte) (reply resp.Value, redirected bool, err error)

@@ -19,7 +19,7 @@ errors:
   "NOPERM": "The rules of the user forbid this command or this key, or the console is read-only."
   "NOPROTO": "HELLO: the protocol is neither 2 nor 3."
   "NOSCRIPT": "EVALSHA: the shard does not [keep the script](scripts.md#kept-scripts). Send it with EVAL or SCRIPT LOAD."
-  "NOSPACE": "Not done: the disks of the shard are nearly full, or fuller than this user may fill them, or room is short and the uploads of the stream have stalled. Commands that delete still work."
+  "NOSPACE": "Not done: the disks of the shard are nearly full, or fuller than this user may fill them, or room is short and the uploads of the stream have stalled. DEL, FLUSHDB, the trims and XACK still work; [pops stop](../how-to/sizing.md#disk) on a fuller disk."
   "NOTBUSY": "There is no script to kill."
   "NOTPENDING": "XACKADD: an entry is not pending for this consumer, so nothing was added or acknowledged."
   "OVERBUDGET": "Not done: a script has spent [its budget](scripts.md#budget), and the whole call was undone."
