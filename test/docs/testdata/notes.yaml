@@ -238,6 +238,8 @@ log:
     "The node cannot notice that its disk fills. `error` says why."
   "the cluster takes no writes, and the import waits for it":
     "From `millrace import --follow`: Millrace has been away for another minute. The spool grows meanwhile. Look at `millrace status`."
+  "the database has got other keys in the cluster, so the import leaves it out":
+    "From `millrace import --follow --all-databases`: another application has begun to use the database `into`. Move the keys of the source's `database` to another one before the cut-over."
   "the import leaves something out":
     "From `millrace import`: `kind` names a thing that Millrace cannot take, and `example` its key. Further ones of this kind are only counted."
   "the link to the source is broken, and is tried again":
