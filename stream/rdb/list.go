@@ -71,10 +71,11 @@ func (r *reader) list(kind byte) (out [][]byte) {
 	return out
 }
 
-// skipList passes over a list of a type without decompressing it, and returns the size of its largest string.
+// skipList passes over a list of a type without decompressing it, and returns about the size of its largest element.
 func (r *reader) skipList(kind byte) (largest uint64) {
+	const framing = 17 // at most, of a node with one large element
 	r.eachNode(kind, func(bool) bool {
-		largest = max(largest, r.skipString())
+		largest = max(largest, max(r.skipString(), framing)-framing)
 		return true
 	})
 	return largest

@@ -38,7 +38,10 @@ func TestLists(t *testing.T) {
 	if _, err := Decode(EncodeList(make([][]byte, 1000)), Budget{Left: 1000}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a thousand empty elements within 1000 bytes: %v", err)
 	}
-	if k, err := ReadPayload(nil, EncodeList([][]byte{nil, make([]byte, maxStringBytes+1)})); err != nil || !k.TooLarge {
+	if k, err := ReadPayload(nil, EncodeList([][]byte{make([]byte, maxStringBytes)})); err != nil || k.TooLarge {
+		t.Errorf("the largest element: too large: %t, %v", k.TooLarge, err)
+	}
+	if k, err := ReadPayload(nil, EncodeList([][]byte{nil, make([]byte, maxStringBytes+100)})); err != nil || !k.TooLarge {
 		t.Errorf("an element above the limit: %v", err)
 	}
 }
