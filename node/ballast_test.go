@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -71,6 +72,38 @@ func TestBallastWithoutBlocks(t *testing.T) {
 		s.layBallast(step.bytes)
 		if got := log.String(); !strings.Contains(got, step.want) || step.want == "" && got != "" {
 			t.Errorf("%s: the log has %q, want %q", step.name, got, step.want)
+		}
+	}
+}
+
+// countedFlusher has unflushed bytes, and counts the flushes that are asked for.
+type countedFlusher struct {
+	bytes   uint64
+	flushes int
+}
+
+func (f *countedFlusher) Unflushed() uint64 { return f.bytes }
+
+func (f *countedFlusher) Start() (<-chan struct{}, func() error) {
+	f.flushes++
+	return nil, nil
+}
+
+// The disk has a reserve of 128 MiB, and 12 MiB are not flushed.
+func TestRoomForFlush(t *testing.T) {
+	const mib = 1 << 20
+	fs, f := &sizedFS{FS: vfs.Default, total: 1024 * mib, free: 900 * mib}, &countedFlusher{bytes: 12 * mib}
+	s := &space{fs: fs, dir: t.TempDir(), log: slog.New(slog.DiscardHandler), flusher: f, ballastBytes: mib}
+	s.layBallast(mib)
+	for _, step := range []struct {
+		freeMiB uint64
+		flushes int
+		ballast bool
+	}{{900, 0, true}, {100, 0, true}, {60, 1, true}, {0, 1, true}, {8, 1, false}, {200, 1, false}, {300, 1, true}} {
+		fs.free = step.freeMiB * mib
+		s.check(time.Now())
+		if _, err := os.Stat(filepath.Join(s.dir, ballastFile)); f.flushes != step.flushes || (err == nil) != step.ballast {
+			t.Errorf("with %d MiB free: %d flushes, and the ballast: %v", step.freeMiB, f.flushes, err)
 		}
 	}
 }

@@ -245,6 +245,7 @@ func (n *Node) openStorage() (err error) {
 		}
 		return err
 	}
+	n.space.flusher, n.space.ballastBytes = n.disks.state.Flusher, n.cfg.BallastBytes
 	n.space.layBallast(n.cfg.BallastBytes)
 	if err := checked.handOver(n.disks); err != nil || id.ClusterID == "" {
 		return err

@@ -61,8 +61,12 @@ type space struct {
 	log *slog.Logger
 	dir string
 	// brake is keeper.Keeper.Brake, or nil on a node without a bucket. It is set before the node takes calls.
-	brake  func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
-	ledger room.Ledger
+	brake func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
+	// flusher is that of the state, and ballastBytes is Config.BallastBytes. Both are set before the node takes calls.
+	flusher      flusher
+	ballastBytes int64
+	lent         bool // whether makeRoomForFlush has given the ballast up; it belongs to the goroutine that checks
+	ledger       room.Ledger
 
 	short     atomic.Bool                           // whether room is short; see shortReserves
 	shorts    atomic.Pointer[map[uint32]bool]       // the shards with a replica on another node whose room is short
@@ -97,7 +101,7 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	s.taken.Store(0)
 	reserve := reserveOf(u.TotalBytes)
 	s.wasted.reset()
-	s.ledger.Measure(now, u.AvailBytes, reserve)
+	s.ledger.Measure(now, u.AvailBytes-min(u.AvailBytes, s.makeRoomForFlush(u)), reserve)
 	s.exhausted.Store(u.AvailBytes < room.Exhausted.Below(reserve))
 	shortBelow := shortReserves * reserve
 	if s.short.Load() {
@@ -113,6 +117,36 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	s.short.Store(u.AvailBytes < shortBelow || low)
 	s.low.Store(low)
 	return low != was, nil
+}
+
+// flusher is the part of disk.Flusher that space needs.
+type flusher interface {
+	Unflushed() (bytes uint64)
+	Start() (done <-chan struct{}, wait func() error)
+}
+
+// makeRoomForFlush returns the bytes that the next flush will need. A flush that does not fit takes all the room that is left, so
+// that the next record ends the process, and no deletion can free anything before that flush. So a nearly full disk is flushed
+// early. If it is too late for that, the ballast is given up until there is room again. It stays on a disk without any room,
+// because the program that has filled that disk would take the ballast's room as well.
+func (s *space) makeRoomForFlush(u vfs.DiskUsage) (bytes uint64) {
+	const earlyShare = 8 // of the free space
+	if s.flusher == nil {
+		return 0
+	}
+	bytes, reserve := s.flusher.Unflushed(), reserveOf(u.TotalBytes)
+	switch {
+	case s.lent && u.AvailBytes >= 2*(reserve+ballastSize(s.ballastBytes, u)):
+		s.lent = false
+		s.layBallast(s.ballastBytes)
+	case u.AvailBytes >= reserve || u.AvailBytes <= hollowBelow:
+	case bytes >= u.AvailBytes && !s.lent:
+		s.lent = true
+		s.dropBallast()
+	case bytes > u.AvailBytes/earlyShare && bytes < u.AvailBytes:
+		s.flusher.Start()
+	}
+	return bytes
 }
 
 // disk returns the disk as far as it matters for this node's data: room that it cannot use is taken.
@@ -322,7 +356,7 @@ func (s *space) layBallast(wantBytes int64) {
 	if err != nil || wantBytes == 0 {
 		return
 	}
-	path, size := filepath.Join(s.dir, ballastFile), min(uint64(wantBytes), u.TotalBytes/ballastShare)
+	path, size := filepath.Join(s.dir, ballastFile), ballastSize(wantBytes, u)
 	old, err := os.Stat(path)
 	existed := err == nil
 	if existed && !hollow(old, size) || !existed && !errors.Is(err, os.ErrNotExist) {
@@ -348,11 +382,16 @@ func (s *space) layBallast(wantBytes int64) {
 	}
 }
 
-// dropBallast removes the ballast file, if there is one, for the removal of a replica on a full disk. Pebble frees
-// the replica's room only after a flush, and the flush needs room first. The next start makes the file again.
+// ballastSize returns the size of the ballast on a disk.
+func ballastSize(wantBytes int64, u vfs.DiskUsage) uint64 {
+	return min(uint64(wantBytes), u.TotalBytes/ballastShare)
+}
+
+// dropBallast removes the ballast file, if there is one, for a flush on a full disk. Pebble frees the room of a
+// removed replica or a deleted key only after a flush, and the flush needs room first. The next start makes the file again.
 func (s *space) dropBallast() {
 	if err := s.fs.Remove(filepath.Join(s.dir, ballastFile)); !errors.Is(err, os.ErrNotExist) {
-		s.log.Warn("the disk is too full to remove a replica, so the ballast file is given up", "error", err)
+		s.log.Warn("the disk is too full for a flush, so the ballast file is given up", "error", err)
 	}
 }
 

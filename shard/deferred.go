@@ -20,8 +20,9 @@ type deferrable interface{ AllowDeferredWrites() }
 func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
 	return writeback.New(writeback.Config{
 		DB: cfg.State, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
-		Written: func(work time.Duration) {
+		Written: func(bytes int, work time.Duration) {
 			if cfg.Flusher != nil {
+				cfg.Flusher.Wrote(bytes)
 				cfg.Flusher.Worked(work)
 			}
 		},

@@ -31,6 +31,8 @@ type Flusher struct {
 	timer   *time.Timer   // asks for a flush; nil while none is due
 	fixed   bool          // the timer was set by Within, so that other flushes do not postpone it
 	closed  bool
+
+	unflushed, flushing uint64 // see Unflushed; the part of it that was there when the last flush began
 }
 
 // round is one forced flush.
@@ -69,6 +71,27 @@ func (f *Flusher) Worked(d time.Duration) {
 	}
 }
 
+// Wrote notes that a batch of so many bytes was committed. It does not block.
+func (f *Flusher) Wrote(bytes int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.unflushed += uint64(bytes)
+}
+
+// Unflushed returns about how many bytes the disk will need for the committed writes that are only in memory.
+func (f *Flusher) Unflushed() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.unflushed
+}
+
+// ended notes that a flush has succeeded.
+func (f *Flusher) ended() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.unflushed, f.flushing = f.unflushed-f.flushing, 0
+}
+
 // Within begins a flush after d at the latest, unless an earlier call of it is still waiting for one. It does not block.
 func (f *Flusher) Within(d time.Duration) {
 	f.mu.Lock()
@@ -94,7 +117,7 @@ func (f *Flusher) Close() error {
 func (f *Flusher) began() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.work = 0
+	f.work, f.flushing = 0, f.unflushed
 	if f.timer != nil && !f.fixed {
 		f.timer.Reset(maxFlushPause)
 	}

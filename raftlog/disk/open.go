@@ -124,6 +124,9 @@ func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error
 	opts.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		logFlush(i)
 		db.flushed.add(i)
+		if db.Flusher != nil && i.Err == nil {
+			db.Flusher.ended()
+		}
 	}
 	if opts.DisableWAL {
 		db.Flusher = &Flusher{flush: func() error { return db.DB.Flush() }}

@@ -24,8 +24,8 @@ type Config struct {
 	Delay time.Duration
 	// Urgent reports whether a batch that writes key must reach Pebble with its commit.
 	Urgent func(key []byte) bool
-	// Written is called after each commit to Pebble, with the time that its batches took to compute. It must not block.
-	Written func(work time.Duration)
+	// Written is called after each commit to Pebble, with its bytes and the time that its batches took to compute. It must not block.
+	Written func(bytes int, work time.Duration)
 	// Waiting is called before and after an open batch may wait for a write-back.
 	Waiting func()
 }
@@ -156,10 +156,11 @@ func (c *Cache) writeBack() error {
 
 // commit commits b to Pebble. It does not sync, because the log is synced, and is kept until the state is flushed.
 func (c *Cache) commit(b *pebble.Batch, work time.Duration) error {
+	bytes := b.Len()
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}
-	c.cfg.Written(work)
+	c.cfg.Written(bytes, work)
 	return nil
 }
 

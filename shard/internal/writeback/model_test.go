@@ -49,7 +49,7 @@ func openDB(t fataler, readOnly bool) *pebble.DB {
 
 // newCache returns a cache for which the keys that begin with ! are urgent.
 func newCache(db *pebble.DB, delay time.Duration, written func(time.Duration)) *Cache {
-	return New(Config{DB: db, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: written, Waiting: func() {}})
+	return New(Config{DB: db, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: func(_ int, work time.Duration) { written(work) }, Waiting: func() {}})
 }
 
 func dump(t fataler, db *pebble.DB) string {

@@ -198,8 +198,8 @@ log:
     "The node runs without its reserve for a full disk. Make room."
   "the ballast file has no blocks, so that removing it frees no room":
     "The file system reserves no room for the file, as is common where it compresses or copies on write. Reserve room with its own tools, such as a reservation in ZFS, and set `--ballast 0`."
-  "the disk is too full to remove a replica, so the ballast file is given up":
-    "The removal goes on in that room, and the next start with enough room makes the file again. If `error` is set, the file is still there, and you have to make room."
+  "the disk is too full for a flush, so the ballast file is given up":
+    "The node goes on in that room. It makes the file again once there is enough room, at the latest at a start. If `error` is set, the file is still there, and you have to make room."
   "the ballast file had no blocks, and was made again":
     "A copy of the directory has lost the reserved room. Nothing needs to be done."
   "gossip advertises a loopback address, at which nodes on other machines cannot reach this one":
