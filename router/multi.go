@@ -235,7 +235,7 @@ func (c *conn) discardWhole(q *request, queue []queued) error {
 		return nil
 	}
 	for _, it := range queue {
-		if !crossesDatabases(it.cmd) && refusalOf(it.cmd, it.argv) == nil {
+		if !crossesDatabases(it.cmd) && it.cmd.Name != "flushall" && refusalOf(it.cmd, it.argv) == nil {
 			continue
 		}
 		if reply := c.runLocally(q, it); refusalKind(reply) != ownerror.None {

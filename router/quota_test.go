@@ -49,7 +49,7 @@ func TestOwnRefusalDiscardsExec(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("1")
 	c.want("RPUSH jobs a", ":1")
-	for _, line := range []string{"MOVE jobs 2", "MSET" + strings.Repeat(" k v", 10_001), "XGROUP CREATE s " + strings.Repeat("g", 5000) + " 0"} {
+	for _, line := range []string{"MOVE jobs 2", "FLUSHALL", "MSET" + strings.Repeat(" k v", 10_001), "XGROUP CREATE s " + strings.Repeat("g", 5000) + " 0"} {
 		for _, watch := range []string{"UNWATCH", "WATCH jobs"} {
 			c.want(watch, "+OK")
 			if got := show(c.transact("LPOP jobs", line)); !strings.HasPrefix(got, "-"+textExecRefused) {
@@ -59,7 +59,7 @@ func TestOwnRefusalDiscardsExec(t *testing.T) {
 		}
 	}
 	c.wantAll("SORT jobs => ~unknown command", "FROB => ~unknown command", "GET jobs => ~WRONGTYPE")
-	if missing, limit := g.r.stats.refusals[ownerror.Missing].total.Load(), g.r.stats.refusals[ownerror.Limit].total.Load(); missing != 3 || limit != 4 {
+	if missing, limit := g.r.stats.refusals[ownerror.Missing].total.Load(), g.r.stats.refusals[ownerror.Limit].total.Load(); missing != 5 || limit != 4 {
 		t.Errorf("%d missing commands and %d limits are counted", missing, limit)
 	}
 }

@@ -23,7 +23,7 @@ type call struct {
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
 	several    bool          // whether the call has more than one command
 	removed    bool          // whether a command has removed something; see keyspace/take.go
-	claimed    int           // bytes of the elements that commands have claimed
+	claimed    int           // about the bytes of the elements that commands have named and removed; zero: none
 	aborted    *resp.Value   // the refusal that abort has got, or nil
 	reply      [1]resp.Value // of a call with one command
 }
@@ -167,11 +167,8 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 	if tx.Changed && s.changes != nil {
 		s.changes.Add(1)
 	}
-	if tx.Changed && (keyspace.Removes(&c.Command) || keyspace.DeliversOnce(&c.Command, in.Args)) {
-		tx.removed = true
-		if keyspace.Claims(&c.Command) {
-			tx.claimed += 1 + len(in.Args[len(in.Args)-1])
-		}
+	if tx.Changed {
+		tx.noteRemoval(&c.Command, in.Args)
 	}
 	if in.Enveloped {
 		v = streams.NameRoots(in, v)
@@ -180,6 +177,16 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 		v = script.AsClientError(v)
 	}
 	return v, true, nil
+}
+
+// noteRemoval notes for reportTake what a command has removed, if anything.
+func (tx *call) noteRemoval(c *command.Command, argv [][]byte) {
+	removes := keyspace.Removes(c)
+	tx.removed = tx.removed || removes || keyspace.DeliversOnce(c, argv)
+	ofElements := removes && c.Group != "generic" && c.Group != "string" || c.Name == "xdel" || c.Name == "xdelex"
+	if removes && (keyspace.Claims(c) || keyspace.Pops(c)) || ofElements && tx.DB != 0 {
+		tx.removed, tx.claimed = true, tx.claimed+1+len(argv[len(argv)-1])
+	}
 }
 
 // reportTake tells the observer if the call, which has these replies, may have taken a job.

@@ -64,6 +64,12 @@ func TestMissingCommandInScript(t *testing.T) {
 	if v := c.Apply(linesInOne("LPOP jobs")[0], c.Words(`redis.pcall('sort', 'k')`, "0")); !strings.HasPrefix(string(v[0].Str), "UNDONE") {
 		t.Errorf("an EXEC with such a script: %v", v)
 	}
+	for _, rest := range []string{
+		`redis.call('randomkey')`, `cjson.decode(string.rep('[', 300) .. string.rep(']', 300))`, `cjson.new()`, `redis.acl_check_cmd('get', 'k')`,
+		`local function f() return 1 + f() end; f()`, `local t = {}; for i = 1, 300 do t = {t} end; cjson.encode(t)`,
+	} {
+		c.Want(pop+rest, "0", "-UNDONE")
+	}
 	c.Want(length, "0", ":3")
 
 	// A script may probe for a command before it writes, and the errors that Redis has keep the writes before them.
@@ -106,6 +112,16 @@ func TestTakesAreReported(t *testing.T) {
 	}
 	c, seen := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}, new(takes)
 	c.State.ObserveTakes(seen)
+	c.Apply(linesInOne("RPUSH q a b c", "HSET h f v", "XADD s 1 f v")...)
+	for i, line := range []string{"LTRIM q 1 -1", "HDEL h f", "XDEL s 1"} { // each may follow the read of a job
+		if c.Apply(linesInOne(line)...); seen.n != i+1 {
+			t.Errorf("%s is no take in a numbered database", line)
+		}
+	}
+	if c.Eval(`return #redis.call('lpop', 'q')`, "0"); seen.n != 4 {
+		t.Error("a script that pops and answers a number is no take")
+	}
+	seen.n = 0
 	if c.Eval(`return redis.call('rpush', 'l', 'a')`, "0"); *seen != (takes{0, true}) {
 		t.Errorf("a script that pushes: %+v", seen)
 	}

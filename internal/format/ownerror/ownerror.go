@@ -59,7 +59,21 @@ var limits = []string{
 // missing has the beginnings of refusals of the kind Missing, like limits. See commands.go for the others.
 var missing = []string{
 	"copying to another database is not supported", "a field of the hash has a time to live", "MOVE is not", "SWAPDB is not", "MIGRATE is not",
-	"FLUSHDB is not allowed", "FLUSHALL is not allowed",
+	"FLUSHDB is not allowed", "FLUSHALL is not allowed", "FLUSHALL goes to all shards", "SELECT cannot change the database",
+}
+
+// namingCommand has the beginnings of the refusals that quote the name of a command.
+var namingCommand = []string{"unknown command '", "unknown Redis command called from script: '", "this Redis command is not allowed from script: '"}
+
+// inLua has the messages of the interpreter for its limits of nesting, and for the functions that it lacks.
+var inLua = []string{
+	"stack overflow", "excessive nesting (", "too many nested data structures (", "pattern too complex",
+	"attempt to call field 'new' (a nil", "attempt to call field 'acl_check_cmd' (a nil",
+}
+
+// InLua reports whether the error with which a script has ended is one of the interpreter that Redis would not give.
+func InLua(text []byte) bool {
+	return bytes.Contains(text, []byte("user_script:")) && slices.ContainsFunc(inLua, func(part string) bool { return bytes.Contains(text, []byte(part)) })
 }
 
 // Of returns the kind of the text of an error reply.
@@ -90,11 +104,10 @@ func ofSentence(text []byte) Kind {
 		return len(text) >= len(start) && strings.EqualFold(string(text[:len(start)]), start)
 	}
 	switch {
-	case slices.ContainsFunc(limits, begins):
+	case slices.ContainsFunc(limits, begins), InLua(text):
 		return Limit
 	case slices.ContainsFunc(missing, begins), begins("'") && bytes.Contains(text, []byte("' needs feature level")),
-		(begins("unknown command '") || begins("unknown Redis command called from script: '")) && IsForeign(quotedName(text)),
-		begins("this Redis command is not allowed from script: '") && slices.Contains(notInScripts, quotedName(text)):
+		slices.ContainsFunc(namingCommand, begins) && (IsForeign(quotedName(text)) || slices.Contains(notInScripts, quotedName(text))):
 		return Missing
 	}
 	return None

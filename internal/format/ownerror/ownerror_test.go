@@ -36,7 +36,7 @@ func TestOf(t *testing.T) {
 
 // The lists decide what replicas undo. While level 5 is open, this sum may follow them. After its release, Of needs the level of the record.
 func TestListsArePinned(t *testing.T) {
-	if sum := crc32.ChecksumIEEE(fmt.Append(nil, words, limits, missing, foreign, notInScripts)); sum != 0xf011ba33 {
+	if sum := crc32.ChecksumIEEE(fmt.Append(nil, words, limits, missing, foreign, notInScripts, namingCommand, inLua)); sum != 0xaf8fd336 {
 		t.Errorf("the lists have changed: their sum is %#x", sum)
 	}
 }

@@ -14,6 +14,7 @@ import (
 //
 //   - The call removes something, and answers a string. Examples are LPOP, and a script that returns the member it has removed.
 //   - The call claims an element that the client has read before. Of several clients, the one whose ZREM answers 1 has the job.
+//     In a numbered database, where job frameworks are, every removal of an element may be such a claim.
 //
 // An entry that XREADGROUP delivers stays in its stream, so it is taken only with NOACK.
 

@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -34,12 +35,14 @@ func lookupCommand(tx *keyspace.Tx, argv [][]byte) (*keyspace.Command, *resp.Val
 	return c, nil
 }
 
-// naming returns a refusal with the name of the command at its end. A script of a library has hundreds of lines.
+// naming returns a refusal with the name of the command at its end, because the script of a library has hundreds of lines.
+// A command that Redis forbids in scripts too gets Redis's text.
 func naming(tx *keyspace.Tx, e *resp.Value, argv [][]byte) *resp.Value {
-	if tx.Level < level.NamedInScripts {
+	named := resp.Err(string(e.Str) + ": '" + command.Printable(argv[0], 64) + "'")
+	if tx.Level < level.NamedInScripts || e == &errNotAllowed && ownerror.Of(named.Str) == ownerror.None {
 		return e
 	}
-	return new(resp.Err(string(e.Str) + ": '" + command.Printable(argv[0], 64) + "'"))
+	return &named
 }
 
 // notInScripts are commands of the router. They are about a connection, a node or all shards, which a replica does not know.

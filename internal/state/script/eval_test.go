@@ -470,6 +470,7 @@ func TestEvalWithoutTakes(t *testing.T) {
 	c.Want(due+`return job`, "0", "$-1")
 	c.Want("#!lua flags=allow-oom\n"+pcallArgs, "0 ZADD due 1 a", "1")
 	wantUndone(c, due+`return job`, "0", "NOSPACE")
+	wantUndone(c, `return #redis.call('zpopmin', 'due')`, "0", "NOSPACE")
 	wantUndone(c, due+`redis.call('incr', 'taken'); return job`, "0", "NOSPACE")
 	c.Want(due+`redis.call('zadd', 'running', 1, job); return job`, "0", `"a"`)
 }

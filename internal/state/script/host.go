@@ -30,6 +30,7 @@ type host struct {
 	changed bool      // whether a command has changed a key
 	added   bool      // whether one that needs room has
 	kept    bool      // whether one has added to a type that can be a queue, which a counter is not
+	popped  bool      // whether one has answered what it has removed
 	removed bool      // whether one has removed something; see keyspace/take.go
 	// mustRemove says that its first write has needed room that is lacking, so that it is kept only if it removes something.
 	mustRemove bool
@@ -89,7 +90,11 @@ func (h *host) run(script *lua.Script, in lua.Input) (resp.Value, error) {
 	}
 	v, err := script.Run(in)
 	h.tx.Hold(-h.held)
-	if takes := h.removed && !h.kept && h.context.NoTakes && keyspace.HasString(v); err == nil && (takes || h.mustRemove && !h.removed) {
+	if err == nil && v.IsErr() && h.tx.Level >= level.RefusalsUndo && ownerror.InLua(v.Str) && !h.mayProbe() {
+		return resp.Value{}, h.undo(v)
+	}
+	takes := !h.kept && (h.popped || h.removed && keyspace.HasString(v))
+	if err == nil && (takes && h.context.NoTakes || h.mustRemove && !h.removed) {
 		return resp.Value{}, errNoRoom
 	}
 	return v, err
@@ -112,16 +117,23 @@ func (h *host) Call(argv [][]byte) (resp.Value, error) {
 		return v, err
 	}
 	kind := ownerror.Of(v.Str)
-	probes := kind != ownerror.Limit && !h.changed && !h.tx.Machine.(Machine).InExec() // a script may try a command with pcall
-	if kind == ownerror.None || probes {
+	if kind == ownerror.None || kind != ownerror.Limit && h.mayProbe() {
 		return v, nil
 	}
+	return resp.Value{}, h.undo(v)
+}
+
+// mayProbe reports whether the call has nothing to undo yet, so that the script may try a command with pcall.
+func (h *host) mayProbe() bool { return !h.changed && !h.tx.Machine.(Machine).InExec() }
+
+// undo returns the error that ends the script, and has its call undone and refused with v.
+func (h *host) undo(v resp.Value) error {
 	// The word ERR is replaced, because phpredis answers false for it, which Laravel takes for an empty queue.
 	if cause, ok := bytes.CutPrefix(v.Str, []byte("ERR ")); ok {
 		v = resp.Err(ownerror.ScriptUndone + string(cause))
 	}
-	stateOf(h.tx).abort = new(v)
-	return resp.Value{}, errRefused
+	stateOf(h.tx).abort = &v
+	return errRefused
 }
 
 // call runs a command of the script.
@@ -164,7 +176,7 @@ func (h *host) call(argv [][]byte) (resp.Value, error) {
 	}
 	if tx.Changed {
 		h.changed, h.added = true, h.added || c.NeedsRoom()
-		h.kept = h.kept || c.NeedsRoom() && c.Group != "string"
+		h.kept, h.popped = h.kept || c.NeedsRoom() && c.Group != "string", h.popped || keyspace.Pops(&c.Command)
 		h.removed = h.removed || keyspace.Removes(&c.Command) || keyspace.DeliversOnce(&c.Command, argv)
 	}
 	if redirected {

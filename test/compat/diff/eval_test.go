@@ -80,7 +80,8 @@ DEL|k`, "\n")
 		theirs.do("HELLO", proto)
 		for _, line := range lines {
 			words := strings.Split(line, "|")
-			if a, b := ours.do(words...).String(), theirs.do(words...).String(); a != b {
+			a := strings.Replace(ours.do(words...).String(), ": 'nosuch'", "", 1) // only Millrace names an unknown command
+			if b := theirs.do(words...).String(); a != b {
 				t.Errorf("RESP%s: %s\n  Millrace  %s\n  Redis     %s", proto, line, a, b)
 			}
 		}
