@@ -161,7 +161,7 @@ func TestPublishInScript(t *testing.T) {
 	}
 	eval("return redis.call('publish', 'news', 'first')", ":0")
 	eval("redis.call('publish', 'news', 'undone') string.rep('x', 2^30)", "-OVERBUDGET")
-	eval("local m = string.rep('x', 2^20) for i = 1, 41 do redis.call('publish', 'other', m) end", "-ERR A script may publish at most")
+	eval("local m = string.rep('x', 2^20) for i = 1, 41 do redis.call('publish', 'other', m) end", "-UNDONE The script was undone, because a command was refused: A script may publish at most")
 	eval("redis.call('publish', 'news', 'kept') error('other errors keep the writes')", "-ERR")
 	c.want("ACL SETUSER ann on nopass ~* +@all", "+OK")
 	c.want("AUTH ann x", "+OK")
