@@ -52,7 +52,6 @@ type applier struct {
 	digests  *digester
 	samples  *sampler
 	observer applyObserver
-	tiered   Tiered // nil: the machine has no cold entries
 
 	now     format.Position // the state's position; owned by the goroutine that applies
 	running uint64          // the index of the record that runs; likewise
@@ -105,9 +104,7 @@ func (ans *answer) noteMiss(i int, m *cold.Miss) {
 }
 
 func newApplier(sh *shared, d *digester, o applyObserver) *applier {
-	a := &applier{shared: sh, digests: d, samples: d.samples, observer: o}
-	a.tiered, _ = sh.cfg.Machine.(Tiered)
-	return a
+	return &applier{shared: sh, digests: d, samples: d.samples, observer: o}
 }
 
 // load reads the position from the state. Caches of an earlier state go.
@@ -203,8 +200,8 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if a.over.Load() != nil {
 		a.observer.ended()
 	}
-	if a.tiered != nil { // before the answers, so that a wish still finds a load that this batch has ended
-		a.observer.wished(a.tiered.Wishes())
+	if a.can.Tiered != nil { // before the answers, so that a wish still finds a load that this batch has ended
+		a.observer.wished(a.can.Tiered.Wishes())
 	}
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
@@ -345,7 +342,7 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	if mutant.ClockInApply {
 		at.ClockMS = a.cfg.Clock()
 	}
-	if m, ok := a.cfg.Machine.(Leveled); ok {
+	if m := a.can.Leveled; m != nil {
 		m.SetLevel(r.Level)
 	}
 	if a.meter.itemized != nil {
@@ -354,29 +351,29 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	if ours != nil && len(ours.calls) != len(r.Calls) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.Calls), len(ours.calls))
 	}
-	m, coalesces := a.cfg.Machine.(Coalescer)
-	if coalesces {
+	m := a.can.Coalescer
+	if m != nil {
 		m.BeginRecord()
 	}
 	ran, err := a.runCalls(kv, *at, &r, ours)
-	if coalesces && err == nil {
+	if m != nil && err == nil {
 		err = m.EndRecord(kv)
 	}
-	a.messages.stage(a.cfg.Machine, l.Index)
+	a.messages.stage(a.can.Publisher, l.Index)
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
 }
 
 // noteTimes tells the machine what the header of r says about time. beforeMS is the shard's time before r.
 func (a *applier) noteTimes(b kv.Batch, r *Record, beforeMS int64) error {
-	if m, ok := a.cfg.Machine.(steadyClocked); ok {
+	if m := a.can.SteadyClocked; m != nil {
 		if ms := jumpOf(r, beforeMS); ms > 0 {
 			if err := m.ClockJumped(b, ms); err != nil {
 				return err
 			}
 		}
 	}
-	if m, ok := a.cfg.Machine.(cutTimed); ok && r.CutMS != 0 {
+	if m := a.can.CutTimed; m != nil && r.CutMS != 0 {
 		return m.RaiseCutTime(b, r.CutMS)
 	}
 	return nil
@@ -396,7 +393,7 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 	}
 	for cost := 0; ran < len(r.Calls) && cost <= maxRecordCost && (a.over.Load() == nil || mutant.BeyondTheEnd); ran++ {
 		c := &r.Calls[ran]
-		if mutant.AckOnLeaderOnly && ours == nil && isAck(a.cfg.Machine, c.Commands[0]) {
+		if mutant.AckOnLeaderOnly && ours == nil && a.can.Mutable != nil && a.can.Mutable.IsAck(c.Commands[0]) {
 			continue
 		}
 		v, spent, err := a.runCall(kv, at, c, ours == nil)
@@ -404,14 +401,14 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			return ran, fmt.Errorf("call %d: %w", ran, err)
 		}
 		cost += spent
-		if c.Proto != 0 && (a.tiered == nil || a.tiered.Missed() == nil) {
+		if c.Proto != 0 && (a.can.Tiered == nil || a.can.Tiered.Missed() == nil) {
 			a.replies.add(c.RequestID(r.Term), resp.Encode(v, int(c.Proto)))
 		}
 		if ours == nil {
 			continue
 		}
-		if !c.Ends && a.tiered != nil {
-			ans.noteMiss(ran, a.tiered.Missed())
+		if !c.Ends && a.can.Tiered != nil {
+			ans.noteMiss(ran, a.can.Tiered.Missed())
 		}
 		q := &ours.calls[ran]
 		took := laps.next()
@@ -449,10 +446,10 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 		v, err = a.endLog(kv, at, c.Commands[0])
 		return v, 0, err
 	}
-	if m, ok := a.cfg.Machine.(interface{ IgnoreBudget(yes bool) }); ok && mutant.BudgetOnLeaderOnly {
+	if m := a.can.Mutable; m != nil && mutant.BudgetOnLeaderOnly {
 		m.IgnoreBudget(follows)
 	}
-	if m, ok := a.cfg.Machine.(memoryBounded); ok {
+	if m := a.can.MemoryBounded; m != nil {
 		m.SetMemoryHalvings(c.Halvings)
 	}
 	replies, refusal, err := a.cfg.Machine.Apply(kv, at.ClockMS, c.Commands)
@@ -462,20 +459,13 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 	if refusal == nil && len(replies) != len(c.Commands) {
 		return v, 0, fmt.Errorf("%d replies for %d commands", len(replies), len(c.Commands))
 	}
-	if m, ok := a.cfg.Machine.(Metered); ok {
+	if m := a.can.Metered; m != nil {
 		cost = m.Spent()
 	}
 	if !follows || c.Proto != 0 {
 		v = replyOf(c.Multi, replies, refusal)
 	}
 	return v, cost, nil
-}
-
-// isAck asks the machine whether a command acknowledges entries. Only the mutant
-// AckOnLeaderOnly needs to know: the shard itself treats all commands alike.
-func isAck(m Machine, argv [][]byte) bool {
-	a, ok := m.(interface{ IsAck(argv [][]byte) bool })
-	return ok && a.IsAck(argv)
 }
 
 // giveAnswers answers the calls of the committed batch, except those that the end of

@@ -77,7 +77,7 @@ func (s *Shard) BackupView() (*BackupView, error) {
 		at, err = format.DecodePosition(it.Value())
 	}
 	var cutMS int64
-	if m, ok := s.cfg.Machine.(cutTimed); ok && err == nil {
+	if m := s.can.CutTimed; m != nil && err == nil {
 		cutMS, err = m.CutTime(pebblekv.Reader{R: s.cfg.State}) // it only rises, so a newer value than the view's is safe
 	}
 	if err != nil {

@@ -20,15 +20,6 @@ type ColdStore interface {
 	Prefetch(refs []cold.Ref)
 }
 
-// Tiered is implemented by a Machine whose writes may need cold entries. The goroutine that applies calls its methods.
-// A read of such a machine returns a *cold.Miss if it needs a block that its view, a cold.Source, does not have.
-type Tiered interface {
-	// Missed returns the blocks for lack of which the last call of Apply was refused, or nil.
-	Missed() *cold.Miss
-	// Wishes returns and forgets the blocks that commands will need soon.
-	Wishes() []cold.Ref
-}
-
 const (
 	// coldGrace is how long beyond its BLOCK time a call waits for blocks. The router gives up after a second.
 	coldGrace = 750 * time.Millisecond

@@ -48,64 +48,6 @@ type Machine interface {
 	Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error)
 }
 
-// Leveled is implemented by a Machine whose commands depend on the feature level.
-type Leveled interface {
-	// SetLevel is called before the calls of each record, with the record's level. A new leader that has yet to
-	// hear of an upgrade writes the level before, so the level can fall from one record to the next.
-	SetLevel(level uint8)
-}
-
-// A Machine may bound the memory of a call. If it implements smallLeader, it says how much less than usual this node can afford.
-// The leader writes that into each call, and every replica hands it to its memoryBounded machine.
-type (
-	smallLeader   interface{ OwnMemoryHalvings() uint8 }
-	memoryBounded interface{ SetMemoryHalvings(n uint8) }
-)
-
-// steadyClocked is implemented by a Machine that measures periods which must not end early when the shard's clock jumps ahead.
-type steadyClocked interface {
-	// ClockJumped is called before the calls of a record if so much of the time since the record before may not have passed.
-	ClockJumped(b kv.Batch, ms int64) error
-}
-
-// Causal is implemented by a Machine with commands that follow from records of other shards.
-type Causal interface {
-	// Cause returns the time of the record that a command follows from, or zero. The leader tries not to stamp the
-	// command earlier. It may run beside the applier.
-	Cause(argv [][]byte) (ms int64)
-}
-
-// cutTimed is implemented by a Causal machine that runs a command whose cause is too far ahead to follow. The record then says
-// that backups of moments before that cause must end before it.
-type cutTimed interface {
-	// RaiseCutTime is called with that time, before the calls of such a record.
-	RaiseCutTime(b kv.Batch, ms int64) error
-	// CutTime returns the highest such time, or zero. It may run beside the applier.
-	CutTime(v kv.Reader) (ms int64, err error)
-}
-
-// Coalescer is implemented by a Machine that stores the effects of a record's calls together. Unlike a batch, a record is
-// the same on all replicas.
-type Coalescer interface {
-	// BeginRecord is called before the calls of each record.
-	BeginRecord()
-	// EndRecord is called after them, and writes into b what they share.
-	EndRecord(b kv.Batch) error
-}
-
-// Blocker is implemented by a Machine that has blocking commands.
-type Blocker interface {
-	// Block reads the words of a blocking command once, for a call that may wait.
-	Block(argv [][]byte) Blocked
-	// Adds returns the key to which a command adds an entry, or nil for other commands. It may run
-	// beside the applier.
-	Adds(argv [][]byte) []byte
-	// Stock returns how many entries of key wait for the calls of a group, or more, but never
-	// fewer. It is zero only if none of the calls would answer anything. The goroutine that applies
-	// calls it between two batches.
-	Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, error)
-}
-
 // Blocked is the command of one blocked call. Its methods change nothing; they may run
 // beside each other and beside the applier.
 type Blocked interface {
@@ -131,43 +73,6 @@ type Popper interface {
 	Pops() bool
 	// Ignores reports whether a pop that has waited takes a reply for null, and goes on waiting.
 	Ignores(reply resp.Value) bool
-}
-
-// Metered is implemented by a Machine that counts the work of a call, so that a record
-// cannot hold the shard for long.
-type Metered interface {
-	// Spent returns the units of work that the last call of Apply has taken. All replicas
-	// must count alike.
-	Spent() int
-}
-
-// Timed is implemented by a Machine whose state changes by the passing of time alone. No
-// replica acts on its own clock: such changes go through the log.
-type Timed interface {
-	// Due returns the command that the leader is to propose at nowMS. If there is none it
-	// returns nil, and the time at which to ask again if no record is applied before;
-	// zero means never.
-	//
-	// The command, applied at nowMS or later, must make progress, because the next one
-	// follows it until nothing is due any more. Its reply is an integer: how much it did.
-	// Applied when nothing is due, it must change nothing.
-	Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error)
-	// Next returns a time before which no command is due, or zero if none will be. The goroutine that applies calls it
-	// after each batch of records. It may return zero as long as no record was applied.
-	Next() int64
-}
-
-// Leaser is implemented by a Timed machine with leases, which end unless other nodes confirm them in time.
-type Leaser interface {
-	// Overdue is Due for leases. A new leader does not call it for Timing.LeaseGrace, because the confirmations
-	// may have waited for the election.
-	Overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error)
-}
-
-// Shortener is implemented by a Timed machine that can do less work in a command, so that writes wait less for it.
-type Shortener interface {
-	// Shorten returns a command of Due that does a small part of its work, or the command itself.
-	Shorten(argv [][]byte) [][]byte
 }
 
 // LogStore is one shard's part of package raftlog. *raftlog.Store implements it.

@@ -13,10 +13,6 @@ import (
 // deferFor is the time after which the writes of an applied record go to Pebble.
 const deferFor = 500 * time.Millisecond
 
-// deferrable is implemented by a Machine that reads the state only through the batches and views that the shard hands it.
-// The shard may keep the writes of such a machine in memory for a while; see package writeback.
-type deferrable interface{ AllowDeferredWrites() }
-
 func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
 	return writeback.New(writeback.Config{
 		DB: cfg.State, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
@@ -32,12 +28,11 @@ func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
 // defers reports whether the writes of these records are worth keeping in memory. Those of the first batch are not,
 // because its applied index tells other shards who owns the slots.
 func (a *applier) defers(logs []*raft.Log) bool {
-	_, allowed := a.cfg.Machine.(deferrable)
 	bytes := 0
 	for _, l := range logs {
 		bytes += len(l.Data)
 	}
-	return allowed && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/4
+	return a.can.Deferrable != nil && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/4
 }
 
 // newIter returns an iterator over the state with all records that were applied.

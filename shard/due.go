@@ -64,8 +64,8 @@ func (s *Shard) DueBehind() time.Duration {
 
 // noteNext asks the machine when something will be due. The applier calls it after each batch of records.
 func (d *due) noteNext() {
-	if d.views.timed != nil {
-		d.nextMS.Store(d.views.timed.Next())
+	if d.views.can.Timed != nil {
+		d.nextMS.Store(d.views.can.Timed.Next())
 		d.hurry()
 	}
 }
@@ -99,7 +99,7 @@ func (d *due) ring(term uint64) {
 
 // tick asks the machine if there is a reason to. This replica leads in term.
 func (d *due) tick(term uint64) {
-	if d.views.timed == nil || d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
+	if d.views.can.Timed == nil || d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
 		return
 	}
 	if term != d.term {
@@ -137,7 +137,7 @@ func (d *due) ask(term uint64) {
 		}
 		return
 	}
-	if s, ok := d.cfg.Machine.(Shortener); ok && d.backlog.gentle() {
+	if s := d.can.Shortener; s != nil && d.backlog.gentle() {
 		argv = s.Shorten(argv)
 	}
 	c := &call.Call{

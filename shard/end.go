@@ -49,14 +49,6 @@ import (
 // endKey holds the End in the database of the Raft log.
 var endKey = []byte("End")
 
-// Splitter is implemented by a Machine whose shard can be split.
-type Splitter interface {
-	// MaySplit reports whether the shard can be split before slot at.
-	MaySplit(at uint16) bool
-	// Split writes into b the records with which two heirs go on. The shard's machine is not used any more.
-	Split(b kv.Batch, at uint16) error
-}
-
 // Ended returns the end of the shard's log, or nil while it goes on. The end is on disk.
 func (s *Shard) Ended() *End {
 	if e := s.over.Load(); e != nil && e.Index <= s.gate.index.Load() {
@@ -123,8 +115,8 @@ func (a *applier) endLog(b kv.Batch, at format.Position, argv [][]byte) (resp.Va
 		return resp.Value{}, fmt.Errorf("%w: %w", ErrRecord, err)
 	}
 	e := &End{Index: at.Index, Term: at.Term, At: uint16(slot), Heir: uint32(heir)}
-	m, ok := a.cfg.Machine.(Splitter)
-	if !ok || !m.MaySplit(e.At) || e.Heir <= a.cfg.ID {
+	m := a.can.Splitter
+	if m == nil || !m.MaySplit(e.At) || e.Heir <= a.cfg.ID {
 		return resp.Err(fmt.Sprintf("ERR the shard cannot be split at slot %d into %d and %d", slot, heir, heir+1)), nil
 	}
 	if err := a.cfg.Machine.Flush(b); err != nil {

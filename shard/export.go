@@ -121,7 +121,7 @@ func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
 			}
 			found = true
 		}
-		if mutant.SnapshotWithoutPending && isPending(sh.cfg.Machine, it.Key()) {
+		if mutant.SnapshotWithoutPending && sh.can.Mutable != nil && sh.can.Mutable.IsPending(it.Key()) {
 			continue
 		}
 		if err := e.writeKey(sh.cfg, it.Key(), v); err != nil {
@@ -212,11 +212,4 @@ func (h *hashedFile) Write(p []byte) (int, error) {
 	h.hash.Write(p) // first, because a file may spoil the bytes that it is given
 	h.size += uint64(len(p))
 	return h.File.Write(p)
-}
-
-// isPending asks the machine whether key is that of a pending entry. Only the mutant
-// SnapshotWithoutPending needs to know. The shard itself treats all keys alike.
-func isPending(m Machine, key []byte) bool {
-	p, ok := m.(interface{ IsPending(key []byte) bool })
-	return ok && p.IsPending(key)
 }

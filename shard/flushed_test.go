@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/call"
+	"millrace/internal/format/ability"
 	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -179,7 +180,7 @@ func TestCrashSplit(t *testing.T) {
 // splitWhole checks a replica whose shard may have been split: the counter n is at least must.
 func (cl *clone) splitWhole(must int64) error {
 	m := streamMachine{state.New(0, kv.Slots-1)}
-	cl.applier.cfg.Machine = m
+	cl.applier.cfg.Machine, cl.applier.can = m, ability.Of[Blocked](m)
 	if err := errors.Join(cl.snapshots.recover(cl.store), cl.replay()); err != nil {
 		return err
 	}

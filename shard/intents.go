@@ -8,14 +8,6 @@ import (
 	"millrace/kv/pebblekv"
 )
 
-// Coordinator is implemented by a Machine that stores work for other shards. Its methods may run beside the applier.
-type Coordinator interface {
-	// OpenIntents returns the number of intents that have not ended, and the time of the oldest.
-	OpenIntents(v kv.Reader) (open int, oldestMS int64, err error)
-	// HasReceipts reports whether the shard remembers work that it has done for others.
-	HasReceipts(v kv.Reader) (bool, error)
-}
-
 // isOfIntents reports whether key holds intents or receipts. Writes of such keys are not deferred, so that the functions below
 // can read Pebble as it is. A write-back may wait for the disk, and the status must not.
 func isOfIntents(key []byte) bool {
@@ -31,8 +23,8 @@ func (s *Shard) OpenIntents() (open int, oldest time.Duration) { return s.openIn
 
 // A failed read counts as no intent here. The next command that needs the key reports it.
 func (sh *shared) openIntents() (open int, oldest time.Duration) {
-	m, ok := sh.cfg.Machine.(Coordinator)
-	if !ok || sh.over.Load() != nil { // after a split, the keys belong to other shards
+	m := sh.can.Coordinator
+	if m == nil || sh.over.Load() != nil { // after a split, the keys belong to other shards
 		return 0, 0
 	}
 	open, atMS, err := m.OpenIntents(pebblekv.Reader{R: sh.cfg.State})
@@ -44,8 +36,8 @@ func (sh *shared) openIntents() (open int, oldest time.Duration) {
 
 // HasReceipts reports whether this replica has receipts of intents.
 func (s *Shard) HasReceipts() bool {
-	m, ok := s.cfg.Machine.(Coordinator)
-	if !ok {
+	m := s.can.Coordinator
+	if m == nil {
 		return false
 	}
 	has, err := m.HasReceipts(pebblekv.Reader{R: s.cfg.State})

@@ -15,13 +15,6 @@ import (
 	"millrace/resp"
 )
 
-// Sizer is implemented by a Machine that can bound the memory of what a read answers.
-type Sizer interface {
-	// ReadWithin is Read with replies of at most so many bytes of memory. taken is what they
-	// take, or math.MaxInt if they would take more; then they are of no use.
-	ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) (replies []resp.Value, refusal *resp.Value, taken int, err error)
-}
-
 const (
 	// waitedReply is the memory after which the reply to a read that may block ends. Its caller
 	// goes on after the last entry.

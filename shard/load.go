@@ -5,22 +5,9 @@ import (
 	"sync/atomic"
 
 	"millrace/call"
+	"millrace/internal/format/ability"
 	"millrace/kv"
 )
-
-// Keyed is implemented by a Machine whose commands have keys, so that the busiest slots of a shard are known.
-type Keyed interface {
-	// Key returns the first key of a command, or nil. It may run beside the applier.
-	Key(argv [][]byte) []byte
-}
-
-// itemizer is implemented by a Machine that tells operators which scripts and keys make its load.
-type itemizer interface {
-	// SetProposed says whether this replica has proposed the record that is applied next.
-	SetProposed(yes bool)
-	// Sampled takes the commands of a call that stands for so many calls. It may run beside the applier.
-	Sampled(cmds [][][]byte, calls int)
-}
 
 const (
 	// loadTick is the time between two samples of the counters, and loadSamples the number of ticks that a load
@@ -39,8 +26,8 @@ const (
 // meter measures the load of a shard on its leader. Its counters cost a few nanoseconds a call and no memory.
 type meter struct {
 	first    uint16
-	keyed    Keyed    // nil: nothing is known about slots
-	itemized itemizer // nil: the machine is none
+	keyed    Keyed            // nil: nothing is known about slots
+	itemized ability.Itemizer // nil: the machine is none
 
 	busyNS, calls, bytes atomic.Uint64
 	slots                []atomic.Uint32 // one of slotEvery calls, by slot
@@ -59,10 +46,9 @@ type loadSample struct {
 	busyNS, calls, bytes uint64
 }
 
-func newMeter(cfg *Config) *meter {
-	m := &meter{first: cfg.FirstSlot}
-	m.itemized, _ = cfg.Machine.(itemizer)
-	if m.keyed, _ = cfg.Machine.(Keyed); m.keyed != nil {
+func newMeter(cfg *Config, can *abilities) *meter {
+	m := &meter{first: cfg.FirstSlot, keyed: can.Keyed, itemized: can.Itemizer}
+	if m.keyed != nil {
 		m.slots = make([]atomic.Uint32, int(cfg.LastSlot)-int(cfg.FirstSlot)+1)
 	}
 	return m

@@ -11,12 +11,6 @@ import (
 	"millrace/internal/format/feed"
 )
 
-// Publisher is implemented by a Machine whose commands publish messages.
-type Publisher interface {
-	// Published is called after the calls of each record. It returns their messages, which the caller keeps.
-	Published() []byte
-}
-
 const (
 	// ringBytes bounds the messages that a replica keeps, and ringAge their age. A node that needs older ones closes its subscribers.
 	ringBytes = 8 << 20
@@ -55,9 +49,9 @@ func newMessages(watch stopwatch) *messages {
 	return &messages{watch: watch, ring: feed.Ring{MaxBytes: ringBytes, LargeBytes: ringLargeBytes}}
 }
 
-// stage takes the messages of the record at index from a machine.
-func (m *messages) stage(machine Machine, index uint64) {
-	if p, ok := machine.(Publisher); ok {
+// stage takes the messages of the record at index from p, which may be nil.
+func (m *messages) stage(p Publisher, index uint64) {
+	if p != nil {
 		if published := p.Published(); len(published) > 0 {
 			m.staged = append(m.staged, feed.Record{Index: index, Messages: published, AddedNS: m.watch.now()})
 		}

@@ -305,14 +305,13 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 
 // mayBeLong reports whether a call may run for seconds, as a transaction or a script does.
 func (p *proposer) mayBeLong(c *call.Call) bool {
-	m, ok := p.cfg.Machine.(interface{ MayBeLong(argv [][]byte) bool })
-	return c.Multi || ok && m.MayBeLong(c.Cmds[0])
+	return c.Multi || p.can.LongRunner != nil && p.can.LongRunner.MayBeLong(c.Cmds[0])
 }
 
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.
 func (p *proposer) encode(prop *proposal) raft.Log {
 	var causeMS int64
-	if m, ok := p.cfg.Machine.(Causal); ok {
+	if m := p.can.Causal; m != nil {
 		for i := range prop.calls {
 			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
 				p.clock.follow(ms)
@@ -330,7 +329,7 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	}
 	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), header, len(prop.calls))
 	var halvings uint8
-	if m, ok := p.cfg.Machine.(smallLeader); ok && active >= level.Four {
+	if m := p.can.MemoryOwner; m != nil && active >= level.Four {
 		halvings = m.OwnMemoryHalvings()
 	}
 	for i := range prop.calls {

@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/wake"
+	"millrace/internal/format/ability"
 	"millrace/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
@@ -22,8 +23,9 @@ import (
 // part is built on it, and two parts that would need each other meet here instead.
 type shared struct {
 	cfg        *Config
-	lo, hi     []byte // the shard's range of keys
-	appliedKey []byte // the key of the applied index, in that range
+	can        abilities // of cfg.Machine
+	lo, hi     []byte    // the shard's range of keys
+	appliedKey []byte    // the key of the applied index, in that range
 
 	watch    stopwatch
 	clock    *shardClock
@@ -59,9 +61,10 @@ type shared struct {
 func newShared(cfg *Config) *shared {
 	var origin [8]byte
 	_, _ = rand.Read(origin[:]) // never fails
-	watch := newStopwatch()
+	watch, can := newStopwatch(), ability.Of[Blocked](cfg.Machine)
 	sh := &shared{
 		cfg:        cfg,
+		can:        can,
 		appliedKey: kv.SystemKey(cfg.FirstSlot, kv.SystemApplied),
 		watch:      watch,
 		clock:      newShardClock(cfg.Clock, watch),
@@ -72,7 +75,7 @@ func newShared(cfg *Config) *shared {
 		configs:    new(configs),
 		epochs:     new(epochs),
 		counters:   new(counters),
-		meter:      newMeter(cfg),
+		meter:      newMeter(cfg, &can),
 		messages:   newMessages(watch),
 		standing:   new(standing),
 		orders:     newOrders(),

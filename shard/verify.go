@@ -12,12 +12,6 @@ import (
 	"millrace/internal/base/tick"
 )
 
-// Marker is implemented by a Machine with a command that asks all replicas for a Verification.
-type Marker interface {
-	// Marked returns the token of such a command in the record that was just applied, or 0, and how fast the state may be read.
-	Marked() (token, bytesPerSecond uint64)
-}
-
 // verifyFor bounds a Verification, because its view keeps deleted data on the disk.
 const verifyFor = 30 * time.Minute
 
@@ -38,7 +32,7 @@ func (s *Shard) Verification() Verification {
 
 // noteMark reports whether the record that was just applied has a mark, so that the batch has to end with it.
 func (d *digester) noteMark() bool {
-	if m, ok := d.cfg.Machine.(Marker); ok {
+	if m := d.can.Marker; m != nil {
 		d.markToken, d.markRate = m.Marked()
 	}
 	return d.markToken != 0

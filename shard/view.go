@@ -25,13 +25,10 @@ import (
 // call. A read error of the disk becomes this node's end.
 type viewer struct {
 	*shared
-	blocker Blocker // nil: the machine has no blocking commands
-	timed   Timed   // nil: time changes nothing in the machine
-	pool    *pool
-	sizer   Sizer          // nil: the machine cannot bound replies
-	large   sync.WaitGroup // large reads that wait or run, and reads that wait for cold blocks
-	trail   trail
-	last    atomic.Pointer[notes]
+	pool  *pool
+	large sync.WaitGroup // large reads that wait or run, and reads that wait for cold blocks
+	trail trail
+	last  atomic.Pointer[notes]
 }
 
 // notes are what the machine has decoded on a view. A later view of the same state gets them.
@@ -41,11 +38,7 @@ type notes struct {
 }
 
 func newViewer(sh *shared) *viewer {
-	vw := &viewer{shared: sh, pool: newPool(sh.cfg.Limits.Readers)}
-	vw.blocker, _ = sh.cfg.Machine.(Blocker)
-	vw.timed, _ = sh.cfg.Machine.(Timed)
-	vw.sizer, _ = sh.cfg.Machine.(Sizer)
-	return vw
+	return &viewer{shared: sh, pool: newPool(sh.cfg.Limits.Readers)}
 }
 
 // run runs job soon, beside at most Limits.Readers - 1 others.
@@ -117,8 +110,8 @@ func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, wi
 	}
 	var replies []resp.Value
 	var refusal *resp.Value
-	if vw.sizer != nil {
-		replies, refusal, taken, err = vw.sizer.ReadWithin(v, nowMS, cmds, within)
+	if vw.can.Sizer != nil {
+		replies, refusal, taken, err = vw.can.Sizer.ReadWithin(v, nowMS, cmds, within)
 	} else {
 		replies, refusal, err = vw.cfg.Machine.Read(v, nowMS, cmds)
 	}
@@ -170,7 +163,7 @@ func (vw *viewer) stock(key, group string) (n int) {
 	var err error
 	defer vw.survive(&err, func() { n = 0 })
 	err = vw.cache.Read(func(v kv.Reader) (err error) { // the caller holds the mutex of the waits, and a view may wait for the disk
-		n, err = vw.blocker.Stock(v, vw.clock.now(), []byte(key), group)
+		n, err = vw.can.Blocker.Stock(v, vw.clock.now(), []byte(key), group)
 		return err
 	})
 	if missIn(err) != nil { // the command of a call will miss too, and have the block loaded
@@ -183,13 +176,13 @@ func (vw *viewer) stock(key, group string) (n int) {
 // again.
 func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
 	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })
-	return vw.timed.Due(v, nowMS)
+	return vw.can.Timed.Due(v, nowMS)
 }
 
 // overdue is due for leases.
 func (vw *viewer) overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
-	l, ok := vw.cfg.Machine.(Leaser)
-	if !ok {
+	l := vw.can.Leaser
+	if l == nil {
 		return nil, 0, nil
 	}
 	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })

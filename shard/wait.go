@@ -34,10 +34,9 @@ const maxBlockMS = 1 << 42
 // proposer locks its own mutex first.
 type waits struct {
 	*shared
-	blocker Blocker // nil: the machine has no blocking commands
-	views   *viewer
-	reads   *reads
-	writes  *proposer
+	views  *viewer
+	reads  *reads
+	writes *proposer
 
 	count  atomic.Int64 // waiters, and calls that are being registered
 	takers atomic.Int64 // how many of them take entries
@@ -57,7 +56,7 @@ type waits struct {
 
 func newWaits(sh *shared, v *viewer, r *reads, p *proposer) *waits {
 	w := &waits{
-		shared: sh, blocker: v.blocker, views: v, reads: r, writes: p,
+		shared: sh, views: v, reads: r, writes: p,
 		registry: newRegistry(),
 		wake:     wake.NewSignal(), quit: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -91,10 +90,10 @@ func (w *waits) accept(c *call.Call) error {
 
 // waiter returns a waiter for a Block or Wait call, which is not registered yet.
 func (w *waits) waiter(c *call.Call) (*waiter, error) {
-	if w.blocker == nil || len(c.Cmds) != 1 || len(c.Cmds[0]) == 0 {
+	if w.can.Blocker == nil || len(c.Cmds) != 1 || len(c.Cmds[0]) == 0 {
 		return nil, errEmptyCall
 	}
-	wt := &waiter{waits: w, call: c, blocked: w.blocker.Block(c.Cmds[0]), timer: -1}
+	wt := &waiter{waits: w, call: c, blocked: w.can.Blocker.Block(c.Cmds[0]), timer: -1}
 	if group, most, ok := wt.blocked.Takes(); ok && c.Kind == call.Block {
 		wt.takes, wt.group, wt.most = true, group, most
 	}

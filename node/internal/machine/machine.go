@@ -3,6 +3,7 @@
 package machine
 
 import (
+	"millrace/internal/format/ability"
 	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/shard"
@@ -23,18 +24,8 @@ type streamMachine struct {
 }
 
 var (
-	_ shard.Blocker     = streamMachine{}
-	_ shard.Causal      = streamMachine{}
-	_ shard.Coordinator = streamMachine{}
-	_ shard.Coalescer   = streamMachine{}
-	_ shard.Leaser      = streamMachine{}
-	_ shard.Popper      = (*state.Blocked)(nil)
-	_ shard.Leveled     = streamMachine{}
-	_ shard.Marker      = streamMachine{}
-	_ shard.Keyed       = streamMachine{}
-	_ shard.Publisher   = streamMachine{}
-	_ shard.Shortener   = streamMachine{}
-	_ shard.Tiered      = streamMachine{}
+	_ ability.All[shard.Blocked] = streamMachine{}
+	_ shard.Popper               = (*state.Blocked)(nil)
 )
 
 // Due is that of the state, but streams add no entries by themselves while clients may not either.
