@@ -72,7 +72,7 @@ linters:
         linters: [forbidigo]
         text: LeadershipTransfer
       # This is the place that switches it off.
-      - path: shard/supervise.go
+      - path: shard/raft_supervise.go
         linters: [forbidigo]
         text: RestoreCommittedLogs
       - path: examples/

@@ -146,7 +146,7 @@ type Config struct {
 	// AskLog returns Shard.LogView of another node's replica, made after the call. If it is nil, the replica
 	// sees a conflict with its leader only in Raft's messages.
 	AskLog func(ctx context.Context, node string, shard uint32) (witness.View, error)
-	// Witness says whether this node may have lost the end of its log; see doubt.go. If it is nil, the log is
+	// Witness says whether this node may have lost the end of its log; see raft_doubt.go. If it is nil, the log is
 	// trusted. Started is the moment from which Timing.absent counts.
 	Witness *witness.Witness
 	Started time.Time

@@ -19,36 +19,81 @@
 //   - A replica never gives up a record that it knows to be committed, and does not vouch for
 //     a log that may have lost its end.
 //
-// The parts are built on each other by assemble, and each has its file or files:
+// The package knows no command by name. A command's meaning belongs to the [Machine]. The bytes of records, snapshots and
+// system keys are in the package internal/format. Every file of the package is in one of the lists below.
 //
-//	shared.go     configuration, clocks, positions: everything without dependencies
-//	propose.go    the proposer turns waiting writes into records
-//	queue.go      its queue decides which writes the next record takes
-//	refused.go    a lane stays refused after the queue was full, so that its writes keep their order
-//	progress.go   waiting calls count only the time in which no record runs
-//	readwatch.go  a record that waits for the disk does not count as running
-//	read.go       reads wait for a read index, for which poll.go asks the voters
-//	wait.go       blocked calls wait in order of arrival (waiter, waitkeys, waitlook, timeout)
-//	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them
-//	view.go       views of the state, and the machine's methods that read
-//	apply.go      the applier is Raft's state machine
-//	replies.go    every replica keeps some replies, so that the next leader can settle a write in doubt
-//	hash.go       digests compare the replicas' states
-//	snapshot.go   snapshots are markers, plus files that are made when one is sent (export,
-//	              receive); recover.go brings disk and log into line at a start
-//	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
-//	sample.go     bounded digests after elections, every few minutes, and of an idle shard
+// # The ground
+//
+//	shard.go      the Shard, whose parts assemble builds on each other
+//	config.go     the Machine, the Config, the limits and the timing
+//	abilities.go  the optional interfaces of a Machine
+//	shared.go     the state that all parts stand on; parts.go has the narrow views that they get of Raft
 //	lead.go       the leadership opens and closes the terms of this replica
-//	due.go        the leader proposes the changes that are due by time alone
-//	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins), the leader
-//	              loads those of writes (cold_load), and blocked calls do either (cold_wait)
+//	clock.go      the stopwatch and the shard's clock; jump.go notices that the clock was set
+//	configs.go    the committed configurations
+//	gate.go       the applied index, and the functions that wait for it
+//	aliases.go    the names of formats that other packages use
+//
+// # Writes
+//
+//	accept.go     queues a write, or refuses it; refused.go keeps a lane refused, so that its writes keep their order
+//	queue.go      decides which writes the next record takes
+//	propose.go    turns them into records; pace.go says when, and window.go how large
+//	inflight.go   remembers the calls of the records that are not applied yet
+//	apply.go      runs the calls of committed records; deferred.go keeps their writes in memory for a moment
+//	replies.go    every replica keeps some replies, so that the next leader can settle a write in doubt
+//	progress.go   waiting calls count only the time in which no record runs; readwatch.go finds a record that waits for the disk
+//	due.go        the leader proposes the changes that are due by time alone; backlog.go paces a long run of them
+//	intents.go    reports the work that the machine has stored for other shards
+//
+// # Reads and blocked calls
+//
+//	read.go       reads wait for a read index, for which poll.go asks the voters
+//	view.go       runs the machine's methods that read, on the goroutines of pool.go; large.go has the reads with large replies
+//	wait.go       blocked calls wait in order of arrival, and waiter.go has the states of one
+//	waitkeys.go   finds them by key, waitcount.go counts them, waitlook.go checks whether they are ready, and timeout.go ends them
+//	serve.go      serves those that take entries at the end of a record
+//	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them
+//	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins.go), the leader
+//	              loads those of writes (cold_load.go), and blocked calls do either (cold_wait.go)
+//
+// # The border with Raft
+//
+// The files that begin with raft_ stand between the shard and hashicorp/raft. docs/design/raft.md lists each message that
+// they make up or alter, and why that is safe. For example, record 9 takes this way from the leader to a follower:
+//
+//  1. Raft gives the record to the log, which returns before it is on disk (raft_logstore.go, raft_unsynced.go).
+//  2. Raft reads it for the follower. A large record that is applied already comes as a stub (raft_stub.go).
+//  3. The endpoint loads the stubs, lowers the commit index, and waits until the follower's node can be reached (raft_transport.go).
+//  4. On the follower, the inbox checks a new leader before Raft hears from it (raft_inbox.go). Raft stores the record and answers.
+//  5. If the leader has its majority already, the endpoint holds that answer back for a moment (raft_rest.go).
+//  6. The leader applies the record (raft_fsm.go). If no record follows, it announces the commit index (raft_announce.go).
+//
+// The other files of the border:
+//
+//	raft_supervise.go  owns the *raft.Raft, and can replace it while everything else lives on
+//	raft_ping.go       sends an idle shard's message again when a record waits behind it
+//	raft_found.go      calls the first election of a shard
+//	raft_takeover.go   elects at once when there is evidence that the leader is dead
+//	raft_prevote.go    repeats a pre-vote that was refused only for the sake of a leader
+//	raft_doubt.go      withholds the votes of a replica whose disk may have forgotten
+//	raft_conflict.go   halts a replica whose leader lacks committed records; raft_epochs.go knows where the terms of a log begin
+//	raft_snapshot.go   Raft's snapshots, which are only markers until one is sent; raft_sending.go follows one on its way
+//	raft_retain.go     keeps the records that other replicas still need
+//	raft_hclog.go      passes Raft's log lines on
+//
+// # The state on disk
+//
+//	export.go     writes the state to files for a snapshot, and receive.go checks and stages such files
+//	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
+//	recover.go    brings the state and the log into line at a start
+//	backup.go     hands out the state at one index, and the records after it
+//	end.go        ends the log of a shard that is split
+//
+// # For operators
+//
 //	admin.go      membership changes and leadership transfers
-//	inbox.go      checks requests before Raft sees them: for a leader that lacks committed records (conflict, epochs),
-//	              and for votes that a replica must not give after a crash (doubt)
-//	supervise.go  the supervisor owns the *raft.Raft, and can replace it while everything
-//	              else lives on; logstore, transport and retain wrap its surroundings
-//
-// The bytes of records, snapshots and system keys are in the package internal/format.
-//
-// The package knows no command by name. A command's meaning belongs to the [Machine].
+//	status.go     the replica's view of itself; counters.go and load.go measure it
+//	hash.go       digests compare the replicas' states: sample.go takes bounded ones by itself, and verify.go whole ones on request
+//	inspect.go    reads and changes a stopped replica: skip.go empties a record, and resume.go goes on from the state alone
 package shard

@@ -238,7 +238,7 @@ func (s *supervisor) beget(log LogStore) (bool, error) {
 
 // beginAtOne writes the marker of a log whose record 1 is the state that is there.
 func (c *Config) beginAtOne(log LogStore) error {
-	if err := log.SetUint64([]byte("CurrentTerm"), 1); err != nil {
+	if err := log.SetUint64(termKey, 1); err != nil {
 		return err
 	}
 	return log.PutMarker(raftlog.Marker{

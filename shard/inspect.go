@@ -308,13 +308,12 @@ func (s *stillReplica) covered(index uint64) bool {
 // Forget gives a replica up because another survivor has more records. It keeps the term
 // that the shard has come to. The shard's new leader sends the replica everything.
 func Forget(cfg Config) error {
-	key := []byte("CurrentTerm")
-	term, err := cfg.Log.GetUint64(key)
+	term, err := cfg.Log.GetUint64(termKey)
 	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
 		return fmt.Errorf("shard %d: forget: %w", cfg.ID, err)
 	}
 	if err := Destroy(cfg); err != nil {
 		return err
 	}
-	return cfg.Log.SetUint64(key, max(term, 1))
+	return cfg.Log.SetUint64(termKey, max(term, 1))
 }

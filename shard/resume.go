@@ -35,12 +35,12 @@ func (cfg *Config) markState(conf raft.Configuration) error {
 	if err != nil {
 		return fmt.Errorf("shard %d: read the applied index: %w", cfg.ID, err)
 	}
-	index, term, key := max(at.Index, 1), max(at.Term, 1), []byte("CurrentTerm")
-	current, err := cfg.Log.GetUint64(key)
+	index, term := max(at.Index, 1), max(at.Term, 1)
+	current, err := cfg.Log.GetUint64(termKey)
 	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
 		return err
 	}
-	if err := cfg.Log.SetUint64(key, max(current, term)); err != nil {
+	if err := cfg.Log.SetUint64(termKey, max(current, term)); err != nil {
 		return err
 	}
 	return cfg.Log.PutMarker(raftlog.Marker{

@@ -18,8 +18,8 @@ var (
 	errInDoubt     = errors.New("shard: the replica does not vouch for its log yet")
 )
 
-// inbox stands between the transport and one Raft instance. It checks each new leader for a conflict (conflict.go), and
-// keeps requests from Raft while the replica is in doubt (doubt.go). One goroutine runs it, so requests keep their order.
+// inbox stands between the transport and one Raft instance. It checks each new leader for a conflict (raft_conflict.go), and
+// keeps requests from Raft while the replica is in doubt (raft_doubt.go). One goroutine runs it, so requests keep their order.
 type inbox struct {
 	*guard
 	raft *raft.Raft

@@ -19,7 +19,7 @@ import (
 var errEnded = errors.New("shard: the raft instance has ended")
 
 // endpoint is the transport of one Raft instance. It adds these rules to the transport
-// that it wraps, and those of rest.go, ping.go, prevote.go and inbox.go.
+// that it wraps, and those of raft_rest.go, raft_ping.go, raft_prevote.go and raft_inbox.go.
 //
 // Heartbeats go through Raft's main loop. On a fast path beside the loop, a heartbeat
 // could raise the term just between the loop's check that it leads and its stamping of
@@ -46,15 +46,15 @@ type endpoint struct {
 	needs   *retention
 	news    *announcer
 	logEnd  *logEnd
-	pings   sync.WaitGroup // those that the transport holds back; see ping.go
+	pings   sync.WaitGroup // those that the transport holds back; see raft_ping.go
 	// wanted reports whether this replica leads in a term and replicates to a node.
 	wanted func(node string, term uint64) bool
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
 	// commits nothing beyond it: see unsynced.
 	onDisk func() uint64
-	// load replaces the stubs in m with their records, and may shorten m; see stub.go.
+	// load replaces the stubs in m with their records, and may shorten m; see raft_stub.go.
 	load func(m *raft.AppendEntriesRequest) error
-	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see rest.go.
+	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see raft_rest.go.
 	rest func(m *raft.AppendEntriesRequest, took time.Duration)
 	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
 	askAgain func(node string, m *raft.RequestPreVoteRequest) bool

@@ -70,6 +70,9 @@ var raftLevels = map[string]slog.Level{
 	"not part of stable configuration, aborting election": slog.LevelDebug,
 }
 
+// failedToGetLog is the message for a record that Raft cannot read.
+const failedToGetLog = "failed to get log"
+
 // knownError is an error of a transport that needs no warning here, because the transport
 // has logged its reason.
 type knownError interface {
@@ -84,7 +87,7 @@ func raftLevel(msg string, args []any) slog.Level {
 	}
 	for _, a := range args {
 		if err, ok := a.(error); ok {
-			if msg == "failed to get log" && errors.Is(err, raft.ErrLogNotFound) { // the follower gets a snapshot instead
+			if msg == failedToGetLog && errors.Is(err, raft.ErrLogNotFound) { // the follower gets a snapshot instead
 				return slog.LevelInfo
 			}
 			if known, ok := errors.AsType[knownError](err); ok && known.Known() {

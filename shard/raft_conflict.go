@@ -22,7 +22,7 @@ import (
 //	B and C     … 22 | 23 … of term 3, written after B had lost its end
 //
 // A would lose the only copy, and keep a state that no other replica has. So it compares its log with that of each
-// new leader before Raft hears from that leader (inbox.go). If they conflict, it halts for good and keeps its files.
+// new leader before Raft hears from that leader (raft_inbox.go). If they conflict, it halts for good and keeps its files.
 
 // newConflict describes the records first to last. first is 0 if it is unknown.
 func newConflict(leader string, term, first, last uint64) witness.ConflictError {

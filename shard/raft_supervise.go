@@ -13,6 +13,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/tick"
+	"millrace/raftlog"
 )
 
 const (
@@ -220,6 +221,9 @@ func raftConfig(cfg *Config) *raft.Config {
 	return c
 }
 
+// termKey is the name under which Raft keeps its current term in the stable store.
+var termKey = []byte("CurrentTerm")
+
 // bootstrap writes the first record of a shard that has no state, if this replica is a
 // founder. It does the work of raft.BootstrapCluster, but survives a crash between the
 // two writes, which would otherwise leave a term and no record for ever. It reports whether
@@ -235,15 +239,14 @@ func (s *supervisor) bootstrap(log LogStore) (bool, error) {
 	if _, ok, err := log.Marker(); ok || err != nil {
 		return false, err
 	}
-	key := []byte("CurrentTerm")
-	term, err := log.GetUint64(key)
-	if err != nil && err.Error() != "not found" {
+	term, err := log.GetUint64(termKey)
+	if err != nil && err.Error() != raftlog.ErrNotFound.Error() { // as Raft compares it
 		return false, err
 	}
 	if term > 1 {
 		return false, nil // other founders have begun the shard, and this one will hear from them
 	}
-	if err := log.SetUint64(key, 1); err != nil {
+	if err := log.SetUint64(termKey, 1); err != nil {
 		return false, err
 	}
 	err = log.StoreLog(&raft.Log{

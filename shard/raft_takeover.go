@@ -174,7 +174,7 @@ type voterState struct {
 }
 
 // counts reports whether the voter can be expected to vote and to stand. Without a term, it is silent or may have forgotten a later one.
-// One that is in doubt (doubt.go) never stands on evidence, and may wait for the answer of the lost leader before it votes.
+// One that is in doubt (raft_doubt.go) never stands on evidence, and may wait for the answer of the lost leader before it votes.
 func (v voterState) counts() bool {
 	return v.Term != 0 && (v.log.Hosted || v.log.Old) && !v.log.Halted && !v.log.Doubts
 }
