@@ -2,7 +2,8 @@ package shard
 
 import "millrace/internal/format/ability"
 
-// A Machine may also implement any of these interfaces. Package internal/format/ability describes their methods.
+// A Machine may also implement any of these interfaces. Their methods are described where they are declared:
+// go doc millrace/internal/format/ability.
 type (
 	Leveled     = ability.Leveled          // it has commands that depend on the feature level
 	Metered     = ability.Metered          // it counts the work of a call

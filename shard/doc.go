@@ -26,9 +26,9 @@
 //
 //	shard.go      the Shard, whose parts assemble builds on each other
 //	config.go     the Machine, the Config, the limits and the timing
-//	abilities.go  the optional interfaces of a Machine
-//	shared.go     the state that all parts stand on; parts.go has the narrow views that they get of Raft
-//	lead.go       the leadership opens and closes the terms of this replica
+//	abilities.go  the optional interfaces of a Machine, from internal/format/ability
+//	shared.go     the state that all parts stand on; parts.go groups those that work only while this replica leads
+//	lead.go       begins to take calls when this replica is elected, and ends that when it is deposed
 //	clock.go      the stopwatch and the shard's clock; jump.go notices that the clock was set
 //	configs.go    the committed configurations
 //	gate.go       the applied index, and the functions that wait for it
@@ -36,13 +36,13 @@
 //
 // # Writes
 //
-//	accept.go     queues a write, or refuses it; refused.go keeps a lane refused, so that its writes keep their order
+//	accept.go     queues a write, or refuses it; refused.go then refuses the connection's later writes too, to keep their order
 //	queue.go      decides which writes the next record takes
 //	propose.go    turns them into records; pace.go says when, and window.go how large
 //	inflight.go   remembers the calls of the records that are not applied yet
 //	apply.go      runs the calls of committed records; deferred.go keeps their writes in memory for a moment
 //	replies.go    every replica keeps some replies, so that the next leader can settle a write in doubt
-//	progress.go   waiting calls count only the time in which no record runs; readwatch.go finds a record that waits for the disk
+//	progress.go   a timeout counts only the time in which no record runs; readwatch.go finds a record that waits for the disk
 //	due.go        the leader proposes the changes that are due by time alone; backlog.go paces a long run of them
 //	intents.go    reports the work that the machine has stored for other shards
 //
@@ -51,7 +51,7 @@
 //	read.go       reads wait for a read index, for which poll.go asks the voters
 //	view.go       runs the machine's methods that read, on the goroutines of pool.go; large.go has the reads with large replies
 //	wait.go       blocked calls wait in order of arrival, and waiter.go has the states of one
-//	waitkeys.go   finds them by key, waitcount.go counts them, waitlook.go checks whether they are ready, and timeout.go ends them
+//	waitkeys.go   finds them by key, waitcount.go lists the pops, waitlook.go checks whether they are ready, and timeout.go ends them
 //	serve.go      serves those that take entries at the end of a record
 //	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them
 //	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins.go), the leader
@@ -60,7 +60,8 @@
 // # The border with Raft
 //
 // The files that begin with raft_ stand between the shard and hashicorp/raft. docs/design/raft.md lists each message that
-// they make up or alter, and why that is safe. For example, record 9 takes this way from the leader to a follower:
+// they or node/peer make up or alter, and why that is safe. The endpoint is the raft.Transport that Raft sees, and it wraps
+// that of node/peer. For example, record 9 takes this way from the leader to a follower:
 //
 //  1. Raft gives the record to the log, which returns before it is on disk (raft_logstore.go, raft_unsynced.go).
 //  2. Raft reads it for the follower. A large record that is applied already comes as a stub (raft_stub.go).
@@ -72,14 +73,15 @@
 // The other files of the border:
 //
 //	raft_supervise.go  owns the *raft.Raft, and can replace it while everything else lives on
+//	raft_inbox.go      also withholds, grants and flags votes, and hands TimeoutNow to Raft
 //	raft_ping.go       sends an idle shard's message again when a record waits behind it
 //	raft_found.go      calls the first election of a shard
 //	raft_takeover.go   elects at once when there is evidence that the leader is dead
 //	raft_prevote.go    repeats a pre-vote that was refused only for the sake of a leader
-//	raft_doubt.go      withholds the votes of a replica whose disk may have forgotten
+//	raft_doubt.go      decides for whom a replica may vote, and whom it may follow, if its disk may have forgotten
 //	raft_conflict.go   halts a replica whose leader lacks committed records; raft_epochs.go knows where the terms of a log begin
-//	raft_snapshot.go   Raft's snapshots, which are only markers until one is sent; raft_sending.go follows one on its way
-//	raft_retain.go     keeps the records that other replicas still need
+//	raft_snapshot.go   Raft's snapshots: each only notes an index, until one is sent; raft_sending.go follows that one on its way
+//	raft_retain.go     knows which records other replicas still need, so that the log keeps them
 //	raft_hclog.go      passes Raft's log lines on
 //
 // # The state on disk
@@ -87,7 +89,7 @@
 //	export.go     writes the state to files for a snapshot, and receive.go checks and stages such files
 //	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
 //	recover.go    brings the state and the log into line at a start
-//	backup.go     hands out the state at one index, and the records after it
+//	backup.go     hands out the state at one index, and the records after it, and rebuilds a state from both
 //	end.go        ends the log of a shard that is split
 //
 // # For operators
@@ -95,5 +97,5 @@
 //	admin.go      membership changes and leadership transfers
 //	status.go     the replica's view of itself; counters.go and load.go measure it
 //	hash.go       digests compare the replicas' states: sample.go takes bounded ones by itself, and verify.go whole ones on request
-//	inspect.go    reads and changes a stopped replica: skip.go empties a record, and resume.go goes on from the state alone
+//	inspect.go    reads and changes a replica whose Raft does not run: skip.go empties a record, and resume.go goes on from the state alone
 package shard
