@@ -1,8 +1,13 @@
 package router
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
-func TestAbsentCommands(t *testing.T) {
+func TestAbsentCommands(t *testing.T) { synctest.Test(t, testAbsentCommands) }
+
+func testAbsentCommands(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
 	c.want("sintercard a b", "-ERR unknown command 'sintercard', with args beginning with: 'a' 'b' (Millrace lacks it; use SINTER or SINTERSTORE)")
 	c.want("HTTL", "-ERR unknown command 'HTTL' (Millrace has no field expiry; use a key with EXPIRE for each field)")

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -31,7 +32,9 @@ func (c *client) recvAll(want ...string) {
 
 // An XREADGROUP with BLOCK reaches its shard together with the XACK before it, also when the
 // two are refused because the leader has moved.
-func TestBlockGoesAhead(t *testing.T) {
+func TestBlockGoesAhead(t *testing.T) { synctest.Test(t, testBlockGoesAhead) }
+
+func testBlockGoesAhead(t *testing.T) {
 	for _, moves := range []bool{false, true} {
 		g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
 		key, c := handled(g)
@@ -66,7 +69,9 @@ func TestBlockGoesAhead(t *testing.T) {
 
 // An XACK that is refused alone is not sent again, because it would come after the XREADGROUP that
 // went ahead.
-func TestBlockAheadOfRefusedAck(t *testing.T) {
+func TestBlockAheadOfRefusedAck(t *testing.T) { synctest.Test(t, testBlockAheadOfRefusedAck) }
+
+func testBlockAheadOfRefusedAck(t *testing.T) {
 	g := newRig(t, 1, nil)
 	key, c := handled(g)
 	var refused atomic.Bool
@@ -85,7 +90,9 @@ func TestBlockAheadOfRefusedAck(t *testing.T) {
 }
 
 // A call that went ahead ends with its connection, although its turn never comes.
-func TestBlockAheadOfLostClient(t *testing.T) {
+func TestBlockAheadOfLostClient(t *testing.T) { synctest.Test(t, testBlockAheadOfLostClient) }
+
+func testBlockAheadOfLostClient(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
 	key, c := handled(g)
 	g.cl.setFault(func(_ string, c *call.Call) fault { return fault{silent: c.Kind == call.Write} })
@@ -102,7 +109,9 @@ func TestBlockAheadOfLostClient(t *testing.T) {
 }
 
 // Only an XACK may be overtaken: its effect and that of a read of new entries are independent.
-func TestBlockBehindOthers(t *testing.T) {
+func TestBlockBehindOthers(t *testing.T) { synctest.Test(t, testBlockBehindOthers) }
+
+func testBlockBehindOthers(t *testing.T) {
 	g := newRig(t, 1, nil)
 	key, c := handled(g)
 	c.send("XADD "+key+" 2-1 k v", "XREADGROUP GROUP g c BLOCK 0 STREAMS "+key+" >",
@@ -113,7 +122,9 @@ func TestBlockBehindOthers(t *testing.T) {
 }
 
 // A call that went ahead and is divided between two shards later keeps the end of its BLOCK time.
-func TestBlockAheadKeepsItsEnd(t *testing.T) {
+func TestBlockAheadKeepsItsEnd(t *testing.T) { synctest.Test(t, testBlockAheadKeepsItsEnd) }
+
+func testBlockAheadKeepsItsEnd(t *testing.T) {
 	left, right := keysOf(0, 8191, 1)[0], keysOf(8192, kv.Slots-1, 1)[0]
 	g := newRig(t, 1, nil)
 	c := g.dial()

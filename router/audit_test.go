@@ -6,10 +6,13 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // The audit log has administrative and dangerous commands and every refusal, without passwords.
-func TestAudit(t *testing.T) {
+func TestAudit(t *testing.T) { synctest.Test(t, testAudit) }
+
+func testAudit(t *testing.T) {
 	var out bytes.Buffer
 	g := newRig(t, 1, func(c *Config) {
 		c.Audit = slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -62,7 +65,9 @@ func TestRefusalsHaveABound(t *testing.T) {
 }
 
 // A command is not run without its line. Others go on, so that an operator can find the cause.
-func TestAuditFails(t *testing.T) {
+func TestAuditFails(t *testing.T) { synctest.Test(t, testAuditFails) }
+
+func testAuditFails(t *testing.T) {
 	_, broken := io.Pipe()
 	broken.Close()
 	c := newRig(t, 1, func(c *Config) { c.Audit = slog.New(slog.NewJSONHandler(broken, nil)) }).dial()
@@ -71,7 +76,9 @@ func TestAuditFails(t *testing.T) {
 	c.want("GET a", `"1"`)
 }
 
-func TestLogLevel(t *testing.T) {
+func TestLogLevel(t *testing.T) { synctest.Test(t, testLogLevel) }
+
+func testLogLevel(t *testing.T) {
 	var level slog.LevelVar
 	c := newRig(t, 1, func(c *Config) { c.LogLevel = &level }).dial()
 	if c.want("CONFIG SET loglevel WARNING", "+OK"); level.Level() != slog.LevelWarn {

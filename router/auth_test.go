@@ -4,10 +4,12 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 )
 
-func TestAuth(t *testing.T) {
+func TestAuth(t *testing.T) { synctest.Test(t, testAuth) }
+
+func testAuth(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	c := g.dial()
 	c.want("PING", "-"+textNoAuth)
@@ -48,7 +50,9 @@ func TestAuth(t *testing.T) {
 	f.ended()
 }
 
-func TestAuthWithoutPassword(t *testing.T) {
+func TestAuthWithoutPassword(t *testing.T) { synctest.Test(t, testAuthWithoutPassword) }
+
+func testAuthWithoutPassword(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("AUTH x", "-"+textNoPass)
@@ -61,10 +65,11 @@ func TestAuthWithoutPassword(t *testing.T) {
 // A client that has not authenticated may send only small commands, and its connection ends
 // after AuthTimeout. The number of such clients is limited, here to 2: one more takes the place
 // of the oldest.
-func TestBeforeAuth(t *testing.T) {
+func TestBeforeAuth(t *testing.T) { synctest.Test(t, testBeforeAuth) }
+
+func testBeforeAuth(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
 		c.RequirePass = "secret"
-		c.Limits.AuthTimeout = 300 * time.Millisecond
 		c.Limits.Unauthenticated = 2
 	})
 	c := g.dial()
@@ -120,7 +125,9 @@ type remote struct{ net.Conn }
 
 func (remote) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 7), Port: 4711} }
 
-func TestProtectedMode(t *testing.T) {
+func TestProtectedMode(t *testing.T) { synctest.Test(t, testProtectedMode) }
+
+func testProtectedMode(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Listener = fromElsewhere{c.Listener} })
 	c := g.dial()
 	got := c.recv()

@@ -5,11 +5,14 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // A user who comes over HTTP needs the same password and rights, and a wrong password counts.
-func TestAuthorize(t *testing.T) {
+func TestAuthorize(t *testing.T) { synctest.Test(t, testAuthorize) }
+
+func testAuthorize(t *testing.T) {
 	var log strings.Builder
 	g := newRig(t, 1, func(c *Config) { c.RequirePass, c.Audit = "secret", slog.New(slog.NewTextHandler(&log, nil)) })
 	c, from := g.dial(), netip.MustParseAddr("192.0.2.1")
@@ -50,7 +53,9 @@ func TestAuthorize(t *testing.T) {
 }
 
 // A log-in succeeds if the node hears of its user while it waits for news.
-func TestLoginWaitsForNews(t *testing.T) {
+func TestLoginWaitsForNews(t *testing.T) { synctest.Test(t, testLoginWaitsForNews) }
+
+func testLoginWaitsForNews(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, from := g.dial(), netip.MustParsePrefix("192.0.2.1/32")
 	u := g.r.access.verify(from, []byte("joe"), []byte("pw"), func(d time.Duration) {

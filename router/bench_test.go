@@ -3,7 +3,6 @@ package router
 import (
 	"bufio"
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 
@@ -77,7 +76,7 @@ func BenchmarkPipelinedXADD(b *testing.B) {
 	b.ResetTimer()
 	var clients sync.WaitGroup
 	for n := range conns {
-		nc, err := net.Dial("tcp", g.r.Addr().String())
+		nc, err := g.connect()
 		if err != nil {
 			b.Fatal(err)
 		}

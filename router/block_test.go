@@ -2,11 +2,11 @@ package router
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -20,7 +20,9 @@ func (g *rig) blocked(shard, n int) {
 	eventually(g.t, fmt.Sprintf("shard %d keeps %d calls", shard, n), func() bool { return g.cl.blockedCalls(shard) == n })
 }
 
-func TestBlockOneShard(t *testing.T) {
+func TestBlockOneShard(t *testing.T) { synctest.Test(t, testBlockOneShard) }
+
+func testBlockOneShard(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a := g.cl.key(0, 0)
 	c, w := g.dial(), g.dial()
@@ -42,6 +44,7 @@ func TestBlockOneShard(t *testing.T) {
 }
 
 // A blocked call ends when its client leaves, even if the client has sent more than is read ahead.
+// It runs on the real clock, because only a real socket tells hungUp that the client has left.
 func TestBlockedClientLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
 	for _, behind := range []int{1, 3 * sizes.Large / 2, 12 << 20} { // the last is more than the buffers of the system take
@@ -57,21 +60,25 @@ func TestBlockedClientLeaves(t *testing.T) {
 }
 
 // No goroutine waits for a blocked read, on one shard or on several.
-func TestBlockedReadIsParked(t *testing.T) {
+func TestBlockedReadIsParked(t *testing.T) { synctest.Test(t, testBlockedReadIsParked) }
+
+func testBlockedReadIsParked(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " $")
 	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " " + b + " $ $")
 	g.blocked(0, 2)
 	g.blocked(1, 1)
-	buf := make([]byte, 1<<20)
-	eventually(t, "the writers have left the reads", func() bool {
-		return !strings.Contains(string(buf[:runtime.Stack(buf, true)]), "(*blockedRead)")
-	})
+	synctest.Wait()
+	if strings.Contains(allStacks(), "(*blockedRead)") {
+		t.Error("a goroutine waits in a blocked read")
+	}
 }
 
 // A blocking read sees the writes that were pipelined before it.
-func TestBlockBehindWrites(t *testing.T) {
+func TestBlockBehindWrites(t *testing.T) { synctest.Test(t, testBlockBehindWrites) }
+
+func testBlockBehindWrites(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.send("XADD s 1-1 a 1", "XREAD BLOCK 0 STREAMS s 0", "XADD s 2-1 a 2")
@@ -89,7 +96,7 @@ func TestBlockSurvivesLeaderChange(t *testing.T) {
 		{"XREAD", "XREAD BLOCK 0 STREAMS %s $", ""},
 		{"XREADGROUP", "XREADGROUP GROUP g me BLOCK 0 STREAMS %s >", "XGROUP CREATE %s g $"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runInBubble(t, tc.name, func(t *testing.T) {
 			g := newRig(t, 2, nil)
 			a := g.cl.key(0, 0)
 			c, w := g.dial(), g.dial()
@@ -116,8 +123,8 @@ func TestBlockSurvivesLeaderChange(t *testing.T) {
 // An XREAD goes on waiting when one of its keys becomes another type. It answers from its
 // other keys, on any shards. Redis 7.0 does the same.
 func TestBlockedReadIgnoresOtherTypes(t *testing.T) {
-	g := newRig(t, 2, nil)
-	a, a2, b := g.cl.key(0, 0), g.cl.key(0, 1), g.cl.key(1, 0)
+	cl := newCluster(t, 2) // only to find keys
+	a, a2, b := cl.key(0, 0), cl.key(0, 1), cl.key(1, 0)
 	for _, tc := range []struct {
 		name, options string
 		keys          [2]string // the first changes its type, the second has the entry
@@ -128,9 +135,9 @@ func TestBlockedReadIgnoresOtherTypes(t *testing.T) {
 		{"the same part", "", [2]string{a, a2 + " " + b}, 2},
 		{"capped", "MAXCOUNT 5 ", [2]string{a, b}, 2},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runInBubble(t, tc.name, func(t *testing.T) {
+			g := newRig(t, 2, nil)
 			c, w := g.dial(), g.dial()
-			w.want("DEL "+a+" "+a2+" "+b, w.do("EXISTS "+a+" "+a2+" "+b))
 			keys := tc.keys[0] + " " + tc.keys[1]
 			c.send("XREAD " + tc.options + "BLOCK 0 STREAMS " + keys + strings.Repeat(" $", len(strings.Fields(keys))))
 			g.blocked(0, 1)
@@ -147,7 +154,9 @@ func TestBlockedReadIgnoresOtherTypes(t *testing.T) {
 }
 
 // A blocked call survives a broken connection to the leader: it is registered again.
-func TestBlockSurvivesBrokenLink(t *testing.T) {
+func TestBlockSurvivesBrokenLink(t *testing.T) { synctest.Test(t, testBlockSurvivesBrokenLink) }
+
+func testBlockSurvivesBrokenLink(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, w := g.dial(), g.dial()
 	g.cl.setFault(func(_ string, c *call.Call) fault {
@@ -167,8 +176,9 @@ func TestBlockSurvivesBrokenLink(t *testing.T) {
 
 // A leader may have served an XREADGROUP before it was lost. When no other leader is found,
 // the reply is therefore INDOUBT. An XREAD changes nothing, so its reply is CLUSTERDOWN.
-func TestBlockRemembersDoubt(t *testing.T) {
-	t.Parallel()
+func TestBlockRemembersDoubt(t *testing.T) { synctest.Test(t, testBlockRemembersDoubt) }
+
+func testBlockRemembersDoubt(t *testing.T) {
 	for _, tc := range []struct{ read, want string }{
 		{"XREADGROUP GROUP g c BLOCK 200 STREAMS %s >", "-" + textInDoubt},
 		{"XREAD BLOCK 200 STREAMS %s 0", "-" + textNoLeader},
@@ -198,8 +208,9 @@ func TestBlockRemembersDoubt(t *testing.T) {
 // The leader of a blocked XREADGROUP may lose its term after the call was canceled, with the
 // command in its log. An entry may be delivered by it, so the reply is INDOUBT, whether the
 // call ended by its time or by CLIENT UNBLOCK.
-func TestDoubtAfterCancel(t *testing.T) {
-	t.Parallel()
+func TestDoubtAfterCancel(t *testing.T) { synctest.Test(t, testDoubtAfterCancel) }
+
+func testDoubtAfterCancel(t *testing.T) {
 	for _, tc := range []struct{ read, unblock, want string }{
 		{"XREADGROUP GROUP g c BLOCK 100 STREAMS %s >", "", "-" + textInDoubt},
 		{"XREADGROUP GROUP g c BLOCK 0 STREAMS %s >", "CLIENT UNBLOCK 1", "-" + textInDoubt},
@@ -232,7 +243,9 @@ func TestDoubtAfterCancel(t *testing.T) {
 
 // XREADGROUP refuses "$" before it looks at later keys, with and without BLOCK, on one shard
 // and on several.
-func TestDollarIsNoIDOfAGroup(t *testing.T) {
+func TestDollarIsNoIDOfAGroup(t *testing.T) { synctest.Test(t, testDollarIsNoIDOfAGroup) }
+
+func testDollarIsNoIDOfAGroup(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	for _, shard := range []int{0, 1} {
@@ -264,7 +277,7 @@ func TestBlockEndsWithoutLeader(t *testing.T) {
 		{"silent leader of a group", "XREADGROUP GROUP g c", "-" + textInDoubt, silent},
 	} {
 		for _, keys := range []int{1, 2} {
-			t.Run(fmt.Sprintf("%s %d", tc.name, keys), func(t *testing.T) {
+			runInBubble(t, fmt.Sprintf("%s %d", tc.name, keys), func(t *testing.T) {
 				g := newRig(t, keys, nil)
 				c := g.dial()
 				read, id, want := tc.read+" BLOCK 300 STREAMS", " 0", tc.one
@@ -286,7 +299,7 @@ func TestBlockEndsWithoutLeader(t *testing.T) {
 				if got := c.recv(); got != want {
 					t.Errorf("got %s, want %s", got, want)
 				}
-				if d := time.Since(start); d < 300*time.Millisecond || d > 2800*time.Millisecond {
+				if d := time.Since(start); d < 300*time.Millisecond || d > 2300*time.Millisecond {
 					t.Errorf("the call took %v", d)
 				}
 			})
@@ -294,7 +307,9 @@ func TestBlockEndsWithoutLeader(t *testing.T) {
 	}
 }
 
-func TestBlockOverShards(t *testing.T) {
+func TestBlockOverShards(t *testing.T) { synctest.Test(t, testBlockOverShards) }
+
+func testBlockOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
 	a, b, d := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
 	c, w := g.dial(), g.dial()
@@ -318,7 +333,9 @@ func TestBlockOverShards(t *testing.T) {
 
 // An XREADGROUP over shards delivers nothing to a call that has returned. When another
 // consumer takes the entry that woke it, it waits on.
-func TestBlockGroupOverShards(t *testing.T) {
+func TestBlockGroupOverShards(t *testing.T) { synctest.Test(t, testBlockGroupOverShards) }
+
+func testBlockGroupOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c, w := g.dial(), g.dial()
@@ -363,7 +380,7 @@ func TestBlockGroupOverShards(t *testing.T) {
 func TestBlockedClientVanishes(t *testing.T) {
 	for _, keys := range []int{1, 2} {
 		for _, piped := range []string{"", "PING"} {
-			t.Run(fmt.Sprint(keys, piped), func(t *testing.T) {
+			runInBubble(t, fmt.Sprint(keys, piped), func(t *testing.T) {
 				g := newRig(t, keys, nil)
 				c := g.dial()
 				read := "XREAD BLOCK 0 STREAMS"
@@ -387,7 +404,9 @@ func TestBlockedClientVanishes(t *testing.T) {
 	}
 }
 
-func TestUnblock(t *testing.T) {
+func TestUnblock(t *testing.T) { synctest.Test(t, testUnblock) }
+
+func testUnblock(t *testing.T) {
 	for _, keys := range []int{1, 2} {
 		g := newRig(t, keys, nil)
 		c, w := g.dial(), g.dial()
@@ -416,7 +435,9 @@ func TestUnblock(t *testing.T) {
 
 // COUNT, MAXCOUNT and MAXSIZE hold for a call that was woken too. Entries beyond them are
 // not made pending.
-func TestBlockCapped(t *testing.T) {
+func TestBlockCapped(t *testing.T) { synctest.Test(t, testBlockCapped) }
+
+func testBlockCapped(t *testing.T) {
 	g := newRig(t, 1, nil)
 	w := g.dial()
 	w.want("XGROUP CREATE s g $ MKSTREAM", "+OK")
@@ -445,7 +466,9 @@ func TestBlockCapped(t *testing.T) {
 
 // A blocked call that ends with an error counts as one failed call, even if the shard looked
 // at it several times.
-func TestBlockedFailureCounts(t *testing.T) {
+func TestBlockedFailureCounts(t *testing.T) { synctest.Test(t, testBlockedFailureCounts) }
+
+func testBlockedFailureCounts(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, w := g.dial(), g.dial()
 	w.want("XGROUP CREATE s g $ MKSTREAM", "+OK")
@@ -471,7 +494,9 @@ func TestBlockedFailureCounts(t *testing.T) {
 
 // The number of blocked calls is bounded, and so are the commands that a blocked client
 // pipelines.
-func TestBlockBounds(t *testing.T) {
+func TestBlockBounds(t *testing.T) { synctest.Test(t, testBlockBounds) }
+
+func testBlockBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
 	c, w := g.dial(), g.dial()
 	c.send("XREAD BLOCK 0 STREAMS s 0")
@@ -497,6 +522,7 @@ func TestBlockBounds(t *testing.T) {
 
 // Consumers that block over two shards while leaders come and go get every entry
 // exactly once: nothing is delivered to a call that has returned or moved on.
+// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
 func TestBlockedConsumersUnderMoves(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -576,7 +602,9 @@ func (a *tally) add(reply resp.Value) bool {
 
 // A short BLOCK time bounds the wait, but not the first look at the stream. With BLOCK 1 the
 // shard still has the usual time to answer an entry that is there already.
-func TestShortBlockIsLookedAt(t *testing.T) {
+func TestShortBlockIsLookedAt(t *testing.T) { synctest.Test(t, testShortBlockIsLookedAt) }
+
+func testShortBlockIsLookedAt(t *testing.T) {
 	g := newRig(t, 1, nil)
 	s := g.cl.key(0, 0)
 	c := g.dial()
@@ -599,7 +627,9 @@ func TestShortBlockIsLookedAt(t *testing.T) {
 }
 
 // TestBlockBehindFilterOverShards waits on two shards. One has a match behind more entries than a record passes over.
-func TestBlockBehindFilterOverShards(t *testing.T) {
+func TestBlockBehindFilterOverShards(t *testing.T) { synctest.Test(t, testBlockBehindFilterOverShards) }
+
+func testBlockBehindFilterOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()

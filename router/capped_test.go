@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"pgregory.net/rapid"
 
@@ -12,7 +13,9 @@ import (
 
 // A call with MAXCOUNT or MAXSIZE over several shards answers the same as on one shard, and
 // leaves the same entries pending.
-func TestCapsOverShards(t *testing.T) {
+func TestCapsOverShards(t *testing.T) { synctest.Test(t, testCapsOverShards) }
+
+func testCapsOverShards(t *testing.T) {
 	one, many := newRig(t, 1, nil), newRig(t, 3, nil)
 	rigs := [2]*client{one.dial(), many.dial()}
 	var keys []string
@@ -28,7 +31,8 @@ func TestCapsOverShards(t *testing.T) {
 		return got
 	}
 	replies := 0
-	rapid.Check(t, func(rt *rapid.T) {
+	// rapid would call T.Deadline, which is not allowed in a bubble.
+	rapid.Check(struct{ testing.TB }{t}, func(rt *rapid.T) {
 		run(rt, "HELLO 2")
 		run(rt, "DEL "+strings.Join(keys, " "))
 		for i, key := range keys[:8] {
@@ -132,7 +136,7 @@ func deliveries(c *client, key string) string {
 func TestBlockCappedOverShards(t *testing.T) {
 	for _, limit := range []string{"MAXCOUNT 1", "MAXSIZE 1"} {
 		for _, read := range []string{"XREAD", "XREADGROUP GROUP g me"} {
-			t.Run(read+" "+limit, func(t *testing.T) {
+			runInBubble(t, read+" "+limit, func(t *testing.T) {
 				g := newRig(t, 2, nil)
 				a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 				c, w := g.dial(), g.dial()

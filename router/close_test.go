@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -44,11 +44,9 @@ func TestErrorsClose(t *testing.T) {
 		"NOSPACE":     {err: call.ErrNoSpace},
 		"FULL":        {reply: errorReply("FULL The stream is full.")},
 	} {
-		t.Run(code, func(t *testing.T) {
-			t.Parallel()
+		runInBubble(t, code, func(t *testing.T) {
 			lines := make(logLines, 2)
 			g := newRig(t, 1, func(cfg *Config) {
-				cfg.Limits.Patience = 50 * time.Millisecond
 				cfg.Logger = slog.New(slog.NewTextHandler(lines, nil))
 			})
 			clients := []*client{g.dialProducer("0", ""), g.dialProducer("1", "")}
@@ -80,7 +78,9 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestErrorsCloseAtAnyDepth(t *testing.T) {
+func TestErrorsCloseAtAnyDepth(t *testing.T) { synctest.Test(t, testErrorsCloseAtAnyDepth) }
+
+func testErrorsCloseAtAnyDepth(t *testing.T) {
 	const full = `redis.error_reply('FULL\32stream')`
 	g := newRig(t, 1, nil)
 	c := g.dialProducer("0", "")
@@ -103,7 +103,9 @@ func TestErrorsCloseAtAnyDepth(t *testing.T) {
 }
 
 // A refusal by the user's own limits closes the connection before the next command is read.
-func TestErrorsCloseAtLimits(t *testing.T) {
+func TestErrorsCloseAtLimits(t *testing.T) { synctest.Test(t, testErrorsCloseAtLimits) }
+
+func testErrorsCloseAtLimits(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = func() int64 { return 71 } })
 	admin := g.dial()
 	admin.want("SET k v", "+OK")
@@ -127,7 +129,9 @@ func TestErrorsCloseAtLimits(t *testing.T) {
 }
 
 // A producer that takes every reply for success, as rsyslog does, loses entries unless its user has the rule.
-func TestProducerThatIgnoresErrors(t *testing.T) {
+func TestProducerThatIgnoresErrors(t *testing.T) { synctest.Test(t, testProducerThatIgnoresErrors) }
+
+func testProducerThatIgnoresErrors(t *testing.T) {
 	const batch = 20
 	for _, rule := range []string{"errors:reply", "errors:close"} {
 		g := newRig(t, 1, nil)
@@ -163,6 +167,10 @@ func TestProducerThatIgnoresErrors(t *testing.T) {
 }
 
 func TestErrorsCloseSettlesDoubtsFirst(t *testing.T) {
+	synctest.Test(t, testErrorsCloseSettlesDoubtsFirst)
+}
+
+func testErrorsCloseSettlesDoubtsFirst(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialProducer("0", "")
 	g.cl.setFault(func(_ string, c *call.Call) fault {
@@ -175,7 +183,9 @@ func TestErrorsCloseSettlesDoubtsFirst(t *testing.T) {
 }
 
 // Operators are told why a command fails, even if they share the user of a producer.
-func TestErrorsCloseSparesOperators(t *testing.T) {
+func TestErrorsCloseSparesOperators(t *testing.T) { synctest.Test(t, testErrorsCloseSparesOperators) }
+
+func testErrorsCloseSparesOperators(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = func() int64 { return 71 } })
 	c := g.dial()
 	c.wantAll("ACL SETUSER default errors:close limit:disk=70 => +OK")
@@ -192,7 +202,9 @@ func TestErrorsCloseSparesOperators(t *testing.T) {
 	}
 }
 
-func TestNewerRulesNeedTheirLevel(t *testing.T) {
+func TestNewerRulesNeedTheirLevel(t *testing.T) { synctest.Test(t, testNewerRulesNeedTheirLevel) }
+
+func testNewerRulesNeedTheirLevel(t *testing.T) {
 	var active atomic.Uint32
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return uint8(active.Load()) } })
 	c := g.dial()
@@ -212,6 +224,10 @@ func TestNewerRulesNeedTheirLevel(t *testing.T) {
 
 // rsyslog would take a lone reply to AUTH for that to its line.
 func TestErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
+	synctest.Test(t, testErrorsCloseAnswersAuthWithTheNextCommand)
+}
+
+func testErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
 	g.dialProducer("0", "&*")
 	c := g.dial()
@@ -231,7 +247,11 @@ func TestErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
 }
 
 func TestConsoleGetsErrorsInANumberedDatabase(t *testing.T) {
-	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.Patience = 50 * time.Millisecond })
+	synctest.Test(t, testConsoleGetsErrorsInANumberedDatabase)
+}
+
+func testConsoleGetsErrorsInANumberedDatabase(t *testing.T) {
+	g := newRig(t, 1, nil)
 	nc, err := g.r.Connect(netip.MustParseAddrPort("127.0.0.1:1"), Guest{})
 	if err != nil {
 		t.Fatal(err)

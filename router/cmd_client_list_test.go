@@ -4,12 +4,15 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/internal/base/limit"
 	"millrace/resp"
 )
 
-func TestClientListOfOtherNodes(t *testing.T) {
+func TestClientListOfOtherNodes(t *testing.T) { synctest.Test(t, testClientListOfOtherNodes) }
+
+func testClientListOfOtherNodes(t *testing.T) {
 	far := newRig(t, 1, func(cfg *Config) { cfg.ClientIDBase = 500 })
 	far.dial().want("CLIENT SETNAME worker", "+OK")
 	g := newRig(t, 1, func(cfg *Config) {
@@ -23,7 +26,9 @@ func TestClientListOfOtherNodes(t *testing.T) {
 	g.dial().want("CLIENT LIST ID 501", `""`)
 }
 
-func TestClientListRefusesALargePart(t *testing.T) {
+func TestClientListRefusesALargePart(t *testing.T) { synctest.Test(t, testClientListRefusesALargePart) }
+
+func testClientListRefusesALargePart(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) {
 		cfg.ClientListParts = func(context.Context, []string) resp.Value { return resp.Array(resp.Array(errClientListPart)) }
 	})

@@ -4,12 +4,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/internal/base/level"
 	"millrace/resp"
 )
 
-func TestConfigSetIfPolicies(t *testing.T) {
+func TestConfigSetIfPolicies(t *testing.T) { synctest.Test(t, testConfigSetIfPolicies) }
+
+func testConfigSetIfPolicies(t *testing.T) {
 	replace := func(c *client, old, text, want string) {
 		t.Helper()
 		c.raw(resp.AppendCommand(nil, slices.Concat(argvOf("CONFIG SET stream-policies"), [][]byte{[]byte(text), []byte(ifPolicies), []byte(old)})...))

@@ -3,6 +3,7 @@ package router
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/command"
@@ -20,6 +21,10 @@ func TestMonitorIsListedBeforeReply(t *testing.T) {
 
 // A client would take a line before the OK, or after the reply to RESET, for the reply to a command.
 func TestMonitorLinesStayBetweenReplies(t *testing.T) {
+	synctest.Test(t, testMonitorLinesStayBetweenReplies)
+}
+
+func testMonitorLinesStayBetweenReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
 	m, c := g.dial(), g.dial()
 	echo := "ECHO " + strings.Repeat("\x01", 16<<10) // its line takes long to quote
@@ -46,7 +51,9 @@ func TestMonitorLinesStayBetweenReplies(t *testing.T) {
 }
 
 // The user loses the permission after MONITOR was checked, and before it runs.
-func TestMonitorRevokedAtStart(t *testing.T) {
+func TestMonitorRevokedAtStart(t *testing.T) { synctest.Test(t, testMonitorRevokedAtStart) }
+
+func testMonitorRevokedAtStart(t *testing.T) {
 	checked, revoked := make(chan struct{}), make(chan struct{})
 	g := newRig(t, 1, func(c *Config) {
 		c.Trace = func(cmd *command.Command, _ [][]byte) *call.Span {
@@ -72,6 +79,10 @@ func TestMonitorRevokedAtStart(t *testing.T) {
 
 // As in Redis, the commands of a transaction under WATCH are shown unless a watched key has changed.
 func TestMonitorShowsWatchedTransaction(t *testing.T) {
+	synctest.Test(t, testMonitorShowsWatchedTransaction)
+}
+
+func testMonitorShowsWatchedTransaction(t *testing.T) {
 	g := newRig(t, 1, nil)
 	m, c := g.dial(), g.dial()
 	m.want("MONITOR", "+OK")

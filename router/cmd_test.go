@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/state"
@@ -128,7 +129,9 @@ var connectionReplies = []struct{ line, want string }{
 
 // The replies and error texts are those of Redis 8.6.3 in cluster mode, except for refusals of
 // our own such as that of CLUSTER MEET.
-func TestConnectionCommands(t *testing.T) {
+func TestConnectionCommands(t *testing.T) { synctest.Test(t, testConnectionCommands) }
+
+func testConnectionCommands(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	for _, tc := range connectionReplies {
@@ -138,7 +141,9 @@ func TestConnectionCommands(t *testing.T) {
 
 // INFO answers a bulk string in RESP2, in which show quotes the line ends, and in RESP3 a
 // verbatim string, which show leaves as it is.
-func TestInfo(t *testing.T) {
+func TestInfo(t *testing.T) { synctest.Test(t, testInfo) }
+
+func testInfo(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
 		c.Version = "1.2.3"
 		c.Info = func(section string) []InfoField {
@@ -185,7 +190,9 @@ func TestInfo(t *testing.T) {
 }
 
 // Clients of Redis Cluster learn the topology, also while no leader is known.
-func TestClusterCommands(t *testing.T) {
+func TestClusterCommands(t *testing.T) { synctest.Test(t, testClusterCommands) }
+
+func testClusterCommands(t *testing.T) {
 	g := newRig(t, 3, nil)
 	g.cl.move(1, 1)
 	c := g.dial()
@@ -220,7 +227,9 @@ func TestClusterCommands(t *testing.T) {
 	}
 }
 
-func TestClientListAndKill(t *testing.T) {
+func TestClientListAndKill(t *testing.T) { synctest.Test(t, testClientListAndKill) }
+
+func testClientListAndKill(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a, b := g.dial(), g.dial()
 	a.want("CLIENT SETNAME first", "+OK")
@@ -260,7 +269,9 @@ func TestClientListAndKill(t *testing.T) {
 	e.ended()
 }
 
-func TestClientReply(t *testing.T) {
+func TestClientReply(t *testing.T) { synctest.Test(t, testClientReply) }
+
+func testClientReply(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.send("CLIENT REPLY SKIP", "XADD s 1-1 a b", "XLEN s")
@@ -276,7 +287,9 @@ func TestClientReply(t *testing.T) {
 }
 
 // READONLY reads come from this node's replica while it has one, wherever the leader is.
-func TestReadOnly(t *testing.T) {
+func TestReadOnly(t *testing.T) { synctest.Test(t, testReadOnly) }
+
+func testReadOnly(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XADD s 1-1 a b", `"1-1"`)
@@ -304,7 +317,9 @@ func TestReadOnly(t *testing.T) {
 	c.want("XLEN s", ":2")
 }
 
-func TestCommandTable(t *testing.T) {
+func TestCommandTable(t *testing.T) { synctest.Test(t, testCommandTable) }
+
+func testCommandTable(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.send("COMMAND")

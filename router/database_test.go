@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/format/database"
@@ -33,7 +33,9 @@ func (c *client) wantAll(lines ...string) {
 	}
 }
 
-func TestDatabasesAreSeparate(t *testing.T) {
+func TestDatabasesAreSeparate(t *testing.T) { synctest.Test(t, testDatabasesAreSeparate) }
+
+func testDatabasesAreSeparate(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
 	zero, one, four := g.dial(), g.dialDatabase("1"), g.dialDatabase("4") // 1 and 4 share a shard
 	zero.wantAll("SET k zero => +OK", "SET b zero => +OK", "SET a zero => +OK")
@@ -54,7 +56,9 @@ func TestDatabasesAreSeparate(t *testing.T) {
 	}
 }
 
-func TestDatabaseNamesInReplies(t *testing.T) {
+func TestDatabaseNamesInReplies(t *testing.T) { synctest.Test(t, testDatabaseNamesInReplies) }
+
+func testDatabaseNamesInReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("3")
 	const a, b = `["a", [["1-1", ["f", "v"]]]]`, `["b", [["2-1", ["f", "v"]]]]`
@@ -77,7 +81,9 @@ func TestDatabaseNamesInReplies(t *testing.T) {
 	}
 }
 
-func TestDatabaseTransactions(t *testing.T) {
+func TestDatabaseTransactions(t *testing.T) { synctest.Test(t, testDatabaseTransactions) }
+
+func testDatabaseTransactions(t *testing.T) {
 	g := newRig(t, 3, nil)
 	c, other := g.dialDatabase("2"), g.dialDatabase("2")
 	c.wantExec(`[+OK, +PONG, "1-1", [["b", [["1-1", ["f", "v"]]]]], +OK]`, "SET a 1", "PING", "XADD b 1-1 f v", "XREAD STREAMS b 0", "SELECT 2")
@@ -91,7 +97,9 @@ func TestDatabaseTransactions(t *testing.T) {
 		"MULTI => +OK", "SELECT 2 => -"+textSelectInMulti, "INCR a => +QUEUED", "EXEC => ~-EXECABORT", "GET a => nil")
 }
 
-func TestAllKeysInTransaction(t *testing.T) {
+func TestAllKeysInTransaction(t *testing.T) { synctest.Test(t, testAllKeysInTransaction) }
+
+func testAllKeysInTransaction(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
 	c, neighbour := g.dialDatabase("1"), g.dialDatabase("4") // they share a shard
 	neighbour.want("SET n 1", "+OK")
@@ -109,6 +117,10 @@ func TestAllKeysInTransaction(t *testing.T) {
 }
 
 func TestAllKeysInTransactionRefusals(t *testing.T) {
+	synctest.Test(t, testAllKeysInTransactionRefusals)
+}
+
+func testAllKeysInTransactionRefusals(t *testing.T) {
 	var active atomic.Uint32
 	active.Store(3)
 	g := newRig(t, 1, func(cfg *Config) { cfg.Level = func() uint8 { return uint8(active.Load()) } })
@@ -124,7 +136,9 @@ func TestAllKeysInTransactionRefusals(t *testing.T) {
 }
 
 // A transaction that writes has no limit for KEYS but its budget.
-func TestTransactionOverManyKeys(t *testing.T) {
+func TestTransactionOverManyKeys(t *testing.T) { synctest.Test(t, testTransactionOverManyKeys) }
+
+func testTransactionOverManyKeys(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) { cfg.EnableFlush, cfg.Limits.Keys = true, 2 })
 	c := g.dialDatabase("1")
 	c.wantAll("MSET k1 v k2 v k3 v => +OK", "MULTI => +OK", "KEYS *1 => +QUEUED", "EXEC => ~Use SCAN")
@@ -133,7 +147,9 @@ func TestTransactionOverManyKeys(t *testing.T) {
 	c.wantExec("[:1, +OK, :0]", "DEL more", "FLUSHDB", "DBSIZE")
 }
 
-func TestDatabaseRefusals(t *testing.T) {
+func TestDatabaseRefusals(t *testing.T) { synctest.Test(t, testDatabaseRefusals) }
+
+func testDatabaseRefusals(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dialDatabase("5").wantAll("SELECT 16 => -"+textDBIndex, "SELECT -1 => -"+textDBIndex, "SET k v => +OK",
 		"MOVE k 1 => ~-ERR MOVE is not supported", "SWAPDB 1 5 => ~-ERR SWAPDB is not supported",
@@ -143,7 +159,9 @@ func TestDatabaseRefusals(t *testing.T) {
 }
 
 // The rights of a user are about the keys as the client names them, also when EXEC checks them again.
-func TestDatabaseRights(t *testing.T) {
+func TestDatabaseRights(t *testing.T) { synctest.Test(t, testDatabaseRights) }
+
+func testDatabaseRights(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("ACL SETUSER app on >secret ~app:* +@all", "+OK")
 	c := g.dialDatabase("1")
@@ -152,7 +170,9 @@ func TestDatabaseRights(t *testing.T) {
 	c.wantAll("SELECT 0 => +OK", "GET {millrace-db-1}app:k => ~-NOPERM")
 }
 
-func TestDatabaseLooksStandalone(t *testing.T) {
+func TestDatabaseLooksStandalone(t *testing.T) { synctest.Test(t, testDatabaseLooksStandalone) }
+
+func testDatabaseLooksStandalone(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.DefaultDB, cfg.KeyspaceScope = 7, "node" })
 	monitor, c := g.dial(), g.dial()
 	standalone := []string{`HELLO => ~"mode", "standalone"`, "INFO => ~redis_mode:standalone", "INFO cluster => ~cluster_enabled:0", "CLIENT INFO => ~ db=7 ",
@@ -169,7 +189,9 @@ func TestDatabaseLooksStandalone(t *testing.T) {
 	c.wantAll(standalone...)
 }
 
-func TestDatabaseNeedsLevel3(t *testing.T) {
+func TestDatabaseNeedsLevel3(t *testing.T) { synctest.Test(t, testDatabaseNeedsLevel3) }
+
+func testDatabaseNeedsLevel3(t *testing.T) {
 	var active atomic.Uint32
 	active.Store(2)
 	g := newRig(t, 1, func(cfg *Config) {
@@ -186,9 +208,11 @@ func TestDatabaseNeedsLevel3(t *testing.T) {
 }
 
 // The replies before the failure arrive, and none behind it.
-func TestDatabaseHangsUp(t *testing.T) {
+func TestDatabaseHangsUp(t *testing.T) { synctest.Test(t, testDatabaseHangsUp) }
+
+func testDatabaseHangsUp(t *testing.T) {
 	for _, err := range []error{call.ErrInDoubt, call.ErrStopping, call.ErrTimeout} {
-		g := newRig(t, 1, func(cfg *Config) { cfg.Limits.Patience = 50 * time.Millisecond })
+		g := newRig(t, 1, nil)
 		c := g.dialDatabase("1")
 		g.cl.setFault(func(string, *call.Call) fault { return fault{err: err} })
 		c.send("PING", "SET k v", "PING")
@@ -204,7 +228,9 @@ func TestDatabaseHangsUp(t *testing.T) {
 }
 
 // A command without a key finds its database after a split.
-func TestDatabaseAfterSplit(t *testing.T) {
+func TestDatabaseAfterSplit(t *testing.T) { synctest.Test(t, testDatabaseAfterSplit) }
+
+func testDatabaseAfterSplit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("1")
 	c.want("SET k v", "+OK")
@@ -220,6 +246,10 @@ func TestDatabaseAfterSplit(t *testing.T) {
 
 // A client would repeat the script after a close, although it was done.
 func TestDatabasePassesErrorsOfScripts(t *testing.T) {
+	synctest.Test(t, testDatabasePassesErrorsOfScripts)
+}
+
+func testDatabasePassesErrorsOfScripts(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("1")
 	const eval = `EVAL redis.call('incr','n')return(redis.error_reply(ARGV[1]..'\32busy')) 0 `
@@ -230,6 +260,10 @@ func TestDatabasePassesErrorsOfScripts(t *testing.T) {
 }
 
 func TestReadableTestsTheDatabaseOfTheKey(t *testing.T) {
+	synctest.Test(t, testReadableTestsTheDatabaseOfTheKey)
+}
+
+func testReadableTestsTheDatabaseOfTheKey(t *testing.T) {
 	g := newRig(t, 1, nil)
 	for _, allowed := range []database.Number{1, 2} {
 		g.dial().want(fmt.Sprint("ACL SETUSER app reset on ~s +xrange +select|", allowed), "+OK")
@@ -241,7 +275,9 @@ func TestReadableTestsTheDatabaseOfTheKey(t *testing.T) {
 	}
 }
 
-func TestDatabaseReachedBothWays(t *testing.T) {
+func TestDatabaseReachedBothWays(t *testing.T) { synctest.Test(t, testDatabaseReachedBothWays) }
+
+func testDatabaseReachedBothWays(t *testing.T) {
 	var log strings.Builder
 	g := newRig(t, 1, func(cfg *Config) { cfg.DefaultDB, cfg.Logger = 1, slog.New(slog.NewTextHandler(&log, nil)) })
 	warnings := func() int { return strings.Count(log.String(), "share a database") }

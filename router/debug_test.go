@@ -4,12 +4,15 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/resp"
 )
 
 // DEBUG is refused as Redis refuses it, unless the node serves it.
-func TestDebug(t *testing.T) {
+func TestDebug(t *testing.T) { synctest.Test(t, testDebug) }
+
+func testDebug(t *testing.T) {
 	refused := newRig(t, 1, nil).dial()
 	for _, line := range []string{"DEBUG SLEEP 0", "DEBUG HELP"} {
 		refused.want(line, "-"+textNoDebug)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"millrace/command"
 	"millrace/internal/state/script"
@@ -27,7 +28,9 @@ func (c *client) wantStart(line, start string) {
 	}
 }
 
-func TestEvalGoesToTheShardOfItsKeys(t *testing.T) {
+func TestEvalGoesToTheShardOfItsKeys(t *testing.T) { synctest.Test(t, testEvalGoesToTheShardOfItsKeys) }
+
+func testEvalGoesToTheShardOfItsKeys(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c, a, b, sha := g.dial(), g.cl.key(0, 0), g.cl.key(1, 0), shaOf(scriptIncr)
 	c.want("EVAL "+scriptIncr+" 1 "+b, ":1")
@@ -53,7 +56,9 @@ func TestEvalGoesToTheShardOfItsKeys(t *testing.T) {
 	c.want("GET "+b, `"2"`)
 }
 
-func TestBadScriptsStayOutOfTheLog(t *testing.T) {
+func TestBadScriptsStayOutOfTheLog(t *testing.T) { synctest.Test(t, testBadScriptsStayOutOfTheLog) }
+
+func testBadScriptsStayOutOfTheLog(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.wantStart("EVAL return( 0", "-ERR Error compiling script")
@@ -69,7 +74,9 @@ func TestBadScriptsStayOutOfTheLog(t *testing.T) {
 	}
 }
 
-func TestEvalInTransactions(t *testing.T) {
+func TestEvalInTransactions(t *testing.T) { synctest.Test(t, testEvalInTransactions) }
+
+func testEvalInTransactions(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c, other, a, b := g.dial(), g.dial(), g.cl.key(0, 0), g.cl.key(1, 0)
 	incr := "EVAL " + scriptIncr + " 1 " + b
@@ -94,7 +101,9 @@ func TestEvalInTransactions(t *testing.T) {
 	c.want("GET k", `"1"`)
 }
 
-func TestEvalWakesBlockedCalls(t *testing.T) {
+func TestEvalWakesBlockedCalls(t *testing.T) { synctest.Test(t, testEvalWakesBlockedCalls) }
+
+func testEvalWakesBlockedCalls(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, waiting := g.dial(), g.dial()
 	waiting.send("XREAD BLOCK 0 STREAMS {k}s 0")
@@ -105,7 +114,9 @@ func TestEvalWakesBlockedCalls(t *testing.T) {
 	}
 }
 
-func TestEvalFollowsASplit(t *testing.T) {
+func TestEvalFollowsASplit(t *testing.T) { synctest.Test(t, testEvalFollowsASplit) }
+
+func testEvalFollowsASplit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("EVAL return(7) 0", ":7")
@@ -118,7 +129,9 @@ func TestEvalFollowsASplit(t *testing.T) {
 }
 
 // Below the level of scripts, the answers are those of the release before.
-func TestScriptsBelowTheirLevel(t *testing.T) {
+func TestScriptsBelowTheirLevel(t *testing.T) { synctest.Test(t, testScriptsBelowTheirLevel) }
+
+func testScriptsBelowTheirLevel(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return 2 } })
 	c := g.dial()
 	c.wantStart("EVAL return(1) 0", "-ERR 'eval' needs feature level 3")
@@ -133,7 +146,9 @@ func TestScriptsBelowTheirLevel(t *testing.T) {
 }
 
 // A script may run a command exactly if its user may.
-func TestEvalHasTheRightsOfItsUser(t *testing.T) {
+func TestEvalHasTheRightsOfItsUser(t *testing.T) { synctest.Test(t, testEvalHasTheRightsOfItsUser) }
+
+func testEvalHasTheRightsOfItsUser(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin := g.dial()
 	lines := []string{"GET a", "GET b", "SET a 1", "SET b 1", "SET b 1 GET", "DEL a b", "MGET a c", "RENAME b c", "XINFO GROUPS a", "XREAD STREAMS a b 0 0",
@@ -165,6 +180,10 @@ func TestEvalHasTheRightsOfItsUser(t *testing.T) {
 }
 
 func TestEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
+	synctest.Test(t, testEvalObeysTheDiskLimitOfItsUser)
+}
+
+func testEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
 	var used atomic.Int64
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = used.Load })
 	c := g.dial()
@@ -177,6 +196,10 @@ func TestEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
 }
 
 func TestEvalObeysTheScriptLimitOfItsUser(t *testing.T) {
+	synctest.Test(t, testEvalObeysTheScriptLimitOfItsUser)
+}
+
+func testEvalObeysTheScriptLimitOfItsUser(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
 	const eval = "EVAL return(#('x'):rep(2^22)) 0"
 	c.want(eval, ":4194304")
@@ -194,7 +217,9 @@ func TestMayWrite(t *testing.T) {
 }
 
 // A script that fails keeps its writes, so it is not done again behind a redirected command.
-func TestFailedScriptRunsOnce(t *testing.T) {
+func TestFailedScriptRunsOnce(t *testing.T) { synctest.Test(t, testFailedScriptRunsOnce) }
+
+func testFailedScriptRunsOnce(t *testing.T) {
 	c := newPartRig(t, nil).dial()
 	c.sendWhole("XADD orders * k a", "EVAL redis.call('incr',KEYS[2])return(redis.call('xlen',KEYS[1])) 2 orders {orders}n")
 	if add, script := c.recv(), c.recv(); add != "-"+textOvertaken || script[0] != '-' {

@@ -5,12 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"millrace/call"
 )
 
-func TestSumsOverShards(t *testing.T) {
+func TestSumsOverShards(t *testing.T) { synctest.Test(t, testSumsOverShards) }
+
+func testSumsOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
 	a, b, d := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
 	c := g.dial()
@@ -33,7 +35,9 @@ func TestSumsOverShards(t *testing.T) {
 }
 
 // The values come in the order of the keys, on any shards.
-func TestMGetOverShards(t *testing.T) {
+func TestMGetOverShards(t *testing.T) { synctest.Test(t, testMGetOverShards) }
+
+func testMGetOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
 	a, b, d := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
 	a2 := g.cl.key(0, 1)
@@ -62,7 +66,9 @@ func TestMGetOverShards(t *testing.T) {
 
 // TestSumsInSteps names more keys than a shard gets in one call. The calls follow each other, and
 // the commands after them on the connection wait.
-func TestSumsInSteps(t *testing.T) {
+func TestSumsInSteps(t *testing.T) { synctest.Test(t, testSumsInSteps) }
+
+func testSumsInSteps(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys = 3 })
 	c := g.dial()
 	var keys []string
@@ -103,7 +109,9 @@ func TestSumsInSteps(t *testing.T) {
 }
 
 // A part that fails decides the reply, even when the other parts succeed.
-func TestSumWithFailure(t *testing.T) {
+func TestSumWithFailure(t *testing.T) { synctest.Test(t, testSumWithFailure) }
+
+func testSumWithFailure(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
@@ -120,8 +128,10 @@ func TestSumWithFailure(t *testing.T) {
 }
 
 // A write that is in doubt on one shard is in doubt as a whole, whatever the others answer.
-func TestPartInDoubt(t *testing.T) {
-	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys, c.Limits.Patience = 1, 300*time.Millisecond })
+func TestPartInDoubt(t *testing.T) { synctest.Test(t, testPartInDoubt) }
+
+func testPartInDoubt(t *testing.T) {
+	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys = 1 })
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
 	for _, k := range []string{a, b} {
@@ -152,8 +162,10 @@ func TestPartInDoubt(t *testing.T) {
 
 // When one shard refuses its part, the reply tells what the others have done: a DEL is in doubt if
 // it has deleted a key, and an XREADGROUP answers the entries that it has delivered.
-func TestPartRefused(t *testing.T) {
-	g := newRig(t, 2, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond })
+func TestPartRefused(t *testing.T) { synctest.Test(t, testPartRefused) }
+
+func testPartRefused(t *testing.T) {
+	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
 	for _, k := range []string{a, b} {
@@ -185,14 +197,13 @@ func TestPartRefused(t *testing.T) {
 }
 
 func TestXReadOverShards(t *testing.T) {
-	g := newRig(t, 3, nil)
-	a, b, d := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
-	a2 := g.cl.key(0, 1)
 	for _, proto := range []int{2, 3} {
-		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint("RESP", proto), func(t *testing.T) {
+			g := newRig(t, 3, nil)
+			a, b, d := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
+			a2 := g.cl.key(0, 1)
 			c := g.dial()
 			c.do(fmt.Sprintf("HELLO %d", proto))
-			c.do("DEL " + a + " " + b + " " + d + " " + a2)
 			c.want("XADD "+a+" 1-1 k a", `"1-1"`)
 			c.want("XADD "+a+" 2-1 k a", `"2-1"`)
 			c.want("XADD "+b+" 1-1 k b", `"1-1"`)
@@ -233,7 +244,9 @@ func TestXReadOverShards(t *testing.T) {
 	}
 }
 
-func TestXReadGroupOverShards(t *testing.T) {
+func TestXReadGroupOverShards(t *testing.T) { synctest.Test(t, testXReadGroupOverShards) }
+
+func testXReadGroupOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
@@ -264,7 +277,9 @@ func TestXReadGroupOverShards(t *testing.T) {
 
 // A call over shards is refused for the first error in the order of its words, and delivers
 // nothing then.
-func TestXReadRefusalsOverShards(t *testing.T) {
+func TestXReadRefusalsOverShards(t *testing.T) { synctest.Test(t, testXReadRefusalsOverShards) }
+
+func testXReadRefusalsOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b, a2 := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(0, 1)
 	c := g.dial()
@@ -297,7 +312,9 @@ func TestXReadRefusalsOverShards(t *testing.T) {
 }
 
 // An explicit ID switches CLAIM off for the streams after it, also on other shards.
-func TestClaimOverShards(t *testing.T) {
+func TestClaimOverShards(t *testing.T) { synctest.Test(t, testClaimOverShards) }
+
+func testClaimOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b, a2 := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(0, 1)
 	c := g.dial()
@@ -309,7 +326,9 @@ func TestClaimOverShards(t *testing.T) {
 		fmt.Sprintf(`[["%s", [["1-1", ["k", "v"], :0, :0]]], ["%s", []], ["%s", [["1-1", ["k", "v"]]]]]`, a, b, a2))
 }
 
-func TestKeyBounds(t *testing.T) {
+func TestKeyBounds(t *testing.T) { synctest.Test(t, testKeyBounds) }
+
+func testKeyBounds(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.FanOut = 4 })
 	c := g.dial()
 	long := strings.Repeat("k", 65535)

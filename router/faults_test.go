@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -31,8 +32,8 @@ func TestErrorClasses(t *testing.T) {
 		{"in doubt exec", call.ErrInDoubt, "EXEC", "-" + textInDoubt, true},
 		{"in doubt del", call.ErrInDoubt, "DEL s", "-" + textInDoubt, true},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond })
+		runInBubble(t, tc.name, func(t *testing.T) {
+			g := newRig(t, 1, nil)
 			var calls atomic.Int32
 			g.cl.setFault(func(string, *call.Call) fault {
 				calls.Add(1)
@@ -55,7 +56,9 @@ func TestErrorClasses(t *testing.T) {
 }
 
 // A lone command waits until there is a leader.
-func TestWaitsForLeader(t *testing.T) {
+func TestWaitsForLeader(t *testing.T) { synctest.Test(t, testWaitsForLeader) }
+
+func testWaitsForLeader(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XLEN s", ":0")
@@ -70,7 +73,9 @@ func TestWaitsForLeader(t *testing.T) {
 
 // Of a pipeline of six commands, the shard refuses 2, 3, 5 and 6. The router sends 5 and 6
 // again, because no later command was accepted. 2 and 3 would now come after 4, so they fail.
-func TestOvertaken(t *testing.T) {
+func TestOvertaken(t *testing.T) { synctest.Test(t, testOvertaken) }
+
+func testOvertaken(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XLEN s", ":0")
@@ -107,12 +112,10 @@ func TestOvertaken(t *testing.T) {
 }
 
 // A write that is never answered is in doubt, and such a read times out. The connection lives on.
-func TestSilence(t *testing.T) {
-	t.Parallel()
-	g := newRig(t, 1, func(c *Config) {
-		c.Limits.Patience = 400 * time.Millisecond
-		c.Limits.Answer = 400 * time.Millisecond
-	})
+func TestSilence(t *testing.T) { synctest.Test(t, testSilence) }
+
+func testSilence(t *testing.T) {
+	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XLEN s", ":0")
 	g.cl.setFault(func(string, *call.Call) fault { return fault{silent: true} })
@@ -124,8 +127,10 @@ func TestSilence(t *testing.T) {
 
 // Connections that look for the leader of the same shard share one search, so the number of
 // questions to replicas does not grow with them.
-func TestSeekersAreShared(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond })
+func TestSeekersAreShared(t *testing.T) { synctest.Test(t, testSeekersAreShared) }
+
+func testSeekersAreShared(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond }) // the time in which questions are counted
 	g.cl.move(0, -1)
 	const n = 50
 	var cs []*client

@@ -4,11 +4,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
 
-func TestFlush(t *testing.T) {
+func TestFlush(t *testing.T) { synctest.Test(t, testFlush) }
+
+func testFlush(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
 	c := g.dial()
 	for _, line := range []string{"FLUSHALL", "FLUSHALL ASYNC", "flushall sync", "FLUSHDB", "FLUSHDB async", "FLUSHDB SYNC"} {
@@ -26,7 +29,9 @@ func TestFlush(t *testing.T) {
 }
 
 // Commands that are pipelined around a FLUSHALL run in their order.
-func TestFlushInOrder(t *testing.T) {
+func TestFlushInOrder(t *testing.T) { synctest.Test(t, testFlushInOrder) }
+
+func testFlushInOrder(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	c := g.dial()
@@ -38,7 +43,9 @@ func TestFlushInOrder(t *testing.T) {
 	}
 }
 
-func TestFlushIsGuarded(t *testing.T) {
+func TestFlushIsGuarded(t *testing.T) { synctest.Test(t, testFlushIsGuarded) }
+
+func testFlushIsGuarded(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	c.fill(3)
@@ -53,7 +60,9 @@ func TestFlushIsGuarded(t *testing.T) {
 }
 
 // A FLUSHALL wakes the calls that are blocked on a group, and trips WATCH.
-func TestFlushIsNoticed(t *testing.T) {
+func TestFlushIsNoticed(t *testing.T) { synctest.Test(t, testFlushIsNoticed) }
+
+func testFlushIsNoticed(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
 	a := g.cl.key(0, 0)
 	c, w := g.dial(), g.dial()
@@ -73,7 +82,9 @@ func TestFlushIsNoticed(t *testing.T) {
 }
 
 // If one shard fails, its error is the reply.
-func TestFlushWithFailure(t *testing.T) {
+func TestFlushWithFailure(t *testing.T) { synctest.Test(t, testFlushWithFailure) }
+
+func testFlushWithFailure(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
 	c := g.dial()
 	g.cl.setFault(func(_ string, c *call.Call) fault {
@@ -85,7 +96,9 @@ func TestFlushWithFailure(t *testing.T) {
 	c.want("FLUSHALL", "-"+textInDoubt)
 }
 
-func TestOneDatabase(t *testing.T) {
+func TestOneDatabase(t *testing.T) { synctest.Test(t, testOneDatabase) }
+
+func testOneDatabase(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("SWAPDB 0 1", "-ERR SWAPDB is not allowed in cluster mode")
@@ -94,6 +107,10 @@ func TestOneDatabase(t *testing.T) {
 }
 
 func TestFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
+	synctest.Test(t, testFlushDBOnNodeBehindTheUpgrade)
+}
+
+func testFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush, cfg.Level = true, func() uint8 { return 2 } })
 	c, one := g.dial(), startRig(t, g.cl, 1, nil).dialDatabase("1")
 	one.want("SET k v", "+OK")
@@ -103,7 +120,9 @@ func TestFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
 }
 
 // The cluster's setting allows FLUSHDB in a numbered database, and nothing else.
-func TestFlushDBSetting(t *testing.T) {
+func TestFlushDBSetting(t *testing.T) { synctest.Test(t, testFlushDBSetting) }
+
+func testFlushDBSetting(t *testing.T) {
 	var on atomic.Bool
 	g := newRig(t, 2, func(cfg *Config) { cfg.FlushDB = on.Load })
 	zero, jobs, cache := g.dial(), g.dialDatabase("1"), g.dialDatabase("2")

@@ -59,6 +59,7 @@ type groupRun struct {
 // is delivered once. The pending entries of a consumer are those of its replies and, when its
 // connection ended under a call, those of that call. So no entry goes to a call that has
 // returned, and none is lost with a call that has not.
+// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
 func TestGroupOverAllShards(t *testing.T) {
 	g := newRig(t, groupShards, nil)
 	r := &groupRun{t: t, g: g, w: g.dial(), control: g.dial(), want: given{}, stop: make(chan struct{})}
@@ -295,7 +296,7 @@ func (r *groupRun) claimAll() {
 
 // join connects c and learns its client's ID.
 func (c *consumer) join(g *rig) error {
-	nc, err := net.Dial("tcp", g.r.Addr().String())
+	nc, err := g.connect()
 	if err != nil {
 		return err
 	}

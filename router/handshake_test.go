@@ -3,6 +3,7 @@ package router
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // stackExchangeSeesCluster shakes hands as StackExchange.Redis does, and reports whether it would take the server for
@@ -35,6 +36,10 @@ func stackExchangeSeesCluster(c *client, login ...string) (cluster bool) {
 }
 
 func TestStackExchangeSelectsADatabase(t *testing.T) {
+	synctest.Test(t, testStackExchangeSelectsADatabase)
+}
+
+func testStackExchangeSelectsADatabase(t *testing.T) {
 	g := startRig(t, newCluster(t, 1), 1, nil) // a node that leads nothing is a replica to cluster clients
 	admin := g.dial()
 	admin.want("ACL SETUSER app on >secret ~* &* +@all", "+OK")
@@ -55,7 +60,9 @@ func TestStackExchangeSelectsADatabase(t *testing.T) {
 }
 
 // Kafka Connect's sink selects its database without a look at the server. It keeps the offsets of all its partitions with one MSET.
-func TestKafkaConnectKeepsItsOffsets(t *testing.T) {
+func TestKafkaConnectKeepsItsOffsets(t *testing.T) { synctest.Test(t, testKafkaConnectKeepsItsOffsets) }
+
+func testKafkaConnectKeepsItsOffsets(t *testing.T) {
 	const first, second = "com.redis.kafka.connect.sink.offset.orders.0", "com.redis.kafka.connect.sink.offset.orders.1"
 	const mset = "MSET " + first + " 7 " + second + " 9"
 	c := newRig(t, 3, nil).dial()

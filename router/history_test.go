@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
 
 // TestHistory reads the history of a consumer, which no record does.
-func TestHistory(t *testing.T) {
+func TestHistory(t *testing.T) { synctest.Test(t, testHistory) }
+
+func testHistory(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	a, b, d := g.cl.key(0, 0), g.cl.key(0, 1), g.cl.key(1, 0)
@@ -48,7 +51,9 @@ func TestHistory(t *testing.T) {
 }
 
 // TestHistoryChanges changes a history after it was read and before its deliveries are counted.
-func TestHistoryChanges(t *testing.T) {
+func TestHistoryChanges(t *testing.T) { synctest.Test(t, testHistoryChanges) }
+
+func testHistoryChanges(t *testing.T) {
 	for _, test := range []struct {
 		changes, tries int
 	}{{1, 2}, {2, 3}, {5, 3}} {
@@ -83,7 +88,9 @@ func TestHistoryChanges(t *testing.T) {
 }
 
 // TestHistoryBehindSpentEntries reads a history that begins with more used-up entries than one record gives up.
-func TestHistoryBehindSpentEntries(t *testing.T) {
+func TestHistoryBehindSpentEntries(t *testing.T) { synctest.Test(t, testHistoryBehindSpentEntries) }
+
+func testHistoryBehindSpentEntries(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	key := g.cl.key(0, 0)

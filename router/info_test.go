@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 )
 
 // redisInfo are the fields of INFO that redis-server 7.0.15 has in each section, in its
@@ -66,7 +67,9 @@ var unknownInfo = strings.Fields(`
 	mem_fragmentation_bytes expired_keys expired_stale_perc keyspace_hits keyspace_misses`)
 
 // INFO has the fields that exporters and clients look for, in Redis's order, and none twice.
-func TestInfoFields(t *testing.T) {
+func TestInfoFields(t *testing.T) { synctest.Test(t, testInfoFields) }
+
+func testInfoFields(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("PING", "+PONG")
 	seen := make(map[string]bool)
@@ -92,7 +95,9 @@ func TestInfoFields(t *testing.T) {
 }
 
 // The peak covers every measurement of the memory, of any caller.
-func TestInfoPeak(t *testing.T) {
+func TestInfoPeak(t *testing.T) { synctest.Test(t, testInfoPeak) }
+
+func testInfoPeak(t *testing.T) {
 	used := "2048"
 	g := newRig(t, 1, func(c *Config) {
 		c.Info = func(string) []InfoField { return []InfoField{{"used_memory", used}} }
@@ -111,7 +116,9 @@ func TestInfoPeak(t *testing.T) {
 }
 
 // TestInfoCountsOwnWrites has a node that applies a write only when INFO waits for it. A connection without writes does not wait.
-func TestInfoCountsOwnWrites(t *testing.T) {
+func TestInfoCountsOwnWrites(t *testing.T) { synctest.Test(t, testInfoCountsOwnWrites) }
+
+func testInfoCountsOwnWrites(t *testing.T) {
 	var applied atomic.Int64
 	g := newRig(t, 2, func(c *Config) {
 		c.CatchUp = func(context.Context, uint32) { applied.Add(1) }

@@ -3,12 +3,15 @@ package router
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
 
 // A client of a numbered database gets the outcome of a write in doubt, which takes effect once. Database 0 does not ask.
-func TestWriteInDoubtIsSettled(t *testing.T) {
+func TestWriteInDoubtIsSettled(t *testing.T) { synctest.Test(t, testWriteInDoubtIsSettled) }
+
+func testWriteInDoubtIsSettled(t *testing.T) {
 	for _, tc := range []struct {
 		db, verdict, want string
 		done              bool

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
@@ -20,13 +21,9 @@ func (b slowCancels) Cancel(node string, c *call.Call) {
 
 // waitingWorker returns a rig with slow cancellations, in which client 1, of the user app, is blocked in a command.
 // awaitCancel waits for a cancellation, and returns the function that delivers it.
-func waitingWorker(t *testing.T, command string, change func(*Config)) (g *rig, worker, admin *client, awaitCancel func() func()) {
+func waitingWorker(t *testing.T, command string) (g *rig, worker, admin *client, awaitCancel func() func()) {
 	sent := make(chan func(), 1)
-	g = newRig(t, 1, func(cfg *Config) {
-		if cfg.Backend = (slowCancels{cfg.Backend, sent}); change != nil {
-			change(cfg)
-		}
-	})
+	g = newRig(t, 1, func(cfg *Config) { cfg.Backend = slowCancels{cfg.Backend, sent} })
 	worker = g.dial()
 	worker.want("CLIENT ID", ":1")
 	admin = g.dial()
@@ -43,7 +40,6 @@ func waitingWorker(t *testing.T, command string, change func(*Config)) (g *rig, 
 
 // A job that is added behind the command that ends a wait stays where it is, however late the shard hears of the end.
 func TestEndedWaitTakesNothing(t *testing.T) {
-	t.Parallel()
 	const groupRead = "XREADGROUP GROUP g c BLOCK 0 STREAMS {q}s >"
 	for _, tc := range []struct{ wait, end, reply, add, left string }{
 		{"BRPOP q 0", "CLIENT KILL ID 1", ":1", "RPUSH q job", "LLEN q"},
@@ -57,8 +53,8 @@ func TestEndedWaitTakesNothing(t *testing.T) {
 		{groupRead, "CLIENT KILL ID 1", ":1", "XADD {q}s 1-1 k v", ""},
 		{groupRead, "CLIENT UNBLOCK 1", ":1", "XADD {q}s 1-1 k v", ""},
 	} {
-		t.Run(tc.wait+", "+tc.end, func(t *testing.T) {
-			g, worker, admin, awaitCancel := waitingWorker(t, tc.wait, nil)
+		runInBubble(t, tc.wait+", "+tc.end, func(t *testing.T) {
+			g, worker, admin, awaitCancel := waitingWorker(t, tc.wait)
 			end := strings.Split(strings.Replace(tc.end, "{addr}", worker.nc.LocalAddr().String(), 1), ";")
 			admin.sendWhole(append(end, tc.add)...)
 			deliver := awaitCancel()
@@ -78,8 +74,10 @@ func TestEndedWaitTakesNothing(t *testing.T) {
 	}
 }
 
-func TestUnblockAfterJobAnswersZero(t *testing.T) {
-	g, worker, admin, awaitCancel := waitingWorker(t, "BLPOP q 0", nil)
+func TestUnblockAfterJobAnswersZero(t *testing.T) { synctest.Test(t, testUnblockAfterJobAnswersZero) }
+
+func testUnblockAfterJobAnswersZero(t *testing.T) {
+	g, worker, admin, awaitCancel := waitingWorker(t, "BLPOP q 0")
 	admin.send("CLIENT UNBLOCK 1")
 	awaitCancel()
 	g.dial().want("RPUSH q job", ":1")
@@ -88,11 +86,9 @@ func TestUnblockAfterJobAnswersZero(t *testing.T) {
 }
 
 func TestUnconfirmedEndIsInDoubt(t *testing.T) {
-	t.Parallel()
 	for _, end := range []string{"CLIENT KILL ID 1", "CLIENT UNBLOCK 1"} {
-		t.Run(end, func(t *testing.T) {
-			t.Parallel()
-			_, _, admin, _ := waitingWorker(t, "BLPOP q 0", func(cfg *Config) { cfg.Limits.Patience = shortPatience })
+		runInBubble(t, end, func(t *testing.T) {
+			_, _, admin, _ := waitingWorker(t, "BLPOP q 0")
 			admin.want(end, "-"+string(errWaitInDoubt))
 		})
 	}

@@ -3,17 +3,17 @@ package router
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/internal/base/account"
 )
 
 // throttled returns a router whose large-rate is used up for days.
-func throttled(t *testing.T, change func(*Config)) (*rig, *client) {
-	g := newRig(t, 1, change)
+func throttled(t *testing.T) (*rig, *client) {
+	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("SET large "+strings.Repeat("x", 100<<10), "+OK")
 	c.want("CONFIG SET large-rate 256kb", "+OK")
@@ -21,18 +21,19 @@ func throttled(t *testing.T, change func(*Config)) (*rig, *client) {
 	return g, c
 }
 
-func awaitThrottle(t *testing.T) {
-	t.Helper()
-	buf := make([]byte, 1<<20)
-	eventually(t, "a connection waits for the throttle", func() bool {
-		return strings.Contains(string(buf[:runtime.Stack(buf, true)]), "(*Throttle).Pass")
-	})
+// wantThrottled checks that connections have waited for the throttle for at least d. A wait counts once it has ended.
+func (g *rig) wantThrottled(d time.Duration) {
+	g.t.Helper()
+	synctest.Wait()
+	if waited := g.r.budget.large.Waited(); waited < d {
+		g.t.Errorf("connections have waited for the throttle for %v, want at least %v", waited, d)
+	}
 }
 
 // Each kind of large work waits for the rate, while small commands go on. No reply is lost, although the
 // commands wait for longer than their patience and the timeout of idle clients.
 func TestLargeRate(t *testing.T) {
-	const short = 300 * time.Millisecond
+	const wait = time.Minute
 	value := strings.Repeat("x", 100<<10)
 	for _, tc := range []struct {
 		name           string
@@ -48,14 +49,14 @@ func TestLargeRate(t *testing.T) {
 			[]string{fmt.Sprintf("%q", value), "+OK", `"1"`, "+OK", `"2"`},
 		},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			g, other := throttled(t, func(c *Config) { c.Limits.Patience = short })
+		runInBubble(t, tc.name, func(t *testing.T) {
+			g, other := throttled(t)
 			c := g.dial()
 			c.send(tc.lines...)
-			awaitThrottle(t)
+			synctest.Wait()
 			other.want("SET small 1", "+OK")
-			time.Sleep(short)
-			g.r.settings.idle.Store(int64(short))
+			time.Sleep(wait)
+			g.r.settings.idle.Store(int64(wait / 2))
 			for _, waiting := range g.r.clients() {
 				if waiting.sock.addr == c.nc.LocalAddr().String() {
 					waiting.sweep()
@@ -69,34 +70,43 @@ func TestLargeRate(t *testing.T) {
 					t.Errorf("got %.80s, want %.80s", got, want)
 				}
 			}
+			g.wantThrottled(wait)
 		})
 	}
 }
 
-func TestDrainEndsTheWaitForTheRate(t *testing.T) {
-	g, c := throttled(t, nil)
+func TestDrainEndsTheWaitForTheRate(t *testing.T) { synctest.Test(t, testDrainEndsTheWaitForTheRate) }
+
+func testDrainEndsTheWaitForTheRate(t *testing.T) {
+	g, c := throttled(t)
 	c.send("GET large")
-	awaitThrottle(t)
+	time.Sleep(time.Second)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := g.r.Drain(ctx); err != nil {
 		t.Error(err)
 	}
+	g.wantThrottled(time.Second)
 }
 
 // A large command that waits for long is closed only while memory is scarce.
-func TestTricklingCommand(t *testing.T) {
-	g, c := throttled(t, func(c *Config) { c.Limits.WriteStall = 200 * time.Millisecond })
+func TestTricklingCommand(t *testing.T) { synctest.Test(t, testTricklingCommand) }
+
+func testTricklingCommand(t *testing.T) {
+	g, c := throttled(t)
 	c.raw([]byte("*2\r\n$3\r\nGET\r\n$2000000\r\n" + strings.Repeat("x", 100<<10)))
-	awaitThrottle(t)
+	c.unanswered("the command", g.r.lim.WriteStall)
 	if g.r.clients()[0].large.trickles(g.r.now() + int64(time.Hour)) {
 		t.Error("it would be closed although there is room")
 	}
 	new(account.Share).Set(g.r.budget.account, int(g.r.budget.account.Limit()*3/4))
 	c.ended()
+	g.wantThrottled(g.r.lim.WriteStall)
 }
 
-func TestStrangersTakeNoTurns(t *testing.T) {
+func TestStrangersTakeNoTurns(t *testing.T) { synctest.Test(t, testStrangersTakeNoTurns) }
+
+func testStrangersTakeNoTurns(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	g.r.settings.largeRate.Store(LeastLargeRate)
 	g.r.budget.large.Add(1 << 40)
@@ -107,7 +117,9 @@ func TestStrangersTakeNoTurns(t *testing.T) {
 	}
 }
 
-func TestLargeRateValues(t *testing.T) {
+func TestLargeRateValues(t *testing.T) { synctest.Test(t, testLargeRateValues) }
+
+func testLargeRateValues(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
 	c.want("CONFIG SET large-rate 4mb", "+OK")
 	const refusal = "-ERR CONFIG SET failed (possibly related to argument 'large-rate') - argument must be "

@@ -3,10 +3,13 @@ package router
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 )
 
 // A command of the next level is refused until the upgrade is finalised, in a transaction too.
-func TestCommandOfTheNextLevel(t *testing.T) {
+func TestCommandOfTheNextLevel(t *testing.T) { synctest.Test(t, testCommandOfTheNextLevel) }
+
+func testCommandOfTheNextLevel(t *testing.T) {
 	var active atomic.Uint32
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return uint8(active.Load()) } })
 	echo, _ := g.r.table.Lookup([][]byte{[]byte("ECHO"), nil})
@@ -24,7 +27,9 @@ func TestCommandOfTheNextLevel(t *testing.T) {
 }
 
 // A node that has just joined knows no level yet. Its clients get a refusal that they repeat, and no advice to upgrade.
-func TestLevelNotKnownYet(t *testing.T) {
+func TestLevelNotKnownYet(t *testing.T) { synctest.Test(t, testLevelNotKnownYet) }
+
+func testLevelNotKnownYet(t *testing.T) {
 	var active atomic.Uint32
 	g := newRig(t, 2, func(c *Config) { c.Level = func() uint8 { return uint8(active.Load()) } })
 	c := g.dial()

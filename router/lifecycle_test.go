@@ -6,11 +6,14 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // Drain lets running commands end, gives up blocked calls, and takes no new clients.
-func TestDrain(t *testing.T) {
+func TestDrain(t *testing.T) { synctest.Test(t, testDrain) }
+
+func testDrain(t *testing.T) {
 	g := newRig(t, 1, nil)
 	busy, idle, blocked, exec := g.dial(), g.dial(), g.dial(), g.dial()
 	idle.want("PING", "+PONG")
@@ -55,14 +58,16 @@ func TestDrain(t *testing.T) {
 		t.Errorf("Drain: %v", err)
 	}
 	g.blocked(0, 0)
-	if nc, err := net.DialTimeout("tcp", g.r.Addr().String(), time.Second); err == nil {
+	if nc, err := g.connect(); err == nil {
 		nc.Close()
 		t.Error("a drained router accepts a client")
 	}
 }
 
 // Close returns at once, even when clients and shards hang.
-func TestClose(t *testing.T) {
+func TestClose(t *testing.T) { synctest.Test(t, testClose) }
+
+func testClose(t *testing.T) {
 	g := newRig(t, 2, nil)
 	g.cl.move(1, -1)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -92,7 +97,9 @@ func TestClose(t *testing.T) {
 }
 
 // When the context of Serve ends, connections live on until Close.
-func TestServeContext(t *testing.T) {
+func TestServeContext(t *testing.T) { synctest.Test(t, testServeContext) }
+
+func testServeContext(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("PING", "+PONG")
@@ -131,7 +138,9 @@ type noListener struct{ net.Listener }
 
 // A command that panics gets an error if it waits in the writer, and else ends its connection. The
 // node and its other clients go on.
-func TestPanicsStayWithTheirClient(t *testing.T) {
+func TestPanicsStayWithTheirClient(t *testing.T) { synctest.Test(t, testPanicsStayWithTheirClient) }
+
+func testPanicsStayWithTheirClient(t *testing.T) {
 	g := newRig(t, 1, nil)
 	other := g.dial()
 	other.want("PING", "+PONG")

@@ -5,10 +5,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-func TestMaxClients(t *testing.T) {
+func TestMaxClients(t *testing.T) { synctest.Test(t, testMaxClients) }
+
+func testMaxClients(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Connections = 2 })
 	a, b := g.dial(), g.dial()
 	a.want("PING", "+PONG")
@@ -23,7 +26,9 @@ func TestMaxClients(t *testing.T) {
 	g.dial().want("PING", "+PONG")
 }
 
-func TestHostileInput(t *testing.T) {
+func TestHostileInput(t *testing.T) { synctest.Test(t, testHostileInput) }
+
+func testHostileInput(t *testing.T) {
 	g := newRig(t, 1, nil)
 	for _, tc := range []struct{ in, want string }{
 		{"*-5\r\nPING\r\n", "+PONG"}, // as in Redis, a negative length is an empty command
@@ -80,6 +85,7 @@ func (c *client) endedAfter(want string) {
 }
 
 // A client that half-closes after its last command still gets every reply.
+// It runs on the real clock, because the half-close of a real socket is its subject.
 func TestHalfClose(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
 	c := g.dial()
@@ -99,6 +105,7 @@ func TestHalfClose(t *testing.T) {
 
 // The router stops reading from a client that does not read its replies. Such a client costs a
 // bounded amount of memory, and disturbs no other.
+// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
 func TestSlowReader(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.OutputSoftBytes = 256 << 10 })
 	w := g.dial()
@@ -140,7 +147,9 @@ func TestSlowReader(t *testing.T) {
 }
 
 // The router closes a connection when its replies pile up beyond the hard limit.
-func TestOutputHardLimit(t *testing.T) {
+func TestOutputHardLimit(t *testing.T) { synctest.Test(t, testOutputHardLimit) }
+
+func testOutputHardLimit(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) {
 		c.Limits.OutputSoftBytes, c.Limits.OutputHardBytes = 64<<10, 160<<10 // a shard answers three XRANGEs together
 	})
@@ -173,7 +182,9 @@ func TestOutputHardLimit(t *testing.T) {
 	w.want("PING", "+PONG")
 }
 
-func TestIdleTimeout(t *testing.T) {
+func TestIdleTimeout(t *testing.T) { synctest.Test(t, testIdleTimeout) }
+
+func testIdleTimeout(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.IdleTimeout = 300 * time.Millisecond })
 	c := g.dial()
 	c.want("PING", "+PONG")
@@ -183,7 +194,9 @@ func TestIdleTimeout(t *testing.T) {
 
 // A client is idle from its last reply on. Otherwise a consumer whose BLOCK time is longer than the
 // timeout would be closed between two calls.
-func TestIdleBeginsWithReply(t *testing.T) {
+func TestIdleBeginsWithReply(t *testing.T) { synctest.Test(t, testIdleBeginsWithReply) }
+
+func testIdleBeginsWithReply(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.IdleTimeout = time.Hour })
 	c := g.dial()
 	c.send("XREAD BLOCK 0 STREAMS s 0")
@@ -197,7 +210,9 @@ func TestIdleBeginsWithReply(t *testing.T) {
 }
 
 // At most Limits.InFlight commands of a connection are on their way to shards.
-func TestInFlightBound(t *testing.T) {
+func TestInFlightBound(t *testing.T) { synctest.Test(t, testInFlightBound) }
+
+func testInFlightBound(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.InFlight = 8 })
 	c := g.dial()
 	c.want("XLEN s", ":0")

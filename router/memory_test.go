@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"millrace/internal/base/account"
 )
@@ -32,7 +32,7 @@ func TestMemoryLimit(t *testing.T) {
 			c.raw([]byte("*10000\r\n$3\r\nDEL\r\n" + strings.Repeat("$0\r\n\r\n", 9999)))
 		}},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runInBubble(t, tc.name, func(t *testing.T) {
 			g := newRig(t, 1, small)
 			good := g.dial()
 			good.want("SET a b", "+OK")
@@ -56,7 +56,9 @@ func TestMemoryLimit(t *testing.T) {
 }
 
 // CLIENT NO-EVICT ON protects a client while there are others to close.
-func TestNoEvict(t *testing.T) {
+func TestNoEvict(t *testing.T) { synctest.Test(t, testNoEvict) }
+
+func testNoEvict(t *testing.T) {
 	g := newRig(t, 1, small)
 	kept := g.dial()
 	kept.want("CLIENT NO-EVICT ON", "+OK")
@@ -71,7 +73,9 @@ func TestNoEvict(t *testing.T) {
 
 // A pipeline of large reads whose client reads nothing costs the memory of a few replies, and
 // every reply comes in the end.
-func TestPipelineOfLargeReads(t *testing.T) {
+func TestPipelineOfLargeReads(t *testing.T) { synctest.Test(t, testPipelineOfLargeReads) }
+
+func testPipelineOfLargeReads(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.OutputSoftBytes = 256 << 10 })
 	w := g.dial()
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -101,7 +105,9 @@ func TestPipelineOfLargeReads(t *testing.T) {
 	}
 }
 
-func TestLongNames(t *testing.T) {
+func TestLongNames(t *testing.T) { synctest.Test(t, testLongNames) }
+
+func testLongNames(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
 	long := strings.Repeat("x", maxClientName)
 	c.want("CLIENT SETNAME "+long, "+OK")
@@ -112,8 +118,10 @@ func TestLongNames(t *testing.T) {
 
 // Clients that have yet to log in and send large commands are closed before they hold much
 // together. One that sends little is not.
-func TestStrangersHoldLittle(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.RequirePass, c.Limits.AuthTimeout = "secret", time.Minute })
+func TestStrangersHoldLittle(t *testing.T) { synctest.Test(t, testStrangersHoldLittle) }
+
+func testStrangersHoldLittle(t *testing.T) {
+	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	small := g.dial()
 	small.raw([]byte("*2\r\n$4\r\nAUTH\r\n"))
 	half := []byte("*5\r\n" + strings.Repeat("$15000\r\n"+strings.Repeat("w", 15_000)+"\r\n", 4))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/acl"
@@ -13,7 +14,9 @@ import (
 
 // TestMillrace checks that MILLRACE reaches the node with its words, and only from users who may
 // operate the cluster.
-func TestMillrace(t *testing.T) {
+func TestMillrace(t *testing.T) { synctest.Test(t, testMillrace) }
+
+func testMillrace(t *testing.T) {
 	newRig(t, 1, nil).dial().want("MILLRACE UPGRADE STATUS", "-ERR MILLRACE is not served here")
 
 	c := newRig(t, 1, func(c *Config) {
@@ -39,7 +42,9 @@ func TestMillrace(t *testing.T) {
 }
 
 // The console polls MILLRACE, so its waits for other nodes would push all else out of the slow log.
-func TestWaitOfMillraceIsNotSlow(t *testing.T) {
+func TestWaitOfMillraceIsNotSlow(t *testing.T) { synctest.Test(t, testWaitOfMillraceIsNotSlow) }
+
+func testWaitOfMillraceIsNotSlow(t *testing.T) {
 	wait := func(context.Context, [][]byte) resp.Value {
 		time.Sleep(20 * time.Millisecond)
 		return resp.Int(1)
@@ -54,7 +59,9 @@ func TestWaitOfMillraceIsNotSlow(t *testing.T) {
 }
 
 // The console visits no other node, so it needs all shards whatever keyspace-scope says.
-func TestGuestSeesTheCluster(t *testing.T) {
+func TestGuestSeesTheCluster(t *testing.T) { synctest.Test(t, testGuestSeesTheCluster) }
+
+func testGuestSeesTheCluster(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.KeyspaceScope = "node" })
 	for _, guest := range []bool{false, true} {
 		sc := &scope{user: func() *acl.User { return nil }, setting: &g.r.settings.scope, guest: guest}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -24,6 +25,7 @@ func keysOf(first, last uint16, n int) (keys []string) {
 
 // TestPipelinesOverSplits splits the shard of a pipeline twice while its commands are on their way, and the
 // map follows later. Each command is done once, in its place, and no client sees an error.
+// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
 func TestPipelinesOverSplits(t *testing.T) {
 	for round := range 20 {
 		g := newRig(t, 1, nil)
@@ -88,7 +90,7 @@ func TestBlockOverSplit(t *testing.T) {
 		{"both heirs", "XREAD BLOCK 0 STREAMS " + left + " " + right + " $ $"},
 		{"a group on both heirs", "XREADGROUP GROUP g me BLOCK 0 STREAMS " + left + " " + right + " > >"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runInBubble(t, tc.name, func(t *testing.T) {
 			g := newRig(t, 1, nil)
 			c, w := g.dial(), g.dial()
 			for _, key := range []string{left, right} {
@@ -107,7 +109,9 @@ func TestBlockOverSplit(t *testing.T) {
 }
 
 // A command whose keys are on both heirs was not done, and the client is told so, or it is done.
-func TestManyKeysOverSplit(t *testing.T) {
+func TestManyKeysOverSplit(t *testing.T) { synctest.Test(t, testManyKeysOverSplit) }
+
+func testManyKeysOverSplit(t *testing.T) {
 	left, right := keysOf(0, 8191, 1)[0], keysOf(8192, kv.Slots-1, 1)[0]
 	g := newRig(t, 1, nil)
 	c := g.dial()
@@ -128,7 +132,9 @@ func TestManyKeysOverSplit(t *testing.T) {
 
 // TestPipelineOverSplits sends commands while earlier ones are still on their way to the old shard. The reader knows the
 // heirs by then, but the order must stay.
-func TestPipelineOverSplits(t *testing.T) {
+func TestPipelineOverSplits(t *testing.T) { synctest.Test(t, testPipelineOverSplits) }
+
+func testPipelineOverSplits(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("INCR k", ":1")
@@ -154,7 +160,9 @@ func TestPipelineOverSplits(t *testing.T) {
 }
 
 // The map does not have the meta group, but a refusal of its leader does not mean that it was split.
-func TestMetaGroupIsNotSplit(t *testing.T) {
+func TestMetaGroupIsNotSplit(t *testing.T) { synctest.Test(t, testMetaGroupIsNotSplit) }
+
+func testMetaGroupIsNotSplit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("PING", "+PONG")
 	if r := g.r; r.wasSplit(metaShard) || r.wasSplit(1) || !r.wasSplit(7) {
@@ -164,7 +172,9 @@ func TestMetaGroupIsNotSplit(t *testing.T) {
 
 // While many replies wait for a client, a lane sends only the command that the client waits for next. But the jobs
 // of a split shard leave all the same, because the lanes of other heirs wait until its lane is empty.
-func TestSplitsWhileRepliesWait(t *testing.T) {
+func TestSplitsWhileRepliesWait(t *testing.T) { synctest.Test(t, testSplitsWhileRepliesWait) }
+
+func testSplitsWhileRepliesWait(t *testing.T) {
 	g := newRig(t, 4, func(c *Config) { c.Limits.OutputSoftBytes = 64 << 10 })
 	g.cl.move(2, 1) // the leaders are the nodes 0, 0, 1 and 2
 	g.cl.move(3, 2)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/format/intent"
@@ -49,7 +50,9 @@ func (cl *cluster) intentRecords(name string) (n int) {
 
 func isCommand(c *call.Call, name string) bool { return string(c.Cmds[0][0]) == name }
 
-func TestExecOverShards(t *testing.T) {
+func TestExecOverShards(t *testing.T) { synctest.Test(t, testExecOverShards) }
+
+func testExecOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
 	c := g.dial()
 	a, b, str := g.cl.key(0, 0), g.cl.key(1, 0), g.cl.key(2, 0)
@@ -72,7 +75,9 @@ func TestExecOverShards(t *testing.T) {
 	}
 }
 
-func TestExecOverShardsRefusals(t *testing.T) {
+func TestExecOverShardsRefusals(t *testing.T) { synctest.Test(t, testExecOverShardsRefusals) }
+
+func testExecOverShardsRefusals(t *testing.T) {
 	var active atomic.Uint32
 	active.Store(2)
 	g := newRig(t, 2, func(cfg *Config) { cfg.Level = func() uint8 { return uint8(active.Load()) } })
@@ -106,9 +111,8 @@ func TestExecOverShardsFaults(t *testing.T) {
 		{"a part is refused for long", intent.CmdDeliver, fault{err: call.ErrStopping}, 1 << 20, "-" + textUnfinished, ":0"},
 		{"the end gets no answer", intent.CmdEnd, fault{silent: true}, 1, `["1-1", "1-1"]`, ":1"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			g := newRig(t, 2, func(cfg *Config) { cfg.Limits.Patience = shortPatience })
+		runInBubble(t, tc.name, func(t *testing.T) {
+			g := newRig(t, 2, nil)
 			var met atomic.Int32
 			g.cl.setFault(func(_ string, c *call.Call) fault {
 				if c.Shard == g.cl.shards[0].id && isCommand(c, tc.at) && met.Add(1) <= tc.times {
@@ -127,7 +131,7 @@ func TestExecOverShardsFaults(t *testing.T) {
 // A shard is split at each step of a transaction. At first it has both keys.
 func TestExecOverASplit(t *testing.T) {
 	for _, at := range []string{"XADD", "_XLAYOUT", intent.CmdRoom, intent.CmdBegin, intent.CmdDeliver} {
-		t.Run(at, func(t *testing.T) {
+		runInBubble(t, at, func(t *testing.T) {
 			g := newRig(t, 2, nil)
 			lines := []string{"XADD " + keysOf(0, 4095, 1)[0] + " 1-1 f v", "XADD " + keysOf(4096, 8191, 1)[0] + " 1-1 f v"}
 			if at != "XADD" {
@@ -155,7 +159,9 @@ func orderLines(option string, n int) (lines []string) {
 	return lines
 }
 
-func TestExecOnPartitions(t *testing.T) {
+func TestExecOnPartitions(t *testing.T) { synctest.Test(t, testExecOnPartitions) }
+
+func testExecOnPartitions(t *testing.T) {
 	g := newRig(t, 3, nil)
 	admin := g.dial()
 	admin.want("XPART CREATE orders 6 BY customer", "+OK")
@@ -192,7 +198,9 @@ func TestExecOnPartitions(t *testing.T) {
 	c.wantExec("[:0]", "XLEN orders")
 }
 
-func TestExecOverAScale(t *testing.T) {
+func TestExecOverAScale(t *testing.T) { synctest.Test(t, testExecOverAScale) }
+
+func testExecOverAScale(t *testing.T) {
 	g := newRig(t, 3, nil)
 	admin := g.dial()
 	admin.want("XPART CREATE orders 3 BY customer", "+OK")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -74,44 +75,50 @@ var multiCases = []struct {
 }
 
 // TestMulti compares the replies of transactions, and the records of the shard of A.
-func TestMulti(t *testing.T) {
+// Each case builds on the data of the cases before it, so all share one bubble.
+func TestMulti(t *testing.T) { synctest.Test(t, testMulti) }
+
+func testMulti(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	for _, tc := range multiCases {
-		t.Run(tc.name, func(t *testing.T) {
-			c := g.dial()
-			before := len(g.cl.applied(0))
-			fill := strings.NewReplacer("A", a, "B", b)
-			for i := 0; i < len(tc.lines); i += 2 {
-				words := strings.Fields(tc.lines[i])
-				for j, w := range words {
-					if w == "A" || w == "B" {
-						words[j] = fill.Replace(w)
-					}
+		c := g.dial()
+		before := len(g.cl.applied(0))
+		fill := strings.NewReplacer("A", a, "B", b)
+		for i := 0; i < len(tc.lines); i += 2 {
+			words := strings.Fields(tc.lines[i])
+			for j, w := range words {
+				if w == "A" || w == "B" {
+					words[j] = fill.Replace(w)
 				}
-				c.want(strings.Join(words, " "), strings.ReplaceAll(tc.lines[i+1], `"A"`, `"`+a+`"`))
 			}
-			var want []string
-			for _, r := range tc.records {
-				words := strings.Fields(r)
-				for j, w := range words {
-					words[j] = w
-					if strings.TrimSuffix(w, ";") == "A" {
-						words[j] = fill.Replace(w)
-					}
+			c.want(strings.Join(words, " "), strings.ReplaceAll(tc.lines[i+1], `"A"`, `"`+a+`"`))
+		}
+		var want []string
+		for _, r := range tc.records {
+			words := strings.Fields(r)
+			for j, w := range words {
+				words[j] = w
+				if strings.TrimSuffix(w, ";") == "A" {
+					words[j] = fill.Replace(w)
 				}
-				want = append(want, strings.Join(words, " "))
 			}
-			if got := g.cl.applied(0)[before:]; fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Errorf("records %q, want %q", got, want)
-			}
-		})
+			want = append(want, strings.Join(words, " "))
+		}
+		if got := g.cl.applied(0)[before:]; fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("records %q, want %q", got, want)
+		}
+		if t.Failed() {
+			t.Fatalf("in the case %q", tc.name)
+		}
 	}
 }
 
 // HELLO runs in its place within a transaction. It cannot change the protocol version there,
 // because the shard encodes all replies of the transaction in one version.
-func TestMultiHello(t *testing.T) {
+func TestMultiHello(t *testing.T) { synctest.Test(t, testMultiHello) }
+
+func testMultiHello(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
 	for _, line := range []string{"MULTI", "HELLO 2 SETNAME bob", "HELLO 9", "HELLO 3", "CLIENT GETNAME"} {
 		c.do(line)
@@ -121,7 +128,9 @@ func TestMultiHello(t *testing.T) {
 }
 
 // An EXEC is retried like a single write, and is in doubt like one.
-func TestMultiFaults(t *testing.T) {
+func TestMultiFaults(t *testing.T) { synctest.Test(t, testMultiFaults) }
+
+func testMultiFaults(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	n := 0
@@ -151,7 +160,9 @@ func TestMultiFaults(t *testing.T) {
 }
 
 // Celery stores a message in a MULTI after it has popped it, so a refusal would lose the task.
-func TestLargeMulti(t *testing.T) {
+func TestLargeMulti(t *testing.T) { synctest.Test(t, testLargeMulti) }
+
+func testLargeMulti(t *testing.T) {
 	c := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return level.Three } }).dial()
 	for _, tc := range []struct {
 		size         int
@@ -167,7 +178,9 @@ func TestLargeMulti(t *testing.T) {
 	}
 }
 
-func TestMultiBounds(t *testing.T) {
+func TestMultiBounds(t *testing.T) { synctest.Test(t, testMultiBounds) }
+
+func testMultiBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1<<20 })
 	c := g.dial()
 	const tooMuch = "-ERR The transaction is larger than allowed: "
@@ -244,7 +257,9 @@ func FuzzElements(f *testing.F) {
 // Every command of the table may stand in a transaction, beside a write, beside a read and behind
 // a WATCH. It is run or refused there; it must neither reach the log if the shard does not know it
 // nor put replies out of step.
-func TestEveryCommandInMulti(t *testing.T) {
+func TestEveryCommandInMulti(t *testing.T) { synctest.Test(t, testEveryCommandInMulti) }
+
+func testEveryCommandInMulti(t *testing.T) {
 	serve := func(_ context.Context, argv [][]byte) resp.Value { return resp.Bulk(bytes.Join(argv, []byte(","))) }
 	g := newRig(t, 1, func(c *Config) { c.Operate, c.Debug = serve, serve })
 	leave := []string{"quit", "exec", "discard", "multi", "reset", "monitor", "auth", "client|reply", "client|kill", "shutdown"}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"millrace/kv"
 )
@@ -42,7 +43,7 @@ func (c *client) fill(n int) []string {
 // leaderships in between.
 func TestScanOverShards(t *testing.T) {
 	for _, proto := range []int{2, 3} {
-		t.Run(fmt.Sprint("RESP", proto), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint("RESP", proto), func(t *testing.T) {
 			g := newRig(t, 3, nil)
 			want := g.dial().fill(100)
 			var got []string
@@ -69,7 +70,9 @@ func TestScanOverShards(t *testing.T) {
 	}
 }
 
-func TestScanRefusals(t *testing.T) {
+func TestScanRefusals(t *testing.T) { synctest.Test(t, testScanRefusals) }
+
+func testScanRefusals(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	c.want("SCAN x", "-ERR invalid cursor")
@@ -79,7 +82,9 @@ func TestScanRefusals(t *testing.T) {
 	c.want("SCAN 0 MATCH "+strings.Repeat("x", 5000), "-ERR The pattern is longer than 4096 bytes")
 }
 
-func TestKeysOverShards(t *testing.T) {
+func TestKeysOverShards(t *testing.T) { synctest.Test(t, testKeysOverShards) }
+
+func testKeysOverShards(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.Limits.Keys = 50 })
 	c := g.dial()
 	c.want("KEYS *", "[]")
@@ -99,7 +104,9 @@ func TestKeysOverShards(t *testing.T) {
 	}
 }
 
-func TestRandomKeyOverShards(t *testing.T) {
+func TestRandomKeyOverShards(t *testing.T) { synctest.Test(t, testRandomKeyOverShards) }
+
+func testRandomKeyOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
 	c := g.dial()
 	c.want("RANDOMKEY", "nil")
@@ -120,7 +127,9 @@ func TestRandomKeyOverShards(t *testing.T) {
 	t.Errorf("%d of %d names were never drawn: %v", len(left), all, left)
 }
 
-func TestClusterSlotNames(t *testing.T) {
+func TestClusterSlotNames(t *testing.T) { synctest.Test(t, testClusterSlotNames) }
+
+func testClusterSlotNames(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	key := g.cl.key(1, 0)
@@ -148,7 +157,9 @@ func TestClusterSlotNames(t *testing.T) {
 	c.want("CLUSTER GETKEYSINSLOT 1 x", "-ERR value is not an integer or out of range")
 }
 
-func TestNamesInMulti(t *testing.T) {
+func TestNamesInMulti(t *testing.T) { synctest.Test(t, testNamesInMulti) }
+
+func testNamesInMulti(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	for _, line := range []string{"MULTI", "SCAN 0", "KEYS *", "RANDOMKEY", "CLUSTER COUNTKEYSINSLOT 1", "CLUSTER GETKEYSINSLOT 1 1"} {
@@ -163,7 +174,9 @@ func TestNamesInMulti(t *testing.T) {
 
 // TestRenameWakes blocks a client on a stream. Then it renames that stream, or renames or copies
 // another key to its name, and checks the reply of the blocked call.
-func TestRenameWakes(t *testing.T) {
+func TestRenameWakes(t *testing.T) { synctest.Test(t, testRenameWakes) }
+
+func testRenameWakes(t *testing.T) {
 	g := newRig(t, 2, nil)
 	tag := "{" + g.cl.key(0, 0) + "}"
 	at := func(line string) string { return strings.ReplaceAll(line, "@", tag) }
@@ -198,7 +211,9 @@ func TestRenameWakes(t *testing.T) {
 	}
 }
 
-func TestRenameAndCopyOfTwoSlots(t *testing.T) {
+func TestRenameAndCopyOfTwoSlots(t *testing.T) { synctest.Test(t, testRenameAndCopyOfTwoSlots) }
+
+func testRenameAndCopyOfTwoSlots(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -216,7 +231,9 @@ func TestRenameAndCopyOfTwoSlots(t *testing.T) {
 	c.want("EXEC", "[+OK, :1, :1]")
 }
 
-func TestObjectAndMemory(t *testing.T) {
+func TestObjectAndMemory(t *testing.T) { synctest.Test(t, testObjectAndMemory) }
+
+func testObjectAndMemory(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	key := g.cl.key(1, 0)
@@ -259,7 +276,9 @@ func TestObjectAndMemory(t *testing.T) {
 
 // TestScanUnderLoad scans ten times while other connections make and delete names. The names
 // that stay are in every scan, once.
-func TestScanUnderLoad(t *testing.T) {
+func TestScanUnderLoad(t *testing.T) { synctest.Test(t, testScanUnderLoad) }
+
+func testScanUnderLoad(t *testing.T) {
 	g := newRig(t, 3, nil)
 	stay := g.dial().fill(60)
 	stop := make(chan struct{})

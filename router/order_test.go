@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -31,6 +32,7 @@ type sentCommand struct {
 // connection on one shard are applied in order and at most once. A write that was answered
 // with an ID was applied, and one that was answered "not done" was not. Replies come in the
 // order of the commands.
+// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
 func TestOrderUnderFaults(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		checkOrder(t, orderPlan{
@@ -183,7 +185,9 @@ func (p orderPlan) check(t *testing.T, n int, commands []sentCommand, replies []
 }
 
 // Without faults, every command of a pipeline is done, also while leaders move.
-func TestPipelineSurvivesMoves(t *testing.T) {
+func TestPipelineSurvivesMoves(t *testing.T) { synctest.Test(t, testPipelineSurvivesMoves) }
+
+func testPipelineSurvivesMoves(t *testing.T) {
 	g := newRig(t, 2, nil)
 	const n = 400
 	var mu sync.Mutex
@@ -221,7 +225,9 @@ func TestPipelineSurvivesMoves(t *testing.T) {
 }
 
 // A read sees the writes sent before it, and not those sent after.
-func TestReadsKeepTheirPlace(t *testing.T) {
+func TestReadsKeepTheirPlace(t *testing.T) { synctest.Test(t, testReadsKeepTheirPlace) }
+
+func testReadsKeepTheirPlace(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	g.cl.hold(0, true) // so that the whole pipeline is in the router before the first command is done
@@ -240,7 +246,9 @@ func TestReadsKeepTheirPlace(t *testing.T) {
 }
 
 // Replies leave in the order of the commands, even when the shard of a later one answers first.
-func TestRepliesInOrderAcrossShards(t *testing.T) {
+func TestRepliesInOrderAcrossShards(t *testing.T) { synctest.Test(t, testRepliesInOrderAcrossShards) }
+
+func testRepliesInOrderAcrossShards(t *testing.T) {
 	g := newRig(t, 2, nil)
 	g.cl.move(1, 1)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -258,7 +266,9 @@ func TestRepliesInOrderAcrossShards(t *testing.T) {
 }
 
 // Commands that a client has sent together reach a shard together, so that they share a record.
-func TestPipelineIsSubmittedWhole(t *testing.T) {
+func TestPipelineIsSubmittedWhole(t *testing.T) { synctest.Test(t, testPipelineIsSubmittedWhole) }
+
+func testPipelineIsSubmittedWhole(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XADD s 1-1 a b", `"1-1"`)
@@ -283,7 +293,7 @@ func TestPipelineIsSubmittedWhole(t *testing.T) {
 // come in further calls. Each read gets its own reply.
 func TestReadsShareCalls(t *testing.T) {
 	for _, few := range []int{0, 3} {
-		t.Run(fmt.Sprint("at most ", few), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint("at most ", few), func(t *testing.T) {
 			g := newRig(t, 1, nil)
 			g.cl.shards[0].few = few
 			c := g.dial()

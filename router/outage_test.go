@@ -2,14 +2,17 @@ package router
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
 )
 
 // A command that has waited for a leader in vain begins an outage of its shard alone, and the first answer ends it.
-func TestOutageBeginsAndEnds(t *testing.T) {
-	g := newRig(t, 2, func(c *Config) { c.Limits.Patience = time.Second })
+func TestOutageBeginsAndEnds(t *testing.T) { synctest.Test(t, testOutageBeginsAndEnds) }
+
+func testOutageBeginsAndEnds(t *testing.T) {
+	g := newRig(t, 2, nil)
 	c, key := g.dial(), g.cl.key(0, 0)
 	outages := func() map[uint32]bool {
 		return map[uint32]bool{1: g.r.calls.HasOutage(1), 2: g.r.calls.HasOutage(2)}
@@ -27,7 +30,9 @@ func TestOutageBeginsAndEnds(t *testing.T) {
 }
 
 // During an outage, commands are refused long before their patience ends.
-func TestOutageRefusesSoon(t *testing.T) {
+func TestOutageRefusesSoon(t *testing.T) { synctest.Test(t, testOutageRefusesSoon) }
+
+func testOutageRefusesSoon(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Hour })
 	c := g.dial()
 	// anHourAgo runs a write that arrived an hour ago, so that its first refusal ends it.
@@ -60,8 +65,10 @@ func TestOutageRefusesSoon(t *testing.T) {
 }
 
 // Commands that run alone, such as SCAN, begin an outage too. One that has waited behind a refusal of a busy leader does not.
-func TestOutageNeedsSilence(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond })
+func TestOutageNeedsSilence(t *testing.T) { synctest.Test(t, testOutageNeedsSilence) }
+
+func testOutageNeedsSilence(t *testing.T) {
+	g := newRig(t, 1, nil)
 	c := g.dial()
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrOverloaded} })
 	c.send("XADD s 1-1 a b", "XLEN s")

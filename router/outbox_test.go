@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/internal/base/account"
@@ -22,6 +23,7 @@ func echoes(n int) (commands []byte) {
 }
 
 // A client may send more than all buffers hold before it reads the first reply.
+// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
 func TestClientSendsFirst(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, 1, nil).dial()
@@ -45,6 +47,7 @@ func TestClientSendsFirst(t *testing.T) {
 }
 
 // The pipeline may go on far beyond the replies that may wait.
+// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
 func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes = 4 << 20 })
@@ -65,6 +68,7 @@ func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 
 // The replies outside the outbox count against the room of the second writer. Otherwise all replies together
 // would pass the hard limit, and the client would be closed.
+// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
 func TestClientSendsFirstBehindReads(t *testing.T) {
 	t.Parallel()
 	const entries, reads, rest = 24, 32, 256
@@ -109,15 +113,18 @@ func TestClientSendsFirstBehindReads(t *testing.T) {
 }
 
 // A client that has sent all its commands, and reads nothing, is closed and counted.
-func TestClientNeverReads(t *testing.T) {
-	t.Parallel()
-	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.WriteStall = 100 * time.Millisecond })
+func TestClientNeverReads(t *testing.T) { synctest.Test(t, testClientNeverReads) }
+
+func testClientNeverReads(t *testing.T) {
+	g := newRig(t, 1, nil)
 	g.dial().want("SET k "+strings.Repeat("x", 100<<10), "+OK")
 	g.dial().raw([]byte(strings.Repeat("GET k\r\n", 500)))
+	time.Sleep(g.r.lim.WriteStall)
 	eventually(t, "the client is counted", func() bool { return g.r.stats.outputLimit.Load() == 1 })
 }
 
 // A client that never reads is closed and counted once its replies and its spool have reached their bounds.
+// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
 func TestClientOnlySends(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, 1, func(cfg *Config) { cfg.Account, cfg.Limits.WriteStall = account.New(16<<20), 20*time.Second })

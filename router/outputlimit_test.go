@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/command"
@@ -12,7 +13,9 @@ import (
 )
 
 // client-output-buffer-limit is read and refused as by Redis 7.0.
-func TestOutputLimitValues(t *testing.T) {
+func TestOutputLimitValues(t *testing.T) { synctest.Test(t, testOutputLimitValues) }
+
+func testOutputLimitValues(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	const name = "client-output-buffer-limit"
@@ -50,7 +53,9 @@ func TestOutputLimitValues(t *testing.T) {
 }
 
 // A client is behind for too long if it is above the soft limit all the time.
-func TestSoftOutputLimit(t *testing.T) {
+func TestSoftOutputLimit(t *testing.T) { synctest.Test(t, testSoftOutputLimit) }
+
+func testSoftOutputLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("PING", "+PONG")
 	set, fault := parseOutputLimits("normal 0 100kb 2")
@@ -80,7 +85,9 @@ func TestSoftOutputLimit(t *testing.T) {
 
 // The hard limit is the one that is set, but never above the node's, and never below what the reply to
 // a CONFIG SET needs.
-func TestHardOutputLimit(t *testing.T) {
+func TestHardOutputLimit(t *testing.T) { synctest.Test(t, testHardOutputLimit) }
+
+func testHardOutputLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	for value, want := range map[string]int{
@@ -106,7 +113,9 @@ func TestHardOutputLimit(t *testing.T) {
 
 // A client that names a command again and again gets an error as soon as the reply is too large, also
 // for the replies in a transaction together.
-func TestOutputLimitOfNames(t *testing.T) {
+func TestOutputLimitOfNames(t *testing.T) { synctest.Test(t, testOutputLimitOfNames) }
+
+func testOutputLimitOfNames(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	one := len(encode(docs([]*command.Command{g.r.table["client"]}), 2))
@@ -133,7 +142,9 @@ func TestOutputLimitOfNames(t *testing.T) {
 }
 
 // The answers that a call over several shards waits for count together, before there is a reply.
-func TestOutputLimitOfAnswers(t *testing.T) {
+func TestOutputLimitOfAnswers(t *testing.T) { synctest.Test(t, testOutputLimitOfAnswers) }
+
+func testOutputLimitOfAnswers(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
@@ -156,7 +167,9 @@ func TestOutputLimitOfAnswers(t *testing.T) {
 }
 
 // A write whose reply is too large was done, all of it, and the error says so.
-func TestOutputLimitOfWrites(t *testing.T) {
+func TestOutputLimitOfWrites(t *testing.T) { synctest.Test(t, testOutputLimitOfWrites) }
+
+func testOutputLimitOfWrites(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
 	c := g.dial()
 	value := strings.Repeat("x", 9<<10)
@@ -180,7 +193,9 @@ func TestOutputLimitOfWrites(t *testing.T) {
 }
 
 // The router closes a client that stays above the soft limit.
-func TestSoftOutputLimitCloses(t *testing.T) {
+func TestSoftOutputLimitCloses(t *testing.T) { synctest.Test(t, testSoftOutputLimitCloses) }
+
+func testSoftOutputLimitCloses(t *testing.T) {
 	g := newRig(t, 2, nil)
 	w := g.dial()
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // newLimitsRig is a partRig whose stream has the group g. overShards are two XADDs to ordinary streams on different shards.
@@ -23,14 +25,10 @@ func (c *client) queue(lines ...string) {
 	}
 }
 
-// awaitPaused waits until CLIENT PAUSE holds n connections.
-func awaitPaused(t *testing.T, n int) {
-	t.Helper()
-	eventually(t, "the pause holds all commands", func() bool { return strings.Count(allStacks(), "router.(*conn).awaitPause(") == n })
-}
-
 // CLIENT PAUSE holds commands on a partitioned stream and transactions over shards, whether or not the node knows the layout.
-func TestPauseOfPartitions(t *testing.T) {
+func TestPauseOfPartitions(t *testing.T) { synctest.Test(t, testPauseOfPartitions) }
+
+func testPauseOfPartitions(t *testing.T) {
 	writes := []string{
 		"XADD orders * k a", "XADD orders IDMP me 1 * k a", "XREADGROUP GROUP g me STREAMS orders >", "XACK orders g 1-0 1-1",
 		"XAUTOCLAIM orders g me 0 0", "XTRIM orders MAXLEN 9", "XGROUP CREATE orders h 0", "XCFGSET orders IDMP-DURATION 50",
@@ -61,7 +59,9 @@ func TestPauseOfPartitions(t *testing.T) {
 			held[line] = g.dial()
 			held[line].send(line)
 		}
-		awaitPaused(t, len(held))
+		for line, c := range held {
+			c.unanswered(line, time.Second)
+		}
 		for _, line := range test.free {
 			if got := c.do(line); got[0] == '-' {
 				t.Errorf("%s during the pause: %s", line, got)
@@ -79,13 +79,15 @@ func TestPauseOfPartitions(t *testing.T) {
 }
 
 // A paused write does not hold up the read before it, although that read is redirected.
-func TestRedirectBeforePausedWrite(t *testing.T) {
+func TestRedirectBeforePausedWrite(t *testing.T) { synctest.Test(t, testRedirectBeforePausedWrite) }
+
+func testRedirectBeforePausedWrite(t *testing.T) {
 	g := newPartRig(t, nil)
 	admin, c := g.dial(), g.dial()
 	admin.want("CLIENT PAUSE 100000 WRITE", "+OK")
 	g.cl.hold(0, true)
 	c.send("XLEN orders", "XADD orders * k a", "XLEN orders")
-	awaitPaused(t, 1)
+	synctest.Wait() // the pause holds the write
 	g.cl.hold(0, false)
 	if got := c.recv(); got != ":0" {
 		t.Fatal(got)
@@ -107,6 +109,10 @@ func (g *partRig) asUser(limit string) *client {
 
 // A command counts once, although it is redirected and goes to all partitions.
 func TestUserLimitOfCommandsOnPartitions(t *testing.T) {
+	synctest.Test(t, testUserLimitOfCommandsOnPartitions)
+}
+
+func testUserLimitOfCommandsOnPartitions(t *testing.T) {
 	g, _ := newLimitsRig(t, nil)
 	joe := g.asUser("commands=2")
 	joe.want("XTRIM orders MAXLEN 9", ":0")
@@ -117,6 +123,10 @@ func TestUserLimitOfCommandsOnPartitions(t *testing.T) {
 
 // A transaction over shards does nothing if its EXEC is beyond the limit.
 func TestUserLimitOfCommandsOverShards(t *testing.T) {
+	synctest.Test(t, testUserLimitOfCommandsOverShards)
+}
+
+func testUserLimitOfCommandsOverShards(t *testing.T) {
 	g, overShards := newLimitsRig(t, nil)
 	g.wantAll(g.asUser("commands=4"), "MULTI", "+OK", overShards[0], "+QUEUED", overShards[1], "+QUEUED", "XADD orders * k a", "+QUEUED",
 		"EXEC", "-EXECABORT Transaction discarded because of: OVERLOADED")
@@ -125,6 +135,10 @@ func TestUserLimitOfCommandsOverShards(t *testing.T) {
 
 // The bytes of commands and of merged replies count, also after a redirect.
 func TestUserLimitOfBytesOnPartitions(t *testing.T) {
+	synctest.Test(t, testUserLimitOfBytesOnPartitions)
+}
+
+func testUserLimitOfBytesOnPartitions(t *testing.T) {
 	large := "XADD orders * k a pad " + strings.Repeat("x", 100_000) // 100 seconds' worth
 	for _, line := range []string{large, "XRANGE orders - +", "XREAD BLOCK 0 STREAMS orders 0", "XREADGROUP GROUP g me BLOCK 0 STREAMS orders >"} {
 		g, _ := newLimitsRig(t, nil)
@@ -139,7 +153,9 @@ func TestUserLimitOfBytesOnPartitions(t *testing.T) {
 	}
 }
 
-func TestUserLimitOfDiskOnPartitions(t *testing.T) {
+func TestUserLimitOfDiskOnPartitions(t *testing.T) { synctest.Test(t, testUserLimitOfDiskOnPartitions) }
+
+func testUserLimitOfDiskOnPartitions(t *testing.T) {
 	var used atomic.Int64
 	g, overShards := newLimitsRig(t, func(c *Config) { c.DiskUsed = used.Load })
 	joe, full := g.asUser("disk=70"), "-"+textUserSpace

@@ -2,11 +2,11 @@ package router
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"millrace/internal/base/level"
 )
@@ -19,7 +19,9 @@ func newOrdinaryRig(t *testing.T, change func(*Config)) *partRig {
 }
 
 // Writers that never pause keep the order of their keys, and their repeats add nothing.
-func TestWritersAcrossConvert(t *testing.T) {
+func TestWritersAcrossConvert(t *testing.T) { synctest.Test(t, testWritersAcrossConvert) }
+
+func testWritersAcrossConvert(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
 		g := newOrdinaryRig(t, nil)
 		g.admin.want("XCFGSET orders IDMP-MAXSIZE 10000", "+OK")
@@ -48,7 +50,9 @@ func TestWritersAcrossConvert(t *testing.T) {
 	}
 }
 
-func TestBlockedReadersAcrossConvert(t *testing.T) {
+func TestBlockedReadersAcrossConvert(t *testing.T) { synctest.Test(t, testBlockedReadersAcrossConvert) }
+
+func testBlockedReadersAcrossConvert(t *testing.T) {
 	g := newOrdinaryRig(t, nil)
 	g.wantAll(g.admin, "XGROUP CREATE other g 0 MKSTREAM", "+OK", "XGROUP CREATE orders h 0", "+OK")
 	var readers []*client
@@ -60,9 +64,8 @@ func TestBlockedReadersAcrossConvert(t *testing.T) {
 		c.send(line)
 		readers = append(readers, c)
 	}
-	for c := g.dial(); !strings.Contains(c.do("INFO clients"), "blocked_clients:4"); {
-		runtime.Gosched()
-	}
+	c := g.dial()
+	eventually(t, "all readers are blocked", func() bool { return strings.Contains(c.do("INFO clients"), "blocked_clients:4") })
 	g.admin.want("XPART CONVERT orders 4 BY k", "+OK")
 	id := g.admin.ids(adds(0, 1, false))[0]
 	for i, c := range readers {
@@ -72,7 +75,9 @@ func TestBlockedReadersAcrossConvert(t *testing.T) {
 	}
 }
 
-func TestCommandsReachTheOrigin(t *testing.T) {
+func TestCommandsReachTheOrigin(t *testing.T) { synctest.Test(t, testCommandsReachTheOrigin) }
+
+func testCommandsReachTheOrigin(t *testing.T) {
 	g := newOrdinaryRig(t, nil)
 	c := g.dial()
 	g.wantAll(c, "XADD orders 1-1 k a", `"`, "XADD orders 1-2 k b", `"`, "XADD orders 1-3 k c", `"`,
@@ -106,7 +111,9 @@ func TestCommandsReachTheOrigin(t *testing.T) {
 }
 
 // The stream is converted between two steps of one XDEL.
-func TestStepsAcrossConvert(t *testing.T) {
+func TestStepsAcrossConvert(t *testing.T) { synctest.Test(t, testStepsAcrossConvert) }
+
+func testStepsAcrossConvert(t *testing.T) {
 	g := newOrdinaryRig(t, func(c *Config) { c.Limits.StepIDs = 2 })
 	for n := range 6 {
 		g.admin.ids([]string{fmt.Sprintf("XADD orders 1-%d k a", n+1)})

@@ -3,7 +3,6 @@ package router
 import (
 	"bufio"
 	"fmt"
-	"net"
 	"net/netip"
 	"runtime"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -162,7 +162,9 @@ func (g *partRig) wantAll(c *client, pairs ...string) {
 	}
 }
 
-func TestXPart(t *testing.T) {
+func TestXPart(t *testing.T) { synctest.Test(t, testXPart) }
+
+func testXPart(t *testing.T) {
 	g := newPartRig(t, nil)
 	g.wantAll(g.dial(),
 		"xpart create orders 4 by k", "+OK",
@@ -201,7 +203,9 @@ func TestXPart(t *testing.T) {
 }
 
 // A pipeline that meets a new layout is done again as a whole, after one question to the root.
-func TestPipelineAcrossLayouts(t *testing.T) {
+func TestPipelineAcrossLayouts(t *testing.T) { synctest.Test(t, testPipelineAcrossLayouts) }
+
+func testPipelineAcrossLayouts(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	for i, id := range c.ids(adds(0, 100, false)) {
@@ -230,7 +234,9 @@ func TestPipelineAcrossLayouts(t *testing.T) {
 }
 
 // Writers that never pause keep the order of their keys, and their repeats add nothing, while the stream grows.
-func TestWritersAcrossScales(t *testing.T) {
+func TestWritersAcrossScales(t *testing.T) { synctest.Test(t, testWritersAcrossScales) }
+
+func testWritersAcrossScales(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
 		g := newPartRig(t, nil)
 		g.admin.want("XCFGSET orders IDMP-MAXSIZE 10000", "+OK")
@@ -258,7 +264,9 @@ func TestWritersAcrossScales(t *testing.T) {
 	}
 }
 
-func TestIdempotentIDsAfterScale(t *testing.T) {
+func TestIdempotentIDsAfterScale(t *testing.T) { synctest.Test(t, testIdempotentIDsAfterScale) }
+
+func testIdempotentIDsAfterScale(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	first := c.ids(adds(0, 64, true))
@@ -284,7 +292,9 @@ func TestIdempotentIDsAfterScale(t *testing.T) {
 }
 
 // Commands by ID answer as on an ordinary stream with the same entries, as one job for each partition and in steps.
-func TestCommandsByID(t *testing.T) {
+func TestCommandsByID(t *testing.T) { synctest.Test(t, testCommandsByID) }
+
+func testCommandsByID(t *testing.T) {
 	for _, stepIDs := range []int{0, 2} {
 		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs = stepIDs })
 		c := g.dial()
@@ -319,7 +329,9 @@ func TestCommandsByID(t *testing.T) {
 	}
 }
 
-func TestTicketsAndStaleLayouts(t *testing.T) {
+func TestTicketsAndStaleLayouts(t *testing.T) { synctest.Test(t, testTicketsAndStaleLayouts) }
+
+func testTicketsAndStaleLayouts(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.want("XLEN orders", ":0")
@@ -333,10 +345,12 @@ func TestTicketsAndStaleLayouts(t *testing.T) {
 }
 
 // If one partition redirects or fails, the others do not repeat their parts, and the reply does not say "not done".
-func TestPartlyDone(t *testing.T) {
+func TestPartlyDone(t *testing.T) { synctest.Test(t, testPartlyDone) }
+
+func testPartlyDone(t *testing.T) {
 	redirect := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}).Text())
 	for _, stepIDs := range []int{0, 3} {
-		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs, c.Limits.Patience = stepIDs, shortPatience })
+		g := newPartRig(t, func(c *Config) { c.Limits.StepIDs = stepIDs })
 		c := g.dial()
 		ids := c.ids(adds(0, 64, false))
 		last := "XDEL {p" + strconv.Itoa(partition.OfKey([]byte("c5"), 4))
@@ -353,7 +367,9 @@ func TestPartlyDone(t *testing.T) {
 	}
 }
 
-func TestTrimGoesOn(t *testing.T) {
+func TestTrimGoesOn(t *testing.T) { synctest.Test(t, testTrimGoesOn) }
+
+func testTrimGoesOn(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.ids(adds(0, 16, false))
@@ -372,7 +388,7 @@ func TestOrderAtFirstContact(t *testing.T) {
 		"READONLY":                {"READONLY", "+OK", "XADD orders * k a", `"`, "XLEN orders", ":1", "XREVRANGE orders + - COUNT 0", ""},
 		"changes":                 {"XGROUP CREATE orders g $", "+OK", "XADD orders * k a", `"`, "XGROUP DESTROY orders g", ":1", "QUIT", "+OK"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			g := newPartRig(t, nil)
 			g.cl.hold(0, true)
 			var wg sync.WaitGroup
@@ -388,13 +404,19 @@ func TestOrderAtFirstContact(t *testing.T) {
 }
 
 func TestDeleteInStepsAmongPartitionedStreams(t *testing.T) {
+	synctest.Test(t, testDeleteInStepsAmongPartitionedStreams)
+}
+
+func testDeleteInStepsAmongPartitionedStreams(t *testing.T) {
 	g := newPartRig(t, func(c *Config) { c.Limits.StepKeys = 2 })
 	g.wantAll(g.admin, "XPART CREATE {orders}2 2 BY k", "+OK", "MSET {orders}a 1 {orders}b 1 {orders}c 1", "+OK")
 	g.wantAll(g.dial(), "UNLINK {orders}a {orders}b orders {orders}2 {orders}c none", ":5", "DBSIZE", ":0")
 }
 
 // A read that blocks is redirected too, and the writes before it are done first.
-func TestRedirectOfReads(t *testing.T) {
+func TestRedirectOfReads(t *testing.T) { synctest.Test(t, testRedirectOfReads) }
+
+func testRedirectOfReads(t *testing.T) {
 	g := newPartRig(t, nil)
 	g.admin.want("XGROUP CREATE orders g 0", "+OK")
 	g.wantAll(g.dial(), "XADD orders * k a", `"`, "XREADGROUP GROUP g me BLOCK 0 STREAMS orders >", `[["orders", [[`, "XPENDING orders g", "[:1,")
@@ -413,11 +435,15 @@ func TestRedirectOfReads(t *testing.T) {
 }
 
 // A client may close its side of the connection behind its last command.
-func TestRedirectAfterEndOfInput(t *testing.T) {
+func TestRedirectAfterEndOfInput(t *testing.T) { synctest.Test(t, testRedirectAfterEndOfInput) }
+
+func testRedirectAfterEndOfInput(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.send("XADD orders * k a", "XLEN orders")
-	c.nc.(*net.TCPConn).CloseWrite()
+	if err := c.nc.(*memConn).CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
 	if id, n := c.recv(), c.recv(); id[0] != '"' || n != ":1" {
 		t.Errorf("got %s and %s", id, n)
 	}
@@ -425,7 +451,9 @@ func TestRedirectAfterEndOfInput(t *testing.T) {
 }
 
 // Replies that pause the connection's other jobs do not keep a redirected request from its end.
-func TestRedirectBeforeLargeReplies(t *testing.T) {
+func TestRedirectBeforeLargeReplies(t *testing.T) { synctest.Test(t, testRedirectBeforeLargeReplies) }
+
+func testRedirectBeforeLargeReplies(t *testing.T) {
 	g := newPartRig(t, func(c *Config) { c.Limits.OutputSoftBytes, c.Limits.ReadAhead = 1<<10, 1 })
 	g.admin.want("SET {orders}big "+strings.Repeat("x", 4<<10), "+OK")
 	pairs := []string{"XADD orders * k a", `"`}
@@ -435,9 +463,10 @@ func TestRedirectBeforeLargeReplies(t *testing.T) {
 	g.wantAll(g.dial(), pairs...)
 }
 
-func TestClosedStream(t *testing.T) {
-	t.Parallel()
-	g := newPartRig(t, func(c *Config) { c.Limits.Patience = shortPatience })
+func TestClosedStream(t *testing.T) { synctest.Test(t, testClosedStream) }
+
+func testClosedStream(t *testing.T) {
+	g := newPartRig(t, nil)
 	c := g.dial()
 	busy := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}, Busy: true}).Text())
 	g.tap.answerFor("_XLAYOUT", -1, busy)
@@ -451,7 +480,9 @@ func TestClosedStream(t *testing.T) {
 }
 
 // A command that is done again is shown and counted once, with the client's words.
-func TestRedirectIsInvisible(t *testing.T) {
+func TestRedirectIsInvisible(t *testing.T) { synctest.Test(t, testRedirectIsInvisible) }
+
+func testRedirectIsInvisible(t *testing.T) {
 	g := newPartRig(t, nil)
 	monitor, c := g.dial(), g.dial()
 	c.want("CONFIG SET slowlog-log-slower-than 0", "+OK")
@@ -529,7 +560,9 @@ func TestLayoutMissIsCheap(t *testing.T) {
 }
 
 // The end of a command that was done again must not disturb the reader, which watches the client of the blocked read behind it.
-func TestRedirectBeforeBlockedRead(t *testing.T) {
+func TestRedirectBeforeBlockedRead(t *testing.T) { synctest.Test(t, testRedirectBeforeBlockedRead) }
+
+func testRedirectBeforeBlockedRead(t *testing.T) {
 	g := newPartRig(t, nil)
 	g.cl.hold(0, true)
 	c := g.dial()
@@ -545,7 +578,11 @@ func TestRedirectBeforeBlockedRead(t *testing.T) {
 
 // XADDs that wait for ancestors share one wait for a closed stream, as other commands of a pipeline do.
 func TestIdempotentAddsToClosedStream(t *testing.T) {
-	g := newPartRig(t, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+	synctest.Test(t, testIdempotentAddsToClosedStream)
+}
+
+func testIdempotentAddsToClosedStream(t *testing.T) {
+	g := newPartRig(t, nil)
 	g.admin.want("XPART SCALE orders 64", "+OK")
 	c := g.dial()
 	eventually(t, "the router knows the layout", func() bool { return c.do("XLEN orders") == ":0" })
@@ -563,7 +600,9 @@ func TestIdempotentAddsToClosedStream(t *testing.T) {
 }
 
 // The reader may append a request while another goroutine closes the connection. Nobody answers that request.
-func TestReaderEndsAfterKill(t *testing.T) {
+func TestReaderEndsAfterKill(t *testing.T) { synctest.Test(t, testReaderEndsAfterKill) }
+
+func testReaderEndsAfterKill(t *testing.T) {
 	p := &pipeline{dead: true, head: &request{}}
 	p.work.L, p.room.L = &p.mu, &p.mu
 	ended := make(chan struct{})
@@ -579,7 +618,9 @@ func TestReaderEndsAfterKill(t *testing.T) {
 }
 
 // A group that is placed at an ID has a lag, although most partitions stay idle.
-func TestLagFromAnID(t *testing.T) {
+func TestLagFromAnID(t *testing.T) { synctest.Test(t, testLagFromAnID) }
+
+func testLagFromAnID(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.want("XGROUP CREATE orders moved 0", "+OK")
@@ -598,7 +639,9 @@ func TestLagFromAnID(t *testing.T) {
 	}
 }
 
-func TestAddTrimsAllPartitions(t *testing.T) {
+func TestAddTrimsAllPartitions(t *testing.T) { synctest.Test(t, testAddTrimsAllPartitions) }
+
+func testAddTrimsAllPartitions(t *testing.T) {
 	for _, test := range []struct{ lines, reply, length string }{
 		{"XADD orders MINID # * k a", `"`, ":1"},
 		{"XADD orders IDMP me 1 DELREF MINID = # * k a", `"`, ":1"},
@@ -626,7 +669,9 @@ func TestAddTrimsAllPartitions(t *testing.T) {
 	}
 }
 
-func TestRefusedAddTrimsNothing(t *testing.T) {
+func TestRefusedAddTrimsNothing(t *testing.T) { synctest.Test(t, testRefusedAddTrimsNothing) }
+
+func testRefusedAddTrimsNothing(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.ids(adds(0, 32, false))
@@ -637,7 +682,9 @@ func TestRefusedAddTrimsNothing(t *testing.T) {
 	c.want("XLEN orders", ":32")
 }
 
-func TestApproximateTrimOfAddIsRare(t *testing.T) {
+func TestApproximateTrimOfAddIsRare(t *testing.T) { synctest.Test(t, testApproximateTrimOfAddIsRare) }
+
+func testApproximateTrimOfAddIsRare(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.ids(adds(0, 32, false))
@@ -653,7 +700,9 @@ func TestApproximateTrimOfAddIsRare(t *testing.T) {
 }
 
 // The entry of an XADD is added once, whatever becomes of its trims.
-func TestAddOutlivesItsTrims(t *testing.T) {
+func TestAddOutlivesItsTrims(t *testing.T) { synctest.Test(t, testAddOutlivesItsTrims) }
+
+func testAddOutlivesItsTrims(t *testing.T) {
 	redirect := &partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}
 	for _, failure := range []string{redirect.Text(), "ERR no trim"} {
 		g := newPartRig(t, nil)
@@ -667,6 +716,10 @@ func TestAddOutlivesItsTrims(t *testing.T) {
 
 // An XADD is repeated under the name of the partition that has its key, by a node that may not know the layout.
 func TestIdempotentIDsUnderPartitionNames(t *testing.T) {
+	synctest.Test(t, testIdempotentIDsUnderPartitionNames)
+}
+
+func testIdempotentIDsUnderPartitionNames(t *testing.T) {
 	for _, form := range []string{"#", "MULTI; #; EXEC", "MULTI; XADD a * f v; XADD b * f v; XADD c * f v; #; EXEC"} {
 		for _, option := range []string{"IDMP me 1", "IDMPAUTO me"} {
 			g := newPartRig(t, nil)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -29,7 +30,9 @@ func (g *rig) settle(shard uint32) {
 
 func isConfirm(c *call.Call) bool { return strings.EqualFold(string(c.Cmds[0][0]), "_CONFIRM") }
 
-func TestPopReplies(t *testing.T) {
+func TestPopReplies(t *testing.T) { synctest.Test(t, testPopReplies) }
+
+func testPopReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, other := g.dial(), g.dial()
 	c.send("BRPOP {k}a {k}b 0", "PING")
@@ -67,7 +70,9 @@ func TestPopReplies(t *testing.T) {
 }
 
 // A pop whose answer is lost between the nodes is repeated, and takes one element.
-func TestPopInDoubt(t *testing.T) {
+func TestPopInDoubt(t *testing.T) { synctest.Test(t, testPopInDoubt) }
+
+func testPopInDoubt(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	var calls atomic.Int32
@@ -86,8 +91,10 @@ func TestPopInDoubt(t *testing.T) {
 }
 
 // An election may outlast the timeout of a pop. The pop then gets its answer from the next leader.
-func TestShortPopOutlastsElection(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Minute })
+func TestShortPopOutlastsElection(t *testing.T) { synctest.Test(t, testShortPopOutlastsElection) }
+
+func testShortPopOutlastsElection(t *testing.T) {
+	g := newRig(t, 1, nil)
 	empty, full := g.dial(), g.dial()
 	empty.want("SELECT 1", "+OK")
 	full.want("RPUSH l a", ":1")
@@ -107,7 +114,11 @@ func TestShortPopOutlastsElection(t *testing.T) {
 
 // Symfony Messenger reads with BLOCK 1, and exits if its connection is closed.
 func TestShortReadInDatabaseOutlastsElection(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Minute })
+	synctest.Test(t, testShortReadInDatabaseOutlastsElection)
+}
+
+func testShortReadInDatabaseOutlastsElection(t *testing.T) {
+	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.wantAll("SELECT 1 => +OK", "XGROUP CREATE s g 0 MKSTREAM => +OK", `XADD s 1-1 k v => "1-1"`)
 	elected := time.Now().Add(2 * blockGrace)
@@ -120,12 +131,15 @@ func TestShortReadInDatabaseOutlastsElection(t *testing.T) {
 	c.want("XREADGROUP GROUP g ann BLOCK 1 STREAMS s >", `[["s", [["1-1", ["k", "v"]]]]]`)
 }
 
-func TestPopWithoutLeaderEnds(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+func TestPopWithoutLeaderEnds(t *testing.T) { synctest.Test(t, testPopWithoutLeaderEnds) }
+
+func testPopWithoutLeaderEnds(t *testing.T) {
+	g := newRig(t, 1, nil)
 	g.cl.setFault(func(string, *call.Call) fault { return fault{err: call.ErrInDoubt} })
 	g.dial().want("BRPOP l 0.01", "-"+textInDoubt)
 }
 
+// This test runs on the real clock, because only a real socket tells hungUp that the client has left.
 func TestPopOfClientThatLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
 	gone := g.dial()
@@ -146,6 +160,10 @@ func TestPopOfClientThatLeaves(t *testing.T) {
 
 // An error reply to _CONFIRM confirms nothing. Otherwise the element would return, and be delivered twice.
 func TestRefusedConfirmationIsRepeated(t *testing.T) {
+	synctest.Test(t, testRefusedConfirmationIsRepeated)
+}
+
+func testRefusedConfirmationIsRepeated(t *testing.T) {
 	g := newRig(t, 1, nil)
 	var refused atomic.Bool
 	g.cl.setFault(func(_ string, c *call.Call) fault {
@@ -163,7 +181,9 @@ func TestRefusedConfirmationIsRepeated(t *testing.T) {
 }
 
 // Confirmations outlast failures and a split, and a router that stops in order waits for them.
-func TestConfirmationsAreRepeated(t *testing.T) {
+func TestConfirmationsAreRepeated(t *testing.T) { synctest.Test(t, testConfirmationsAreRepeated) }
+
+func testConfirmationsAreRepeated(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	var failed atomic.Int32
@@ -194,6 +214,10 @@ func TestConfirmationsAreRepeated(t *testing.T) {
 }
 
 func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
+	synctest.Test(t, testPopsAreRefusedWhileConfirmationsPileUp)
+}
+
+func testPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("RPUSH l a", ":1")
@@ -203,7 +227,9 @@ func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	c.want("BLPOP l 0", `["l", "a"]`)
 }
 
-func TestPopInNumberedDatabase(t *testing.T) {
+func TestPopInNumberedDatabase(t *testing.T) { synctest.Test(t, testPopInNumberedDatabase) }
+
+func testPopInNumberedDatabase(t *testing.T) {
 	g := newRig(t, 3, nil)
 	c := g.dial()
 	c.want("SELECT 2", "+OK")
@@ -226,6 +252,10 @@ func TestPopInNumberedDatabase(t *testing.T) {
 }
 
 func TestPopsWithCountsAndCombinedSets(t *testing.T) {
+	synctest.Test(t, testPopsWithCountsAndCombinedSets)
+}
+
+func testPopsWithCountsAndCombinedSets(t *testing.T) {
 	c := newRig(t, 3, nil).dial()
 	refused := func(code string) {
 		t.Helper()
@@ -252,7 +282,9 @@ func TestPopsWithCountsAndCombinedSets(t *testing.T) {
 	refused("-NOPERM")
 }
 
-func TestStoredCombinations(t *testing.T) {
+func TestStoredCombinations(t *testing.T) { synctest.Test(t, testStoredCombinations) }
+
+func testStoredCombinations(t *testing.T) {
 	g := newRig(t, 3, nil)
 	c, other := g.dial(), g.dial()
 	c.wantStart("SUNIONSTORE a b", "-CROSSSLOT")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"millrace/acl"
 	"millrace/call"
@@ -114,7 +114,9 @@ func (g *rig) subscribed(channel string) *client {
 
 func message(channel, text string) string { return fmt.Sprintf(`["message", %q, %q]`, channel, text) }
 
-func TestPublishInTransaction(t *testing.T) {
+func TestPublishInTransaction(t *testing.T) { synctest.Test(t, testPublishInTransaction) }
+
+func testPublishInTransaction(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
 	keys := []string{keysOf(0, 100, 1)[0], keysOf(16000, 16383, 1)[0]}
 	channel := keysOf(8000, 8100, 1)[0]
@@ -149,7 +151,9 @@ func TestPublishInTransaction(t *testing.T) {
 	sub.hears(message(channel, "last"))
 }
 
-func TestPublishInScript(t *testing.T) {
+func TestPublishInScript(t *testing.T) { synctest.Test(t, testPublishInScript) }
+
+func testPublishInScript(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
 	sub, c := g.subscribed("news"), g.dial()
 	eval := func(script, want string) {
@@ -171,7 +175,9 @@ func TestPublishInScript(t *testing.T) {
 	sub.hears(message("news", "first"), message("news", "kept"), message("news", "last"))
 }
 
-func TestDatabasesShareChannels(t *testing.T) {
+func TestDatabasesShareChannels(t *testing.T) { synctest.Test(t, testDatabasesShareChannels) }
+
+func testDatabasesShareChannels(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
 	sub, c := g.subscribed("news"), g.dial()
 	c.want("SELECT 3", "+OK")
@@ -191,7 +197,9 @@ func TestDatabasesShareChannels(t *testing.T) {
 }
 
 // Messages that are published while the node has yet to follow another shard come after the reply.
-func TestSubscribeWaitsForAllShards(t *testing.T) {
+func TestSubscribeWaitsForAllShards(t *testing.T) { synctest.Test(t, testSubscribeWaitsForAllShards) }
+
+func testSubscribeWaitsForAllShards(t *testing.T) {
 	g, f := newFeedRig(t, 2, nil)
 	f.change(func() { f.stalled = true })
 	sub, c, channel := g.dial(), g.dial(), keysOf(0, 100, 1)[0]
@@ -209,8 +217,10 @@ func TestSubscribeWaitsForAllShards(t *testing.T) {
 	sub.hears(fmt.Sprintf(`["subscribe", %q, :1]`, channel), message(channel, "early"))
 }
 
-func TestSubscribeWithoutLeader(t *testing.T) {
-	g, f := newFeedRig(t, 2, func(c *Config) { c.Limits.Patience = 50 * time.Millisecond })
+func TestSubscribeWithoutLeader(t *testing.T) { synctest.Test(t, testSubscribeWithoutLeader) }
+
+func testSubscribeWithoutLeader(t *testing.T) {
+	g, f := newFeedRig(t, 2, nil)
 	f.change(func() { f.refusal = &call.NotLeader{} })
 	c := g.dial()
 	c.want("SUBSCRIBE a", "-"+textNotFollowing)
@@ -218,7 +228,9 @@ func TestSubscribeWithoutLeader(t *testing.T) {
 	g.dial().want("PUBSUB NUMSUB a", `["a", :0]`)
 }
 
-func TestSubscriberOutlivesElection(t *testing.T) {
+func TestSubscriberOutlivesElection(t *testing.T) { synctest.Test(t, testSubscriberOutlivesElection) }
+
+func testSubscriberOutlivesElection(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
 	sub, c := g.subscribed("a"), g.dial()
 	f.change(func() { f.refusal = call.ErrNotSent })
@@ -227,7 +239,9 @@ func TestSubscriberOutlivesElection(t *testing.T) {
 	sub.hears(message("a", "meanwhile"))
 }
 
-func TestGapClosesSubscribers(t *testing.T) {
+func TestGapClosesSubscribers(t *testing.T) { synctest.Test(t, testGapClosesSubscribers) }
+
+func testGapClosesSubscribers(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
 	sub, c := g.subscribed("a"), g.dial()
 	f.change(func() { f.stalled = true })
@@ -244,7 +258,9 @@ func TestGapClosesSubscribers(t *testing.T) {
 	sub.hears(message("a", "again"))
 }
 
-func TestMessagesAcrossSplit(t *testing.T) {
+func TestMessagesAcrossSplit(t *testing.T) { synctest.Test(t, testMessagesAcrossSplit) }
+
+func testMessagesAcrossSplit(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
 	channel := keysOf(9000, kv.Slots-1, 1)[0]
 	sub, c := g.subscribed(channel), g.dial()
@@ -260,7 +276,9 @@ func TestMessagesAcrossSplit(t *testing.T) {
 	sub.hears(message(channel, "parent"), message(channel, "child"))
 }
 
-func TestPushPassesBlockedCall(t *testing.T) {
+func TestPushPassesBlockedCall(t *testing.T) { synctest.Test(t, testPushPassesBlockedCall) }
+
+func testPushPassesBlockedCall(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
 	sub, c := g.dial(), g.dial()
 	sub.do("HELLO 3")
@@ -276,7 +294,9 @@ func TestPushPassesBlockedCall(t *testing.T) {
 	sub.want("PING", "+PONG")
 }
 
-func TestSlowSubscriberIsClosed(t *testing.T) {
+func TestSlowSubscriberIsClosed(t *testing.T) { synctest.Test(t, testSlowSubscriberIsClosed) }
+
+func testSlowSubscriberIsClosed(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
 	_, quick, c := g.subscribed("a"), g.subscribed("a"), g.dial()
 	c.raw(resp.AppendCommand(nil, []byte("CONFIG"), []byte("SET"), []byte("client-output-buffer-limit"), []byte("pubsub 1mb 0 0")))
@@ -293,7 +313,9 @@ func TestSlowSubscriberIsClosed(t *testing.T) {
 	}
 }
 
-func TestSubscriptionsAreBounded(t *testing.T) {
+func TestSubscriptionsAreBounded(t *testing.T) { synctest.Test(t, testSubscriptionsAreBounded) }
+
+func testSubscriptionsAreBounded(t *testing.T) {
 	g, _ := newFeedRig(t, 1, small)
 	c, long := g.dial(), strings.Repeat("n", feed.MaxChannel+1)
 	for _, line := range []string{"SUBSCRIBE a " + long, "PSUBSCRIBE " + long[:1025], "PUBLISH " + long + " m", "PUBSUB CHANNELS " + long} {
@@ -321,6 +343,10 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 }
 
 func TestSubscribersAreShownAndSpared(t *testing.T) {
+	synctest.Test(t, testSubscribersAreShownAndSpared)
+}
+
+func testSubscribersAreShownAndSpared(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
 	sub, c := g.subscribed("a"), g.dial()
 	sub.want("PSUBSCRIBE p*", `["psubscribe", "p*", :2]`)
@@ -345,6 +371,10 @@ func TestSubscribersAreShownAndSpared(t *testing.T) {
 }
 
 func TestRevokedChannelClosesSubscriber(t *testing.T) {
+	synctest.Test(t, testRevokedChannelClosesSubscriber)
+}
+
+func testRevokedChannelClosesSubscriber(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
 	admin := g.dial()
 	admin.want("ACL SETUSER ann on nopass ~* +@all &a &b*", "+OK")
@@ -374,7 +404,9 @@ func TestRevokedChannelClosesSubscriber(t *testing.T) {
 	admin.want("ACL DRYRUN ann SUBSCRIBE b1 c", `"User ann has no permissions to access the 'c' channel"`)
 }
 
-func TestPubSubAddsUpNodes(t *testing.T) {
+func TestPubSubAddsUpNodes(t *testing.T) { synctest.Test(t, testPubSubAddsUpNodes) }
+
+func testPubSubAddsUpNodes(t *testing.T) {
 	other, _ := newFeedRig(t, 1, nil)
 	var g *rig
 	g, _ = newFeedRig(t, 1, func(c *Config) {
@@ -395,7 +427,9 @@ func TestPubSubAddsUpNodes(t *testing.T) {
 }
 
 // A release without pub/sub has kept such rules without an effect.
-func TestStoredChannelRules(t *testing.T) {
+func TestStoredChannelRules(t *testing.T) { synctest.Test(t, testStoredChannelRules) }
+
+func testStoredChannelRules(t *testing.T) {
 	const rules = "on nopass sanitize-payload ~* resetchannels &a* +@all -psubscribe -pubsub +pubsub|numsub -spublish +spublish|a1"
 	g, _ := newFeedRig(t, 1, func(c *Config) {
 		c.Users = &usersInMemory{version: 1, rules: map[string]acl.Rules{"ann": {Text: rules, Made: 1}}}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/internal/format/database"
@@ -13,6 +14,10 @@ import (
 
 // In a numbered database, a refusal could fall between the take of a job and its keep.
 func TestRateOfUserDelaysInNumberedDatabase(t *testing.T) {
+	synctest.Test(t, testRateOfUserDelaysInNumberedDatabase)
+}
+
+func testRateOfUserDelaysInNumberedDatabase(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.dial().want("ACL SETUSER joe on nopass ~* +@all limit:bytes=100000", "+OK")
 	joe := g.dialDatabase("1")
@@ -22,7 +27,9 @@ func TestRateOfUserDelaysInNumberedDatabase(t *testing.T) {
 	}
 }
 
-func TestStageOfUser(t *testing.T) {
+func TestStageOfUser(t *testing.T) { synctest.Test(t, testStageOfUser) }
+
+func testStageOfUser(t *testing.T) {
 	var used atomic.Int64
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = used.Load })
 	g.dial().want("ACL SETUSER joe on nopass ~* +@all limit:disk=70", "+OK")
@@ -45,7 +52,9 @@ func TestStageOfUser(t *testing.T) {
 }
 
 // The router itself refuses these commands, so it must not send the pop before them.
-func TestOwnRefusalDiscardsExec(t *testing.T) {
+func TestOwnRefusalDiscardsExec(t *testing.T) { synctest.Test(t, testOwnRefusalDiscardsExec) }
+
+func testOwnRefusalDiscardsExec(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dialDatabase("1")
 	c.want("RPUSH jobs a", ":1")

@@ -8,10 +8,12 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -21,11 +23,40 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// rig is a router on a loopback port in front of a fake cluster.
+// Most tests run in a bubble of testing/synctest. Its clock is fake, and jumps to the next timer once all goroutines
+// wait. So a test keeps the timeouts of production, a fault of a minute costs nothing, and a busy machine changes no result.
+// The clock stands still while a goroutine loops without a pause or waits for a mutex.
+// A test that uses a rig on the real clock says why.
+
+// runInBubble is t.Run with a bubble for the subtest. A table needs it, because t.Run is not allowed inside a bubble.
+func runInBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// inBubble reports whether the caller runs on the fake clock, which begins in the year 2000.
+func inBubble() bool { return time.Now().Year() == 2000 }
+
+// listen returns a listener and the function that connects to it: in memory inside a bubble, and otherwise on a loopback port.
+func listen(t testing.TB) (net.Listener, func() (net.Conn, error)) {
+	t.Helper()
+	if inBubble() {
+		l := newMemListener()
+		return l, l.dial
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l, func() (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
+}
+
+// rig is a router in front of a fake cluster.
 type rig struct {
-	t  testing.TB
-	cl *cluster
-	r  *Router
+	t       testing.TB
+	cl      *cluster
+	r       *Router
+	connect func() (net.Conn, error)
 }
 
 // newRig starts a router, and closes it at the end of the test. Unless it is nil, change may
@@ -38,10 +69,7 @@ func newRig(t testing.TB, shards int, change func(*Config)) *rig {
 // startRig starts a router on a node of a cluster.
 func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, connect := listen(t)
 	cfg := Config{
 		NodeID: nodeID(node), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
@@ -63,7 +91,8 @@ func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 			t.Errorf("Serve: %v", err)
 		}
 	})
-	return &rig{t: t, cl: cl, r: r}
+	time.Sleep(time.Millisecond) // the router counts time from its start, and takes zero for "never"
+	return &rig{t: t, cl: cl, r: r, connect: connect}
 }
 
 // client is one connection of a test.
@@ -77,13 +106,9 @@ type client struct {
 // patience is the longest wait of a test. Only a test that fails waits so long.
 const patience = 20 * time.Second
 
-// shortPatience is the Limits.Patience of a test in which some commands must use it up, and others must succeed within it
-// even on a busy machine.
-const shortPatience = time.Second
-
 func (g *rig) dial() *client {
 	g.t.Helper()
-	nc, err := net.Dial("tcp", g.r.Addr().String())
+	nc, err := g.connect()
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -148,23 +173,25 @@ func (c *client) ended() {
 	}
 }
 
+// unanswered checks that no reply comes within d.
+func (c *client) unanswered(what string, d time.Duration) {
+	c.t.Helper()
+	c.nc.SetReadDeadline(time.Now().Add(d))
+	if v, err := c.vr.ReadValue(); !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.t.Errorf("%s does not wait: %.80s, %v", what, show(v), err)
+	}
+}
+
 // sendWhole sends a pipeline that the router submits as a whole. It first waits until all writers sleep,
-// because one that is still awake may submit the first commands before the reader has queued the others.
+// because one that is still awake may submit the first commands before the reader has queued the others. It needs a bubble.
 func (c *client) sendWhole(lines ...string) {
 	c.t.Helper()
 	c.want("PING", "+PONG") // its own writer has begun
-	eventually(c.t, "the writers sleep", func() bool {
-		for stack := range strings.SplitSeq(allStacks(), "\n\n") {
-			if strings.Contains(stack, "router.(*writer).run(") && !strings.Contains(stack, "[sync.Cond.Wait") {
-				return false
-			}
-		}
-		return true
-	})
+	synctest.Wait()
 	c.send(lines...)
 }
 
-// allStacks returns the stacks of all goroutines.
+// allStacks returns the stacks of all goroutines. To wait until goroutines are blocked, use synctest.Wait instead.
 func allStacks() string {
 	buf := make([]byte, 1<<20)
 	return string(buf[:runtime.Stack(buf, true)])

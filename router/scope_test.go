@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/resp"
 )
@@ -52,10 +53,10 @@ func (c *client) size() (n int) {
 
 // TestShares visits every node as a cluster-aware client does. It meets each key once.
 func TestShares(t *testing.T) {
-	g := newNodes(t, 0, 1, 0, 2, 1)
-	want := g[0].dial().fill(60)
 	for _, ask := range []string{"CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "READONLY", "ASKING"} {
-		t.Run(ask, func(t *testing.T) {
+		runInBubble(t, ask, func(t *testing.T) {
+			g := newNodes(t, 0, 1, 0, 2, 1)
+			want := g[0].dial().fill(60)
 			var scanned, listed []string
 			sum := 0
 			for _, node := range g {
@@ -88,7 +89,9 @@ func TestShares(t *testing.T) {
 }
 
 // TestKeyspaceScope counts on every node, on connections that have not asked for the topology.
-func TestKeyspaceScope(t *testing.T) {
+func TestKeyspaceScope(t *testing.T) { synctest.Test(t, testKeyspaceScope) }
+
+func testKeyspaceScope(t *testing.T) {
 	g := newNodes(t, 0, 1, 0, 2, 1)
 	g[0].dial().fill(60)
 	size, keys := 0, 0
@@ -115,7 +118,9 @@ func TestKeyspaceScope(t *testing.T) {
 }
 
 // TestShareOfNothing asks a node that leads no shard. The whole cluster is still flushed there.
-func TestShareOfNothing(t *testing.T) {
+func TestShareOfNothing(t *testing.T) { synctest.Test(t, testShareOfNothing) }
+
+func testShareOfNothing(t *testing.T) {
 	g := newNodes(t, 0, 1)
 	g[0].dial().fill(5)
 	c := g[2].dial()
@@ -143,8 +148,9 @@ func TestShareOfNothing(t *testing.T) {
 
 // TestShareWithoutLeader asks while a shard has no leader. No node counts its keys, so each
 // refuses.
-func TestShareWithoutLeader(t *testing.T) {
-	t.Parallel()
+func TestShareWithoutLeader(t *testing.T) { synctest.Test(t, testShareWithoutLeader) }
+
+func testShareWithoutLeader(t *testing.T) {
 	g := newNodes(t, 0, -1)
 	c := g[0].dial()
 	c.do("ASKING")
@@ -154,7 +160,9 @@ func TestShareWithoutLeader(t *testing.T) {
 }
 
 // TestShareScanAcrossMove moves a shard away in the middle of its scan, which goes on in it.
-func TestShareScanAcrossMove(t *testing.T) {
+func TestShareScanAcrossMove(t *testing.T) { synctest.Test(t, testShareScanAcrossMove) }
+
+func testShareScanAcrossMove(t *testing.T) {
 	g := newNodes(t, 0, 1)
 	c := g[0].dial()
 	var want []string
@@ -189,7 +197,7 @@ func TestShareScanAcrossMove(t *testing.T) {
 // TestRolesAgree asks every node for the roles in every way. Each node has one role.
 func TestRolesAgree(t *testing.T) {
 	for _, leaders := range [][]int{{0, 0, 0}, {0, 1, 0}, {1, 1, 2}, {0, 1, 2, 0}} {
-		t.Run(fmt.Sprint(leaders), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint(leaders), func(t *testing.T) {
 			for at, g := range newNodes(t, leaders...) {
 				c := g.dial()
 				want := make(map[string]bool) // by node: whether it is a master

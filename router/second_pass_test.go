@@ -1,9 +1,14 @@
 package router
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
 // TestFormsOfAPassword shows that the two forms of a password are valid together, or not at all.
-func TestFormsOfAPassword(t *testing.T) {
+func TestFormsOfAPassword(t *testing.T) { synctest.Test(t, testFormsOfAPassword) }
+
+func testFormsOfAPassword(t *testing.T) {
 	const plain, marked = "old", "\ufeffold"
 	for change, valid := range map[string]bool{
 		"ACL SETUSER default >new":                 true,

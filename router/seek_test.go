@@ -2,6 +2,7 @@ package router
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
@@ -16,7 +17,9 @@ func (m movingMap) Shard(id uint32) (ShardInfo, bool) {
 }
 
 // The only replica of a shard is to move from node 0 to node 2, which is cut off. A router that has just started finds the leader all the same.
-func TestLeaderOfAMovingShard(t *testing.T) {
+func TestLeaderOfAMovingShard(t *testing.T) { synctest.Test(t, testLeaderOfAMovingShard) }
+
+func testLeaderOfAMovingShard(t *testing.T) {
 	cl := newCluster(t, 1)
 	cl.setFault(func(node string, _ *call.Call) fault {
 		if node == nodeID(2) {

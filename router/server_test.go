@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -133,7 +134,9 @@ var serverReplies = []struct{ line, want string }{
 }
 
 // A refusal that redis-server knows too has the same text here.
-func TestServerCommands(t *testing.T) {
+func TestServerCommands(t *testing.T) { synctest.Test(t, testServerCommands) }
+
+func testServerCommands(t *testing.T) {
 	g := newRig(t, 2, nil)
 	c := g.dial()
 	for _, tc := range serverReplies {
@@ -161,8 +164,10 @@ func TestServerCommands(t *testing.T) {
 
 // When a shard cannot take its part of a CONFIG SET, the reply is an error, and the node's own
 // parameters stay as they were. A transaction may change those, but not the shards' ones.
-func TestConfigSetWithoutALeader(t *testing.T) {
-	g := newRig(t, 2, func(c *Config) { c.Limits.Patience = 50 * time.Millisecond })
+func TestConfigSetWithoutALeader(t *testing.T) { synctest.Test(t, testConfigSetWithoutALeader) }
+
+func testConfigSetWithoutALeader(t *testing.T) {
+	g := newRig(t, 2, nil)
 	g.cl.move(1, -1)
 	c := g.dial()
 	c.want("CONFIG SET timeout 9 stream-idmp-maxsize 7", "-"+textNoLeader)
@@ -177,7 +182,9 @@ func TestConfigSetWithoutALeader(t *testing.T) {
 
 // A command or a transaction whose reply the client wants to cache is refused.
 // The connection goes on as before.
-func TestCachingIsRefused(t *testing.T) {
+func TestCachingIsRefused(t *testing.T) { synctest.Test(t, testCachingIsRefused) }
+
+func testCachingIsRefused(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("CLIENT TRACKING ON OPTIN", "+OK")
@@ -196,7 +203,9 @@ func TestCachingIsRefused(t *testing.T) {
 	c.want("CLIENT GETREDIR", ":-1")
 }
 
-func TestConfigMaxClients(t *testing.T) {
+func TestConfigMaxClients(t *testing.T) { synctest.Test(t, testConfigMaxClients) }
+
+func testConfigMaxClients(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("CONFIG SET maxclients 1", "+OK")
@@ -209,7 +218,9 @@ func TestConfigMaxClients(t *testing.T) {
 	g.dial().want("PING", "+PONG")
 }
 
-func TestSlowlog(t *testing.T) {
+func TestSlowlog(t *testing.T) { synctest.Test(t, testSlowlog) }
+
+func testSlowlog(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	c := g.dial()
 	c.want("AUTH secret", "+OK")
@@ -261,7 +272,9 @@ func TestSlowlog(t *testing.T) {
 }
 
 // The slow log has the time that a command ran in its shards, and not the time that it waited.
-func TestSlowlogCountsOnlyWork(t *testing.T) {
+func TestSlowlogCountsOnlyWork(t *testing.T) { synctest.Test(t, testSlowlogCountsOnlyWork) }
+
+func testSlowlogCountsOnlyWork(t *testing.T) {
 	g := newRig(t, 1, nil)
 	g.cl.setFault(func(_ string, c *call.Call) fault {
 		for i, argv := range c.Cmds {
@@ -291,7 +304,9 @@ func TestSlowlogCountsOnlyWork(t *testing.T) {
 }
 
 // A blocked call waits on purpose, so SLOWLOG and LATENCY do not report it as slow.
-func TestBlockedIsNotSlow(t *testing.T) {
+func TestBlockedIsNotSlow(t *testing.T) { synctest.Test(t, testBlockedIsNotSlow) }
+
+func testBlockedIsNotSlow(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	const wait = 300 // ms, much longer than any other command takes
@@ -306,7 +321,9 @@ func TestBlockedIsNotSlow(t *testing.T) {
 	}
 }
 
-func TestLatency(t *testing.T) {
+func TestLatency(t *testing.T) { synctest.Test(t, testLatency) }
+
+func testLatency(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("PING", "+PONG")
@@ -341,7 +358,9 @@ func TestLatency(t *testing.T) {
 }
 
 // A client is gone from the list when CLIENT KILL answers, although its goroutines end later.
-func TestKilledClientIsNotListed(t *testing.T) {
+func TestKilledClientIsNotListed(t *testing.T) { synctest.Test(t, testKilledClientIsNotListed) }
+
+func testKilledClientIsNotListed(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	for range 20 {
@@ -351,7 +370,9 @@ func TestKilledClientIsNotListed(t *testing.T) {
 	}
 }
 
-func TestMonitor(t *testing.T) {
+func TestMonitor(t *testing.T) { synctest.Test(t, testMonitor) }
+
+func testMonitor(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	m, c := g.dial(), g.dial()
 	m.want("AUTH secret", "+OK")
@@ -364,13 +385,14 @@ func TestMonitor(t *testing.T) {
 	c.want("XADD s 1-1 f v", "+QUEUED")
 	c.want("EXEC", `["1-1"]`)
 	from := "[0 " + c.nc.LocalAddr().String() + "]"
+	now := fmt.Sprintf("%d.%06d", time.Now().Unix(), time.Now().Nanosecond()/1000) // commands take no time on the fake clock
 	for _, want := range []string{
 		`"AUTH" "(redacted)"`, `"ECHO" "a\"\\\x01b"`, `"MULTI"`, `"XADD" "s" "1-1" "f" "v"`, `"EXEC"`,
 	} {
 		got := m.recv()
 		at, rest, ok := strings.Cut(strings.TrimPrefix(got, "+"), " ")
-		if !ok || rest != from+" "+want || len(at) < len("1700000000.000000") {
-			t.Errorf("got %s, want … %s %s", got, from, want)
+		if !ok || rest != from+" "+want || at != now {
+			t.Errorf("got %s, want %s %s %s", got, now, from, want)
 		}
 	}
 	if got := c.do("CLIENT LIST"); !strings.Contains(got, " flags=O ") {
@@ -392,7 +414,9 @@ func TestMonitor(t *testing.T) {
 }
 
 // A monitor that does not read is closed. The clients that it shows do not notice.
-func TestSlowMonitor(t *testing.T) {
+func TestSlowMonitor(t *testing.T) { synctest.Test(t, testSlowMonitor) }
+
+func testSlowMonitor(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
 		c.Limits.OutputSoftBytes, c.Limits.OutputHardBytes = 1<<16, 1<<20
 	})
@@ -416,7 +440,9 @@ func TestSlowMonitor(t *testing.T) {
 	eventually(t, "a monitor that left makes room", func() bool { return c.do("MONITOR") == "+OK" })
 }
 
-func TestPauseWrites(t *testing.T) {
+func TestPauseWrites(t *testing.T) { synctest.Test(t, testPauseWrites) }
+
+func testPauseWrites(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a, b, c := g.dial(), g.dial(), g.dial()
 	a.want("CLIENT PAUSE 100000 WRITE", "+OK")
@@ -449,7 +475,9 @@ func TestPauseWrites(t *testing.T) {
 
 // CLIENT PAUSE without WRITE holds all commands except CLIENT UNPAUSE. It ends when its time is
 // over, and Drain does not wait for that.
-func TestPauseAll(t *testing.T) {
+func TestPauseAll(t *testing.T) { synctest.Test(t, testPauseAll) }
+
+func testPauseAll(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a, b, c := g.dial(), g.dial(), g.dial()
 	c.want("PING", "+PONG")
@@ -475,7 +503,9 @@ func TestPauseAll(t *testing.T) {
 
 // WAIT answers at once if enough replicas have the writes on disk. Otherwise it asks again,
 // and never answers more than the leader says.
-func TestWait(t *testing.T) {
+func TestWait(t *testing.T) { synctest.Test(t, testWait) }
+
+func testWait(t *testing.T) {
 	stored := make(chan map[string]uint64, 1)
 	stored <- map[string]uint64{"b": 9, "c": 3}
 	g := newRig(t, 1, func(c *Config) {
@@ -518,7 +548,9 @@ func TestWait(t *testing.T) {
 }
 
 // WAIT answers 0 when no replica tells its progress.
-func TestWaitWithoutAnswer(t *testing.T) {
+func TestWaitWithoutAnswer(t *testing.T) { synctest.Test(t, testWaitWithoutAnswer) }
+
+func testWaitWithoutAnswer(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
 		c.Progress = func(context.Context, uint32) (Progress, error) { return Progress{}, errors.New("nobody answers") }
 	})
@@ -528,7 +560,9 @@ func TestWaitWithoutAnswer(t *testing.T) {
 }
 
 // The known progress of a replica counts, even when it no longer answers.
-func TestWaitKeepsWhatItKnows(t *testing.T) {
+func TestWaitKeepsWhatItKnows(t *testing.T) { synctest.Test(t, testWaitKeepsWhatItKnows) }
+
+func testWaitKeepsWhatItKnows(t *testing.T) {
 	var asked atomic.Int32
 	g := newRig(t, 1, func(c *Config) {
 		c.Progress = func(context.Context, uint32) (Progress, error) {
@@ -546,7 +580,9 @@ func TestWaitKeepsWhatItKnows(t *testing.T) {
 	}
 }
 
-func TestShutdown(t *testing.T) {
+func TestShutdown(t *testing.T) { synctest.Test(t, testShutdown) }
+
+func testShutdown(t *testing.T) {
 	asked := make(chan struct{})
 	g := newRig(t, 1, func(c *Config) { c.Shutdown = func() { close(asked) } })
 	c := g.dial()
@@ -558,7 +594,9 @@ func TestShutdown(t *testing.T) {
 	<-asked
 }
 
-func TestClusterReplicas(t *testing.T) {
+func TestClusterReplicas(t *testing.T) { synctest.Test(t, testClusterReplicas) }
+
+func testClusterReplicas(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("CLUSTER REPLICAS "+nodeID(1), "-ERR The specified node is not a master")
@@ -624,6 +662,10 @@ func TestRate(t *testing.T) {
 
 // A shard answers several settings with an array, in which one may be refused, as pop-lease is below level 3.
 func TestConfigSetReportsARefusedSetting(t *testing.T) {
+	synctest.Test(t, testConfigSetReportsARefusedSetting)
+}
+
+func testConfigSetReportsARefusedSetting(t *testing.T) {
 	g := newRig(t, 2, nil)
 	g.cl.setFault(func(_ string, c *call.Call) fault {
 		if c.Multi && c.Shard == g.cl.shards[1].id {

@@ -1,8 +1,13 @@
 package router
 
-import "testing"
+import (
+	"testing"
+	"testing/synctest"
+)
 
-func TestSingleCommands(t *testing.T) {
+func TestSingleCommands(t *testing.T) { synctest.Test(t, testSingleCommands) }
+
+func testSingleCommands(t *testing.T) {
 	g := newRig(t, 4, nil)
 	c := g.dial()
 	c.want("PING", "+PONG")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -27,7 +28,7 @@ func TestSizesFollowLevelAndMemory(t *testing.T) {
 		{"level 3", atThree, 4 << 20, "-ERR The command has more than 4 MiB"},
 		{"little memory", quarter, 5 << 20, "-ERR The command has more than 4.25 MiB; a node with more --memory takes more"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runInBubble(t, tc.name, func(t *testing.T) {
 			c, set := newRig(t, 1, tc.change).dial(), "SET k "+strings.Repeat("x", tc.bytes)
 			c.want(set, tc.want)
 			if tc.want != "+OK" {
@@ -50,7 +51,10 @@ func TestSizesFollowLevelAndMemory(t *testing.T) {
 }
 
 // Together, the clients send twice what the account holds. One has stopped within its command, and loses its turn.
-func TestIntakeClosesNobody(t *testing.T) {
+func TestIntakeClosesNobody(t *testing.T) { synctest.Test(t, testIntakeClosesNobody) }
+
+func testIntakeClosesNobody(t *testing.T) {
+	// The stopped client keeps the turn for half of WriteStall. By default that is longer than a client of a test waits.
 	g := newRig(t, 1, func(c *Config) { c.Account, c.Limits.WriteStall = account.New(16<<20), 10*time.Second })
 	value := strings.Repeat("x", 1<<20)
 	g.dial().raw([]byte("*2\r\n$4\r\nECHO\r\n$4000000\r\n" + value + value))
@@ -76,6 +80,10 @@ func TestIntakeClosesNobody(t *testing.T) {
 }
 
 func TestRedirectedCommandReturnsItsTurn(t *testing.T) {
+	synctest.Test(t, testRedirectedCommandReturnsItsTurn)
+}
+
+func testRedirectedCommandReturnsItsTurn(t *testing.T) {
 	g := newPartRig(t, func(c *Config) { c.Account = account.New(8 << 20) })
 	if reply := g.dial().do("XADD orders * k a v " + strings.Repeat("x", 2<<20)); strings.HasPrefix(reply, "-") {
 		t.Fatal(reply)
@@ -104,7 +112,9 @@ func (s heldShard) Submit(node string, calls ...*call.Call) {
 	}
 }
 
-func TestSlowShardPassesTheTurnOn(t *testing.T) {
+func TestSlowShardPassesTheTurnOn(t *testing.T) { synctest.Test(t, testSlowShardPassesTheTurnOn) }
+
+func testSlowShardPassesTheTurnOn(t *testing.T) {
 	cl := heldShard{newRig(t, 3, nil).cl, make(chan func(), 1)}
 	g := startRig(t, cl.cluster, 0, func(c *Config) { c.Backend, c.Account, c.Limits.WriteStall = cl, account.New(16<<20), time.Hour })
 	slow, value := g.dial(), strings.Repeat("x", 2<<20)

@@ -5,13 +5,16 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
 
 // A command with many IDs is done in steps, and its reply is that of the whole. One that is
 // malformed changes nothing, and an EXEC stays whole.
-func TestManyIDs(t *testing.T) {
+func TestManyIDs(t *testing.T) { synctest.Test(t, testManyIDs) }
+
+func testManyIDs(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
 	c := g.dial()
 	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
@@ -47,7 +50,9 @@ func TestManyIDs(t *testing.T) {
 }
 
 // An XTRIM that stops at the bound of one step goes on, and answers the sum.
-func TestTrimToItsEnd(t *testing.T) {
+func TestTrimToItsEnd(t *testing.T) { synctest.Test(t, testTrimToItsEnd) }
+
+func testTrimToItsEnd(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
@@ -72,7 +77,9 @@ func TestTrimToItsEnd(t *testing.T) {
 }
 
 // If a step fails after others were done, the reply must not say that nothing was done.
-func TestStepFails(t *testing.T) {
+func TestStepFails(t *testing.T) { synctest.Test(t, testStepFails) }
+
+func testStepFails(t *testing.T) {
 	for _, tc := range []struct {
 		failing int32
 		want    string
@@ -103,7 +110,9 @@ func fillSorted(c *client, n int) {
 	}
 }
 
-func TestRemoveRangeInSteps(t *testing.T) {
+func TestRemoveRangeInSteps(t *testing.T) { synctest.Test(t, testRemoveRangeInSteps) }
+
+func testRemoveRangeInSteps(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	for _, tc := range []struct {
@@ -135,7 +144,9 @@ func TestRemoveRangeInSteps(t *testing.T) {
 }
 
 // A replica of release 0.1 would halt at a step.
-func TestRemoveRangeBelowItsLevel(t *testing.T) {
+func TestRemoveRangeBelowItsLevel(t *testing.T) { synctest.Test(t, testRemoveRangeBelowItsLevel) }
+
+func testRemoveRangeBelowItsLevel(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return 2 } })
 	c := g.dial()
 	c.want("ZADD z 1 a 2 b", ":2")

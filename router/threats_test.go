@@ -10,7 +10,9 @@ import (
 )
 
 // Nothing that a client sends is run as native code, touches a file, or makes the node follow another server.
-func TestNoForeignCode(t *testing.T) {
+func TestNoForeignCode(t *testing.T) { synctest.Test(t, testNoForeignCode) }
+
+func testNoForeignCode(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	for _, line := range []string{

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/resp"
 )
 
-func TestLocalLimitsNeedABucket(t *testing.T) {
+func TestLocalLimitsNeedABucket(t *testing.T) { synctest.Test(t, testLocalLimitsNeedABucket) }
+
+func testLocalLimitsNeedABucket(t *testing.T) {
 	const refusal = "-ERR tiered storage is not configured"
 	for tiered, reply := range map[bool]string{false: refusal, true: "+OK"} {
 		c := newRig(t, 2, func(c *Config) { c.Tiered = tiered }).dial()
@@ -30,7 +33,9 @@ func TestLocalLimitsNeedABucket(t *testing.T) {
 	}
 }
 
-func TestLocalLimitsOfPartitions(t *testing.T) {
+func TestLocalLimitsOfPartitions(t *testing.T) { synctest.Test(t, testLocalLimitsOfPartitions) }
+
+func testLocalLimitsOfPartitions(t *testing.T) {
 	c := newRig(t, 2, func(c *Config) { c.Tiered = true }).dial()
 	c.want("XPART CREATE s 4 BY k", "+OK")
 	c.want("XCFGSET s LOCAL-MAXBYTES 1mb", "+OK")

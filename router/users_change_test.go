@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/acl"
@@ -13,6 +14,10 @@ import (
 
 // A user that has used up its allowance gets no new one because another user changes.
 func TestUserLimitOutlastsOtherChanges(t *testing.T) {
+	synctest.Test(t, testUserLimitOutlastsOtherChanges)
+}
+
+func testUserLimitOutlastsOtherChanges(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, joe := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass +@all limit:bytes=1", "+OK")
@@ -38,6 +43,7 @@ func (u *slowUsers) Rules() map[string]acl.Rules {
 }
 
 // All who notice a new user at the same time charge the same quota.
+// It runs on the real clock, because one caller sleeps while the others wait for its mutex, which would stop a fake clock.
 func TestNewUserHasOneQuota(t *testing.T) {
 	source := new(slowUsers)
 	g := newRig(t, 1, func(c *Config) { c.Users = source })
@@ -58,6 +64,7 @@ func TestNewUserHasOneQuota(t *testing.T) {
 }
 
 // A review of the connections does not take a user that was made after its start for a deleted one.
+// It runs on the real clock, because a bubble cannot wait for a goroutine that is blocked on a mutex.
 func TestUserMadeDuringReview(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
@@ -78,6 +85,7 @@ func TestUserMadeDuringReview(t *testing.T) {
 }
 
 // A client gets no free entry because the cluster's password reaches its node while it is being admitted.
+// It runs on the real clock, because a bubble cannot wait for a goroutine that is blocked on a mutex.
 func TestMapComesDuringAdmission(t *testing.T) {
 	users, here, cl := &usersInMemory{}, &atomic.Bool{}, newCluster(t, 1)
 	g := startRig(t, cl, 0, func(c *Config) {
@@ -99,7 +107,9 @@ func TestMapComesDuringAdmission(t *testing.T) {
 }
 
 // A blocking command whose permission is revoked while it waits for its turn ends like one that is blocked already.
-func TestRevokedBeforeItBlocks(t *testing.T) {
+func TestRevokedBeforeItBlocks(t *testing.T) { synctest.Test(t, testRevokedBeforeItBlocks) }
+
+func testRevokedBeforeItBlocks(t *testing.T) {
 	for _, line := range []string{"XREAD BLOCK 0 STREAMS s 0", "BLPOP l 0"} {
 		g := newRig(t, 1, nil)
 		admin, joe := g.dial(), g.dial()

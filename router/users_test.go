@@ -4,10 +4,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 )
 
 // What a user lacks is refused, with Redis's texts, and put into the log.
-func TestUsers(t *testing.T) {
+func TestUsers(t *testing.T) { synctest.Test(t, testUsers) }
+
+func testUsers(t *testing.T) {
 	g := newRig(t, 2, nil)
 	admin, c := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on >pw ~app:* %R~shared:* +@stream +get +multi +exec -xdel (~other +xlen)", "+OK")
@@ -59,7 +62,9 @@ func TestUsers(t *testing.T) {
 }
 
 // An EXEC of many log-ins ends soon, and gives no more guesses than a connection has.
-func TestManyLoginsInMulti(t *testing.T) {
+func TestManyLoginsInMulti(t *testing.T) { synctest.Test(t, testManyLoginsInMulti) }
+
+func testManyLoginsInMulti(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
 	c := g.dial()
 	c.want("AUTH secret", "+OK")
@@ -76,7 +81,9 @@ func TestManyLoginsInMulti(t *testing.T) {
 }
 
 // Who may not use MONITOR any more sees no more commands.
-func TestUsersOfMonitor(t *testing.T) {
+func TestUsersOfMonitor(t *testing.T) { synctest.Test(t, testUsersOfMonitor) }
+
+func testUsersOfMonitor(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, joe := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass ~* +@all", "+OK")
@@ -87,7 +94,9 @@ func TestUsersOfMonitor(t *testing.T) {
 }
 
 // Every refusal of a rule changes nothing.
-func TestSetUserRefusals(t *testing.T) {
+func TestSetUserRefusals(t *testing.T) { synctest.Test(t, testSetUserRefusals) }
+
+func testSetUserRefusals(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("ACL SETUSER joe on +get", "+OK")
@@ -101,7 +110,9 @@ func TestSetUserRefusals(t *testing.T) {
 }
 
 // Rules are checked when a command is queued, and again when EXEC runs it.
-func TestUsersInMulti(t *testing.T) {
+func TestUsersInMulti(t *testing.T) { synctest.Test(t, testUsersInMulti) }
+
+func testUsersInMulti(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, c := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass ~a +@all", "+OK")
@@ -121,7 +132,9 @@ func TestUsersInMulti(t *testing.T) {
 
 // The user may change within a transaction. As in Redis 7.0 and 8.6, a command needs the rights of the user that
 // queues it, and of the user that runs it.
-func TestLoginInMulti(t *testing.T) {
+func TestLoginInMulti(t *testing.T) { synctest.Test(t, testLoginInMulti) }
+
+func testLoginInMulti(t *testing.T) {
 	const later = "-NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
 		"This command is no longer allowed for the following reason: no permission to execute the command or subcommand"
 	g := newRig(t, 1, nil)
@@ -156,7 +169,9 @@ func TestLoginInMulti(t *testing.T) {
 
 // A blocked call ends with its connection when its user may not run it any more. Other
 // blocked calls go on.
-func TestUsersOfBlockedCalls(t *testing.T) {
+func TestUsersOfBlockedCalls(t *testing.T) { synctest.Test(t, testUsersOfBlockedCalls) }
+
+func testUsersOfBlockedCalls(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, joe, ann := g.dial(), g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass ~* +@all", "+OK")
@@ -177,7 +192,9 @@ func TestUsersOfBlockedCalls(t *testing.T) {
 
 // A user that was deleted and one with its name that is made at once are two users, also for a node
 // that has seen neither change when it happened.
-func TestUserIsMadeAgain(t *testing.T) {
+func TestUserIsMadeAgain(t *testing.T) { synctest.Test(t, testUserIsMadeAgain) }
+
+func testUserIsMadeAgain(t *testing.T) {
 	users := &usersInMemory{}
 	g := newRig(t, 1, func(c *Config) { c.Users = users })
 	admin, old := g.dial(), g.dial()
@@ -197,7 +214,9 @@ func TestUserIsMadeAgain(t *testing.T) {
 
 // CONFIG SET requirepass changes the password of the default user on all nodes. Who has
 // logged in stays so.
-func TestRequirePassChanges(t *testing.T) {
+func TestRequirePassChanges(t *testing.T) { synctest.Test(t, testRequirePassChanges) }
+
+func testRequirePassChanges(t *testing.T) {
 	users := &usersInMemory{}
 	cl := newCluster(t, 1)
 	one := startRig(t, cl, 0, func(c *Config) { c.Users, c.RequirePass = users, "old" })
@@ -245,7 +264,9 @@ func TestWithoutSecrets(t *testing.T) {
 }
 
 // Beyond the limits of its user a client is refused at once. Others do not notice.
-func TestUserLimits(t *testing.T) {
+func TestUserLimits(t *testing.T) { synctest.Test(t, testUserLimits) }
+
+func testUserLimits(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, joe := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass ~* +@all limit:bytes=1", "+OK")
@@ -273,7 +294,9 @@ func TestUserLimits(t *testing.T) {
 }
 
 // A user may fill the disks to its limit only. Deliveries go on until half of the room beyond it is gone.
-func TestUserLimitOfDisk(t *testing.T) {
+func TestUserLimitOfDisk(t *testing.T) { synctest.Test(t, testUserLimitOfDisk) }
+
+func testUserLimitOfDisk(t *testing.T) {
 	var used atomic.Int64
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = used.Load })
 	admin, joe := g.dial(), g.dial()
@@ -296,7 +319,9 @@ func TestUserLimitOfDisk(t *testing.T) {
 }
 
 // A user who has as many clients as it may have gets no more, and keeps no others out.
-func TestUserLimitOfClients(t *testing.T) {
+func TestUserLimitOfClients(t *testing.T) { synctest.Test(t, testUserLimitOfClients) }
+
+func testUserLimitOfClients(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin := g.dial()
 	admin.want("ACL SETUSER joe on nopass ~* +@all limit:clients=2", "+OK")
@@ -324,7 +349,9 @@ func TestUserLimitOfClients(t *testing.T) {
 }
 
 // A reply counts as well: it is not known when the command begins.
-func TestReplyLimit(t *testing.T) {
+func TestReplyLimit(t *testing.T) { synctest.Test(t, testReplyLimit) }
+
+func testReplyLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("SET a "+strings.Repeat("x", 100_000), "+OK")
@@ -336,7 +363,9 @@ func TestReplyLimit(t *testing.T) {
 }
 
 // A transaction whose EXEC is beyond the limit ends, and does nothing.
-func TestUserLimitOfExec(t *testing.T) {
+func TestUserLimitOfExec(t *testing.T) { synctest.Test(t, testUserLimitOfExec) }
+
+func testUserLimitOfExec(t *testing.T) {
 	g := newRig(t, 1, nil)
 	admin, joe := g.dial(), g.dial()
 	admin.want("ACL SETUSER joe on nopass ~* +@all", "+OK")
@@ -373,7 +402,7 @@ func TestClientsBeforeTheMap(t *testing.T) {
 		{"the flag holds", "", true},
 		{"the cluster has a password", "on >secret ~* +@all", false},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		runInBubble(t, test.name, func(t *testing.T) {
 			users, here, cl := &usersInMemory{}, &atomic.Bool{}, newCluster(t, 1)
 			g := startRig(t, cl, 0, func(c *Config) {
 				c.Users, c.Topology = users, func() Topology { return mapComesLater{cl.topology(), here} }

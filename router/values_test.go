@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"millrace/resp"
 )
@@ -44,7 +45,9 @@ func valuesClient(t *testing.T) *client {
 	return c
 }
 
-func TestSizesInEachDoor(t *testing.T) {
+func TestSizesInEachDoor(t *testing.T) { synctest.Test(t, testSizesInEachDoor) }
+
+func testSizesInEachDoor(t *testing.T) {
 	c := valuesClient(t)
 	for _, d := range []door{
 		{"XCFGSET s TRIM-MAXBYTES %", "XINFO STREAM s POLICY", `"trim-maxbytes", :%d,`},
@@ -68,7 +71,9 @@ func TestSizesInEachDoor(t *testing.T) {
 	}
 }
 
-func TestDurationsInEachDoor(t *testing.T) {
+func TestDurationsInEachDoor(t *testing.T) { synctest.Test(t, testDurationsInEachDoor) }
+
+func testDurationsInEachDoor(t *testing.T) {
 	c := valuesClient(t)
 	for d, perSecond := range map[door]int{
 		{"XCFGSET s TRIM-MAXAGE %", "XINFO STREAM s POLICY", `"trim-maxage", :%d,`}:                    1000,
@@ -96,7 +101,9 @@ func TestDurationsInEachDoor(t *testing.T) {
 	c.want("XCFGSET s IDMP-DURATION 1h", "-ERR value is not an integer or out of range")
 }
 
-func TestTimesAndSwitchesInEachDoor(t *testing.T) {
+func TestTimesAndSwitchesInEachDoor(t *testing.T) { synctest.Test(t, testTimesAndSwitchesInEachDoor) }
+
+func testTimesAndSwitchesInEachDoor(t *testing.T) {
 	c := valuesClient(t)
 	for _, value := range []string{"1971-01-01 00:00:00", "1971-01-01T02:00:00+02:00", "31536000000", "@31536000"} { // the fake clock is in 1970
 		c.do("DEL t")
@@ -110,7 +117,9 @@ func TestTimesAndSwitchesInEachDoor(t *testing.T) {
 	}
 }
 
-func TestValuesInMulti(t *testing.T) {
+func TestValuesInMulti(t *testing.T) { synctest.Test(t, testValuesInMulti) }
+
+func testValuesInMulti(t *testing.T) {
 	c := valuesClient(t)
 	c.want("MULTI", "+OK")
 	c.want("XCFGSET s TRIM-MAXAGE 1w", "+QUEUED")

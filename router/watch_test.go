@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"millrace/call"
 )
@@ -48,7 +49,7 @@ func TestWatch(t *testing.T) {
 			{"a null within", []string{"WATCH A", "+OK", "MULTI", "+OK", "XADD A NOMKSTREAM 1-1 f v", "+QUEUED", "XADD A 1-1 f v", "+QUEUED", "EXEC", `[nil, "1-1"]`}},
 			{"no keys", []string{"WATCH", "-ERR wrong number of arguments for 'watch' command"}},
 		} {
-			t.Run(fmt.Sprint(tc.name, "/RESP", proto), func(t *testing.T) {
+			runInBubble(t, fmt.Sprint(tc.name, "/RESP", proto), func(t *testing.T) {
 				replayWatch(t, proto, tc.lines)
 			})
 		}
@@ -83,7 +84,9 @@ func replayWatch(t *testing.T, proto int, lines []string) {
 
 // TestWatchPipelined sends everything at once. WATCH sees the commands before it and not
 // those after it, and EXEC compares with that.
-func TestWatchPipelined(t *testing.T) {
+func TestWatchPipelined(t *testing.T) { synctest.Test(t, testWatchPipelined) }
+
+func testWatchPipelined(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a := g.cl.key(0, 0)
 	c := g.dial()
@@ -96,7 +99,9 @@ func TestWatchPipelined(t *testing.T) {
 	}
 }
 
-func TestWatchBounds(t *testing.T) {
+func TestWatchBounds(t *testing.T) { synctest.Test(t, testWatchBounds) }
+
+func testWatchBounds(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.Watched, cfg.Limits.MultiBytes = 3, 100 })
 	c := g.dial()
 	c.want("WATCH {k}1 {k}2", "+OK")
@@ -109,7 +114,9 @@ func TestWatchBounds(t *testing.T) {
 
 // An EXEC with WATCH whose answer is lost is in doubt, and is not tried again. After a change of
 // leader, an EXEC still compares with the WATCH before it.
-func TestWatchWithFailures(t *testing.T) {
+func TestWatchWithFailures(t *testing.T) { synctest.Test(t, testWatchWithFailures) }
+
+func testWatchWithFailures(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a := g.cl.key(0, 0)
 	c := g.dial()
@@ -135,7 +142,9 @@ func TestWatchWithFailures(t *testing.T) {
 // TestWatchContended counts up one value from several clients while leaderships move. Each
 // client reads the value, and sets it to one more unless another client has set it meanwhile.
 // No step is lost: 6 clients with 30 steps each end at 180.
-func TestWatchContended(t *testing.T) {
+func TestWatchContended(t *testing.T) { synctest.Test(t, testWatchContended) }
+
+func testWatchContended(t *testing.T) {
 	g := newRig(t, 2, nil)
 	key := g.cl.key(0, 0)
 	const clients, steps = 6, 30
@@ -175,7 +184,9 @@ func TestWatchContended(t *testing.T) {
 
 // An EXEC that only reads writes no record, with or without WATCH. It compares the watched
 // keys on the same view that its commands read.
-func TestWatchedReadsNeedNoRecord(t *testing.T) {
+func TestWatchedReadsNeedNoRecord(t *testing.T) { synctest.Test(t, testWatchedReadsNeedNoRecord) }
+
+func testWatchedReadsNeedNoRecord(t *testing.T) {
 	g := newRig(t, 1, nil)
 	a := g.cl.key(0, 0)
 	c, other := g.dial(), g.dial()

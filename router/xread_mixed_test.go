@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -19,7 +20,7 @@ import (
 
 // newGroupRig returns a rig of three shards with the stream s, which has six partitions and the group g, and a client.
 func newGroupRig(t *testing.T) (*rig, *client) {
-	g := newRig(t, 3, func(c *Config) { c.Limits.Patience = 500 * time.Millisecond })
+	g := newRig(t, 3, nil)
 	c := g.dial()
 	c.want("XPART CREATE s 6 BY k", "+OK")
 	c.want("XGROUP CREATE s g 0", "+OK")
@@ -124,6 +125,10 @@ func (l leadersOf) Do(calls []fanout.Call) (results []call.Result) {
 }
 
 func TestPartitionedGroupGetsEachEntryOnce(t *testing.T) {
+	synctest.Test(t, testPartitionedGroupGetsEachEntryOnce)
+}
+
+func testPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 	for _, hello := range []string{"HELLO 2", "HELLO 3"} {
 		g, c := newGroupRig(t)
 		c.do(hello)
@@ -151,7 +156,9 @@ func TestPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 	}
 }
 
-func TestNoPartitionStarves(t *testing.T) {
+func TestNoPartitionStarves(t *testing.T) { synctest.Test(t, testNoPartitionStarves) }
+
+func testNoPartitionStarves(t *testing.T) {
 	g, c := newGroupRig(t)
 	c.addKeys(60)
 	served := map[string]bool{}
@@ -164,7 +171,9 @@ func TestNoPartitionStarves(t *testing.T) {
 	}
 }
 
-func TestPartitionedReadRefusals(t *testing.T) {
+func TestPartitionedReadRefusals(t *testing.T) { synctest.Test(t, testPartitionedReadRefusals) }
+
+func testPartitionedReadRefusals(t *testing.T) {
 	_, c := newGroupRig(t)
 	c.addKeys(3)
 	c.do("XGROUP CREATE plain g $ MKSTREAM")
@@ -183,7 +192,9 @@ func TestPartitionedReadRefusals(t *testing.T) {
 	}
 }
 
-func TestReadOfMixedNames(t *testing.T) {
+func TestReadOfMixedNames(t *testing.T) { synctest.Test(t, testReadOfMixedNames) }
+
+func testReadOfMixedNames(t *testing.T) {
 	g, c := newGroupRig(t)
 	for _, name := range []string{"a", "b"} {
 		c.do("XGROUP CREATE " + name + " g 0 MKSTREAM")
@@ -211,7 +222,9 @@ func TestReadOfMixedNames(t *testing.T) {
 	}
 }
 
-func TestBlockedOnPartitions(t *testing.T) {
+func TestBlockedOnPartitions(t *testing.T) { synctest.Test(t, testBlockedOnPartitions) }
+
+func testBlockedOnPartitions(t *testing.T) {
 	const noGroup = "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option"
 	for _, read := range []string{
 		"XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS s +", "XREAD BLOCK 0 FILTER f.k=='7' STREAMS s 0", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >",
@@ -259,6 +272,10 @@ func TestBlockedOnPartitions(t *testing.T) {
 }
 
 func TestBlockedWhileANameBecomesPartitioned(t *testing.T) {
+	synctest.Test(t, testBlockedWhileANameBecomesPartitioned)
+}
+
+func testBlockedWhileANameBecomesPartitioned(t *testing.T) {
 	for _, read := range []string{"XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS a b c d s $ $ $ $ $"} {
 		g := newRig(t, 3, nil)
 		c, w := g.dial(), startRig(t, g.cl, 1, nil).dial()
@@ -273,6 +290,10 @@ func TestBlockedWhileANameBecomesPartitioned(t *testing.T) {
 }
 
 func TestBlockedOnPartitionsOverASplit(t *testing.T) {
+	synctest.Test(t, testBlockedOnPartitionsOverASplit)
+}
+
+func testBlockedOnPartitionsOverASplit(t *testing.T) {
 	g, w := newGroupRig(t)
 	c := g.dial()
 	c.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
@@ -284,7 +305,9 @@ func TestBlockedOnPartitionsOverASplit(t *testing.T) {
 	}
 }
 
-func TestOneEntryWakesOneConsumer(t *testing.T) {
+func TestOneEntryWakesOneConsumer(t *testing.T) { synctest.Test(t, testOneEntryWakesOneConsumer) }
+
+func testOneEntryWakesOneConsumer(t *testing.T) {
 	g, w := newGroupRig(t)
 	const workers = 20
 	var clients []*client
@@ -322,7 +345,9 @@ func (g *rig) queued() (n int) {
 	return n
 }
 
-func TestGroupReadsAroundADeadShard(t *testing.T) {
+func TestGroupReadsAroundADeadShard(t *testing.T) { synctest.Test(t, testGroupReadsAroundADeadShard) }
+
+func testGroupReadsAroundADeadShard(t *testing.T) {
 	g, c := newGroupRig(t)
 	dead, live := g.keyOn(0), g.keyOn(1)
 	c.do(fmt.Sprint("XADD s * k ", dead))
@@ -343,7 +368,9 @@ func TestGroupReadsAroundADeadShard(t *testing.T) {
 	}
 }
 
-func TestDeliveryInDoubt(t *testing.T) {
+func TestDeliveryInDoubt(t *testing.T) { synctest.Test(t, testDeliveryInDoubt) }
+
+func testDeliveryInDoubt(t *testing.T) {
 	g, c := newGroupRig(t)
 	c.addKeys(30)
 	var tries atomic.Int64
@@ -361,6 +388,10 @@ func TestDeliveryInDoubt(t *testing.T) {
 }
 
 func TestPartitionedReadTravelsWithAcks(t *testing.T) {
+	synctest.Test(t, testPartitionedReadTravelsWithAcks)
+}
+
+func testPartitionedReadTravelsWithAcks(t *testing.T) {
 	for _, block := range []string{"", "BLOCK 0"} {
 		g, c := newGroupRig(t)
 		c.addKeys(120)
@@ -382,7 +413,9 @@ func TestPartitionedReadTravelsWithAcks(t *testing.T) {
 	}
 }
 
-func TestStayEnds(t *testing.T) {
+func TestStayEnds(t *testing.T) { synctest.Test(t, testStayEnds) }
+
+func testStayEnds(t *testing.T) {
 	_, c := newGroupRig(t)
 	c.addKeys(600)
 	id, served := "0-1", map[string]bool{}
@@ -407,7 +440,9 @@ func (cl *cluster) heldCalls() (n int) {
 	return n
 }
 
-func TestDrainEndsReadsOfPartitions(t *testing.T) {
+func TestDrainEndsReadsOfPartitions(t *testing.T) { synctest.Test(t, testDrainEndsReadsOfPartitions) }
+
+func testDrainEndsReadsOfPartitions(t *testing.T) {
 	g, _ := newGroupRig(t)
 	first, second := g.dial(), g.dial()
 	for _, c := range []*client{first, second} {
