@@ -30,6 +30,10 @@ func TestBackupFreesTheLog(t *testing.T) {
 
 // A step whose cause is an hour ahead runs at once, and leaves the shard's clock alone. No backup of a moment before its cause holds it.
 func TestBackupEndsBeforeAStepWithALaterCause(t *testing.T) {
+	onFakeClock(t, testBackupEndsBeforeAStepWithALaterCause)
+}
+
+func testBackupEndsBeforeAStepWithALaterCause(t *testing.T) {
 	const nowMS, causeMS = 1_000_000, 1_000_000 + hourMS
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(id string, cfg *Config) {

@@ -15,9 +15,12 @@ import (
 // Everything at random: appends, takers that time out or are canceled, moving leaderships,
 // replaced instances, a partition. Every call is answered once, and no value is taken
 // twice. A value may be missing only if a taker was told that it is in doubt.
+//
+// The clock is real, so that timeouts and cancellations fall into the middle of the work, also for the race detector.
 func TestBlockStress(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
+	c.hurry()
 	c.startAll()
 	c.leader()
 	length := 3 * time.Second

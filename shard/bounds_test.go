@@ -32,7 +32,9 @@ func stalled(t *testing.T, tune func(*Config)) (*testNode, func()) {
 
 // Waiting writes are bounded in calls and in bytes. Over a bound the answer comes at
 // once, and the writes that were accepted are done when the disk goes on.
-func TestQueueBounds(t *testing.T) {
+func TestQueueBounds(t *testing.T) { onFakeClock(t, testQueueBounds) }
+
+func testQueueBounds(t *testing.T) {
 	n, resume := stalled(t, func(cfg *Config) {
 		cfg.Limits.QueueCalls, cfg.Limits.QueueBytes = 10, 2000
 		cfg.Limits.InFlight, cfg.Limits.RecordBytes = 2, 200
@@ -73,7 +75,9 @@ func TestQueueBounds(t *testing.T) {
 	}
 }
 
-func TestQueueBytes(t *testing.T) {
+func TestQueueBytes(t *testing.T) { onFakeClock(t, testQueueBytes) }
+
+func testQueueBytes(t *testing.T) {
 	n, resume := stalled(t, func(cfg *Config) {
 		cfg.Limits.QueueBytes, cfg.Limits.InFlight, cfg.Limits.RecordBytes = 6000, 1, 100 // a quarter is for small calls
 	})
@@ -102,7 +106,9 @@ func TestQueueBytes(t *testing.T) {
 }
 
 // A call that waits longer than it may is not done, and is not proposed later either.
-func TestQueueTimeout(t *testing.T) {
+func TestQueueTimeout(t *testing.T) { onFakeClock(t, testQueueTimeout) }
+
+func testQueueTimeout(t *testing.T) {
 	n, resume := stalled(t, func(cfg *Config) { cfg.Limits.InFlight = 1 })
 	submit := func(kind call.Kind, ms uint32, v string) <-chan call.Result {
 		c, done := newCall(kind, n.shard.lead.leads(), "APPEND", "k", v)
@@ -129,7 +135,9 @@ func TestQueueTimeout(t *testing.T) {
 }
 
 // Reads have a bound of their own.
-func TestReadBound(t *testing.T) {
+func TestReadBound(t *testing.T) { onFakeClock(t, testReadBound) }
+
+func testReadBound(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	block := make(chan struct{})
 	c.tune = func(_ string, cfg *Config) {
@@ -165,7 +173,9 @@ func TestReadBound(t *testing.T) {
 
 // Calls that make no sense are refused, and so is a call that is too large. A call that
 // is larger than a record goes alone into one.
-func TestCallSizes(t *testing.T) {
+func TestCallSizes(t *testing.T) { onFakeClock(t, testCallSizes) }
+
+func testCallSizes(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.MaxCallBytes = 200_000 }
 	c.startAll()
@@ -209,7 +219,9 @@ func TestCallSizes(t *testing.T) {
 }
 
 // A read error of the disk is this node's end.
-func TestReadFailure(t *testing.T) {
+func TestReadFailure(t *testing.T) { onFakeClock(t, testReadFailure) }
+
+func testReadFailure(t *testing.T) {
 	c := newTestCluster(t, "a")
 	fatal := make(chan error, 10)
 	c.tune = func(_ string, cfg *Config) { cfg.OnFatal = func(err error) { fatal <- err } }
@@ -230,8 +242,9 @@ func TestReadFailure(t *testing.T) {
 
 // Writes of one caller keep their order, however they are cut into records. Of two sent
 // in order under one term, the second is never done after the first was refused.
-func TestWriteOrder(t *testing.T) {
-	t.Parallel()
+func TestWriteOrder(t *testing.T) { onFakeClock(t, testWriteOrder) }
+
+func testWriteOrder(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 150 }
 	c.startAll()
@@ -285,8 +298,10 @@ func (c *testCluster) pipeline(key string, i int) {
 		all = append(all, done)
 	}
 	refused := -1
+	var last error
 	for j, done := range all {
 		_, err := await(c.t, done)
+		last = err
 		var moved *call.NotLeader
 		if errors.As(err, &moved) && refused < 0 {
 			refused = j
@@ -295,6 +310,7 @@ func (c *testCluster) pipeline(key string, i int) {
 			c.t.Errorf("%d was done after %d was refused", j, refused)
 		}
 	}
+	backOff(last)
 }
 
 // checkOrder checks that the values of pipelines rise: "0.3", "0.5", "2.0" …
@@ -325,7 +341,9 @@ func (p slowProber) Probe(ctx context.Context, _ string, _ uint32) (call.Probe, 
 }
 
 // Writes that are submitted together go into one record, and are answered in their order.
-func TestTogether(t *testing.T) {
+func TestTogether(t *testing.T) { onFakeClock(t, testTogether) }
+
+func testTogether(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -10,10 +10,10 @@ import (
 
 // The budget of an EXEC may end in the middle of a trim. All replicas then refuse the EXEC or all do it,
 // although one of them has just started and has read no IDs ahead. None of them halts.
-func TestBudgetOnReplicas(t *testing.T) {
-	t.Parallel()
+func TestBudgetOnReplicas(t *testing.T) { onFakeClock(t, testBudgetOnReplicas) }
+
+func testBudgetOnReplicas(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	l := c.leader()
 	l.mustDo(t, call.Write, "SET", "big", strings.Repeat("x", 8000*128))

@@ -57,7 +57,9 @@ func TestMedianOfClocks(t *testing.T) {
 
 // When a node leads whose clock is an hour ahead, nothing expires more than two seconds early. The IDs of entries
 // rise, also when the next leader's clock is right.
-func TestLeaderWithAWrongClock(t *testing.T) {
+func TestLeaderWithAWrongClock(t *testing.T) { onFakeClock(t, testLeaderWithAWrongClock) }
+
+func testLeaderWithAWrongClock(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	start := time.Now()
 	clockOf := func(node string) (int64, bool) {
@@ -108,6 +110,10 @@ func TestLeaderWithAWrongClock(t *testing.T) {
 
 // A replica may be elected before it has applied the record that names the voters. Their clocks hold it back all the same.
 func TestWrongClockBeforeTheFirstRecord(t *testing.T) {
+	onFakeClock(t, testWrongClockBeforeTheFirstRecord)
+}
+
+func testWrongClockBeforeTheFirstRecord(t *testing.T) {
 	s := newEarlyShard(t)
 	s.cfg.Clock = func() int64 { return hourMS }
 	s.cfg.ClockOf = func(string) (int64, bool) { return 0, true }

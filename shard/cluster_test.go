@@ -25,7 +25,7 @@ import (
 
 const (
 	testShard     = 7
-	testHeartbeat = 150 * time.Millisecond
+	testHeartbeat = time.Second      // the default of Timing.Heartbeat
 	testPatience  = 45 * time.Second // for everything that must happen at all
 )
 
@@ -48,6 +48,7 @@ type testCluster struct {
 	clock atomic.Int64 // ms
 
 	founders []string // ids when nil
+	timing   Timing   // zero: that of production
 	// tune, if set, changes the configuration of a replica before it opens.
 	tune func(id string, cfg *Config)
 	// fsOf, if set, gives a node's file system.
@@ -56,8 +57,10 @@ type testCluster struct {
 	wrapLog func(id string, l LogStore) LogStore
 }
 
+// newTestCluster returns a cluster for the fake clock. A test on the real clock calls hurry.
 func newTestCluster(t *testing.T, ids ...string) *testCluster {
 	c := &testCluster{t: t, net: newTestNet(), ids: ids, nodes: map[string]*testNode{}, founders: ids}
+	c.net.delay = netTrip / 2
 	c.clock.Store(1_000_000)
 	t.Cleanup(c.closeAll)
 	return c
@@ -128,7 +131,7 @@ func (c *testCluster) open(id string) (*Shard, error) {
 		Prober:    prober{c.net, id},
 		AskLog:    prober{c.net, id}.askLog,
 		Clock:     c.clock.Load,
-		Timing:    Timing{Heartbeat: testHeartbeat, CommitTimeout: 20 * time.Millisecond, Probe: time.Second, Watch: 50 * time.Millisecond, FlushWait: time.Nanosecond},
+		Timing:    c.timing,
 		Logger:    testLogger(id),
 	}
 	if contains(c.founders, id) {
@@ -252,28 +255,20 @@ func await(t testing.TB, done <-chan call.Result) (string, error) {
 }
 
 // writeAlone cuts the leader off, and gives it an APPEND to k for each value. It returns when a record follows base
-// in its log. On a busy machine the leader may lose its term before that; then the next leader is tried.
+// in its log.
 func (c *testCluster) writeAlone(values ...string) (old *testNode, base uint64, results []<-chan call.Result) {
 	c.t.Helper()
-	for range 10 {
-		c.converge()
-		old, results = c.leader(), nil
-		term := old.shard.lead.leads()
-		c.net.isolate(old.id, c.ids, true, true)
-		base = old.shard.Probe().LastIndex
-		for _, v := range values {
-			w, done := newCall(call.Write, term, "APPEND", "k", v)
-			old.shard.Submit(w)
-			results = append(results, done)
-		}
-		c.eventually("a record, or a refusal", func() bool { return old.shard.Probe().LastIndex > base || len(results[0]) > 0 })
-		if old.shard.Probe().LastIndex > base {
-			return old, base, results
-		}
-		c.net.isolate(old.id, c.ids, false, true)
+	c.converge()
+	old = c.leader()
+	c.net.isolate(old.id, c.ids, true, true)
+	base = old.shard.Probe().LastIndex
+	for _, v := range values {
+		w, done := newCall(call.Write, old.shard.lead.leads(), "APPEND", "k", v)
+		old.shard.Submit(w)
+		results = append(results, done)
 	}
-	c.t.Fatal("no leader has written alone")
-	return nil, 0, nil
+	c.eventually("a record", func() bool { return old.shard.Probe().LastIndex > base })
+	return old, base, results
 }
 
 // appendRecords hands n records with an APPEND to k to Raft, without waiting for one to be applied as the proposer does.
@@ -282,18 +277,6 @@ func (n *testNode) appendRecords(count int, value string) {
 	for range count {
 		c, _ := newCall(call.Write, term, "APPEND", "k", value)
 		r.ApplyLog(n.shard.writes.encode(&proposal{term: term, calls: []queued{{call: c}}}), 0)
-	}
-}
-
-// steady gives the replicas a long heartbeat, for tests in which a leader that loses its term
-// on a busy machine would put calls in doubt.
-func (c *testCluster) steady() {
-	tune := c.tune
-	c.tune = func(id string, cfg *Config) {
-		if tune != nil {
-			tune(id, cfg)
-		}
-		cfg.Timing.Heartbeat = 2 * time.Second
 	}
 }
 

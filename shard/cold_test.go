@@ -18,6 +18,20 @@ import (
 	"millrace/resp"
 )
 
+// startColdCodecs makes package cold set up its compressor and decompressor. Each makes a channel at its first use and
+// keeps it, so that use must not be in the bubble of a test.
+func startColdCodecs() {
+	var b cold.Builder
+	b.Add(cold.ID{MS: 1}, make([]byte, 1<<10))
+	stored, row, err := new(cold.Sealer).Seal(b.Finish())
+	if err == nil {
+		_, err = cold.Ref{Row: row}.Decode(stored)
+	}
+	if err != nil {
+		panic(err)
+	}
+}
+
 // memBucket is a ColdStore in memory.
 type memBucket struct {
 	mu         sync.Mutex
@@ -88,7 +102,6 @@ type coldShard struct {
 }
 
 func newColdShard(t *testing.T, tune func(*Config), ids ...string) *coldShard {
-	t.Parallel()
 	s := &coldShard{t: t, cluster: newStreamCluster(t, ids...), bucket: &memBucket{blocks: map[cold.Ref][]byte{}}}
 	base := s.cluster.tune
 	s.cluster.tune = func(id string, cfg *Config) {
@@ -190,7 +203,9 @@ func (s *coldShard) awaitReleased() {
 // entry returns the beginning of an entry in a reply.
 func entry(ms int) string { return fmt.Sprintf("\r\n%d-0\r\n*2\r\n", ms) }
 
-func TestColdReads(t *testing.T) {
+func TestColdReads(t *testing.T) { onFakeClock(t, testColdReads) }
+
+func testColdReads(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	s.want(call.Read, "XRANGE s 2 2", entry(2))
 	if b := s.bucket; b.requests != 1 || b.prefetched != 0 {
@@ -223,7 +238,9 @@ func TestColdReads(t *testing.T) {
 }
 
 // Blocks that are pinned ahead count against the limit of a read. A read of many streams must not spend it on them.
-func TestShortRangesPinNothingAhead(t *testing.T) {
+func TestShortRangesPinNothingAhead(t *testing.T) { onFakeClock(t, testShortRangesPinNothingAhead) }
+
+func testShortRangesPinNothingAhead(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	s.shard.cfg.LargeReads.pins.most = 1 << 20 // four blocks
 	s.want(call.Read, "XREAD COUNT 1 STREAMS s s s s 135 0 45 105", entry(106))
@@ -231,7 +248,9 @@ func TestShortRangesPinNothingAhead(t *testing.T) {
 }
 
 // As in Redis, XGROUP SETID wakes no call. The next XADD does, and the call gets the cold entries.
-func TestColdAfterSetID(t *testing.T) {
+func TestColdAfterSetID(t *testing.T) { onFakeClock(t, testColdAfterSetID) }
+
+func testColdAfterSetID(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	s.want(call.Write, "XGROUP SETID s g $", "+OK")
 	done := s.start(call.Block, "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >")
@@ -242,7 +261,9 @@ func TestColdAfterSetID(t *testing.T) {
 }
 
 // A blocked read that finds nothing among the cold entries goes on waiting.
-func TestColdFilterWaits(t *testing.T) {
+func TestColdFilterWaits(t *testing.T) { onFakeClock(t, testColdFilterWaits) }
+
+func testColdFilterWaits(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	done := s.start(call.Block, "XREAD BLOCK 0 FILTER f.f=='wanted' STREAMS s 100")
 	s.waiting(t, 1)
@@ -251,8 +272,10 @@ func TestColdFilterWaits(t *testing.T) {
 	s.awaitReleased()
 }
 
-func TestColdWrites(t *testing.T) {
-	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Heartbeat = testPatience }, "a", "b", "c")
+func TestColdWrites(t *testing.T) { onFakeClock(t, testColdWrites) }
+
+func testColdWrites(t *testing.T) {
+	s := newColdShard(t, nil, "a", "b", "c")
 	s.want(call.Write, "XDEL s 100-0 140-0", call.ErrCold.Error())
 	s.want(call.Read, "XLEN s", ":200")
 	s.want(call.Write, "XDEL s 100-0 140-0", ":2")
@@ -270,7 +293,9 @@ func TestColdWrites(t *testing.T) {
 }
 
 // A write that has used up its timeout in the queue, behind a long record, still waits for its block.
-func TestColdWriteAfterLongWait(t *testing.T) {
+func TestColdWriteAfterLongWait(t *testing.T) { onFakeClock(t, testColdWriteAfterLongWait) }
+
+func testColdWriteAfterLongWait(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	ref := slices.Collect(maps.Keys(s.bucket.blocks))[0]
 	resume := s.bucket.stall()
@@ -285,7 +310,9 @@ func TestColdWriteAfterLongWait(t *testing.T) {
 	resume()
 }
 
-func TestColdStall(t *testing.T) {
+func TestColdStall(t *testing.T) { onFakeClock(t, testColdStall) }
+
+func testColdStall(t *testing.T) {
 	s := newColdShard(t, func(cfg *Config) { cfg.Limits.Readers, cfg.Timing.Cold = 1, testPatience }, "a")
 	resume := s.bucket.stall()
 	read, blocked := s.start(call.Read, "XRANGE s 1 1"), s.start(call.Block, "XREAD COUNT 1 BLOCK 0 STREAMS s 1")
@@ -313,7 +340,9 @@ func TestColdStall(t *testing.T) {
 	s.awaitReleased()
 }
 
-func TestColdClose(t *testing.T) {
+func TestColdClose(t *testing.T) { onFakeClock(t, testColdClose) }
+
+func testColdClose(t *testing.T) {
 	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Cold = testPatience }, "a")
 	s.bucket.stall()
 	calls := []<-chan call.Result{
@@ -345,17 +374,23 @@ func (s *coldShard) wantOfAll(part string) {
 	s.awaitReleased()
 }
 
-func TestColdTimeout(t *testing.T) {
-	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Cold = 20 * time.Millisecond }, "a")
+func TestColdTimeout(t *testing.T) { onFakeClock(t, testColdTimeout) }
+
+func testColdTimeout(t *testing.T) {
+	s := newColdShard(t, nil, "a")
 	s.bucket.stall()
 	s.wantOfAll("-TRYAGAIN The bucket")
 }
 
-func TestColdWithoutBucket(t *testing.T) {
+func TestColdWithoutBucket(t *testing.T) { onFakeClock(t, testColdWithoutBucket) }
+
+func testColdWithoutBucket(t *testing.T) {
 	newColdShard(t, func(cfg *Config) { cfg.Cold = nil }, "a").wantOfAll("without --tier")
 }
 
-func TestColdLost(t *testing.T) {
+func TestColdLost(t *testing.T) { onFakeClock(t, testColdLost) }
+
+func testColdLost(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	delete(s.bucket.blocks, s.refs[0])
 	s.wantOfAll("-TIERLOST the entries from 1-0 to 15-0 in object cluster/one")
@@ -363,7 +398,9 @@ func TestColdLost(t *testing.T) {
 	s.want(call.Read, "XREVRANGE s 45 - COUNT 20", entry(26))
 }
 
-func TestColdPinBudget(t *testing.T) {
+func TestColdPinBudget(t *testing.T) { onFakeClock(t, testColdPinBudget) }
+
+func testColdPinBudget(t *testing.T) {
 	s := newColdShard(t, nil, "a")
 	budget := &s.shard.cfg.LargeReads.pins
 	budget.most = 300 << 10
@@ -381,7 +418,7 @@ func TestColdPinBudget(t *testing.T) {
 // A blocked call whose first stream is out of reach waits for the entries of the second, and proposes nothing meanwhile.
 func TestColdTakerGetsLocalEntries(t *testing.T) {
 	for _, stalls := range []bool{true, false} {
-		t.Run(fmt.Sprint("stalls=", stalls), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint("stalls=", stalls), func(t *testing.T) {
 			s := newColdShard(t, func(cfg *Config) {
 				cfg.Timing.Cold, cfg.Level = testPatience, func() uint8 { return level.Four }
 			}, "a")

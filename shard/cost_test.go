@@ -20,9 +20,10 @@ func (n *testNode) together(submit func()) {
 // A record runs calls only until they have cost enough. The others follow in later records, and
 // nobody is refused. The calls of a lane stay in order, and a lane with dear calls lets the
 // others pass.
-func TestRecordCost(t *testing.T) {
+func TestRecordCost(t *testing.T) { onFakeClock(t, testRecordCost) }
+
+func testRecordCost(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	var answers []<-chan call.Result
@@ -54,7 +55,9 @@ func TestRecordCost(t *testing.T) {
 }
 
 // A pipeline that fills many records is done whole and in order, although each of them is cut short.
-func TestCutRecordsOfPipeline(t *testing.T) {
+func TestCutRecordsOfPipeline(t *testing.T) { onFakeClock(t, testCutRecordsOfPipeline) }
+
+func testCutRecordsOfPipeline(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 100 }
 	c.startAll()
@@ -82,9 +85,10 @@ func TestCutRecordsOfPipeline(t *testing.T) {
 }
 
 // The commands of blocked calls that are left over from a record keep their order, too.
-func TestRecordCostOfWaiters(t *testing.T) {
+func TestRecordCostOfWaiters(t *testing.T) { onFakeClock(t, testRecordCostOfWaiters) }
+
+func testRecordCostOfWaiters(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	const count = 12

@@ -173,6 +173,8 @@ func (cl *clone) counted(key string, n int64) error {
 
 // A replica that is alone: after a power cut at any moment every acknowledged write is
 // there, also while snapshots are taken and the log is truncated.
+//
+// The clock is real, because a lone replica writes in no time on the fake one: no timer would run, and no snapshot end.
 func TestCrashAlone(t *testing.T) {
 	t.Parallel()
 	const keys = 4
@@ -205,6 +207,7 @@ func TestCrashAlone(t *testing.T) {
 		// A power cut takes time here.
 		cfg.Timing.LogStall = testPatience
 	}
+	c.hurry()
 	c.startAll()
 	n := c.leader()
 	cr.active.Store(true)
@@ -232,8 +235,9 @@ func TestCrashAlone(t *testing.T) {
 // A follower installs snapshots again and again. After a power cut at any moment it
 // opens, has every record that it acknowledged to the leader, and has a state that the
 // leader had at some time.
-func TestCrashInstall(t *testing.T) {
-	t.Parallel()
+func TestCrashInstall(t *testing.T) { onFakeClock(t, testCrashInstall) }
+
+func testCrashInstall(t *testing.T) {
 	const id = "b"
 	var ackedIndex atomic.Uint64 // the last record of a completed write to the follower's log
 	var installs func() uint64
@@ -260,7 +264,6 @@ func TestCrashInstall(t *testing.T) {
 		if node == id { // it never leads, so its log holds records of the leader only
 			cfg.Timing.Heartbeat = 20 * testHeartbeat
 		}
-		cfg.Timing.LogStall = testPatience
 	}
 	c.startAll()
 	next := 0
@@ -315,6 +318,7 @@ func (c *testCluster) count(last *int, n int, among ...string) {
 	for range n {
 		out, err := c.leader(among...).do(c.t, call.Write, "APPEND", "k", strconv.Itoa(*last+1))
 		for err != nil {
+			backOff(err)
 			out, err = c.leader(among...).do(c.t, call.Read, "COUNT", "k")
 		}
 		if _, serr := fmt.Sscanf(out, ":%d\r\n", last); serr != nil {
@@ -341,8 +345,9 @@ func (a *ackLog) StoreLog(l *raft.Log) error { return a.StoreLogs([]*raft.Log{l}
 // A power cut at any moment of the repair of a conflict between log and snapshot: the
 // replica opens, and the diverged records are neither in the state nor in a log that
 // begins before the snapshot's end.
-func TestCrashConflict(t *testing.T) {
-	t.Parallel()
+func TestCrashConflict(t *testing.T) { onFakeClock(t, testCrashConflict) }
+
+func testCrashConflict(t *testing.T) {
 	var before atomic.Uint64 // records up to it do not diverge
 	cr := newCrasher(t, 13, crashPoints(150), func() func(*clone) error {
 		return func(cl *clone) error { return cl.repaired(before.Load()) }
@@ -354,16 +359,14 @@ func TestCrashConflict(t *testing.T) {
 		}
 		return vfs.NewMem()
 	}
-	c.tune = func(node string, cfg *Config) {
-		smallLogs(30)(node, cfg)
-		cfg.Timing.LogStall = testPatience
-	}
+	c.tune = smallLogs(30)
 	c.startAll()
 	a := c.nodes["a"]
 	for round := 0; cr.points.Load() < cr.max && !t.Failed(); round++ {
 		if l := c.leader(); l.id != "a" {
 			c.converge()
 			if err := l.shard.Transfer(background(t), "a"); err != nil {
+				backOff(err)
 				continue
 			}
 		}
@@ -371,6 +374,7 @@ func TestCrashConflict(t *testing.T) {
 			continue
 		}
 		if _, err := a.do(t, call.Write, "APPEND", "k", "good"); err != nil {
+			backOff(err)
 			continue
 		}
 		c.converge()
@@ -448,7 +452,9 @@ func (c *testCluster) fillOne(among ...string) {
 }
 
 // A power cut at any moment of Destroy: a second Destroy leaves nothing.
-func TestCrashDestroy(t *testing.T) {
+func TestCrashDestroy(t *testing.T) { onFakeClock(t, testCrashDestroy) }
+
+func testCrashDestroy(t *testing.T) {
 	cr := newCrasher(t, 14, 200, func() func(*clone) error {
 		return func(cl *clone) error {
 			if err := Destroy(*cl.cfg); err != nil {

@@ -101,11 +101,14 @@ func (w *counting) settle(t *testing.T, n *testNode, must []int64) {
 // snapshots are taken and logs truncated. Each disk keeps everything that was synced and
 // some part of the rest. When the replicas are back, every acknowledged write is there,
 // and their states are the same.
+//
+// The clock is real, because on the fake one no time passes between a write to a disk and its sync.
 func TestCrashAll(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(14, 1))
 	c := newTestCluster(t, "a", "b", "c")
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
+	c.hurry()
 	c.tune = smallLogs(20) // a snapshot for every five records
 	c.startAll()
 	w := &counting{acked: make([]atomic.Int64, 6)}

@@ -10,8 +10,9 @@ import (
 )
 
 // Each way of looking at the state shows a write at once, although the applier keeps it in memory.
-func TestDeferredWritesAreSeen(t *testing.T) {
-	t.Parallel()
+func TestDeferredWritesAreSeen(t *testing.T) { onFakeClock(t, testDeferredWritesAreSeen) }
+
+func testDeferredWritesAreSeen(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

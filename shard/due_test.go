@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"millrace/call"
 	"millrace/internal/state"
@@ -50,12 +49,11 @@ func (c *testCluster) write(among []string, argv ...string) string {
 
 // Expired names that no command asks for are removed on all replicas, by a record of the
 // leader and not before. A call that is blocked on one hears of it.
-func TestExpiryWithoutAsking(t *testing.T) {
+func TestExpiryWithoutAsking(t *testing.T) { onFakeClock(t, testExpiryWithoutAsking) }
+
+func testExpiryWithoutAsking(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(id string, cfg *Config) {
-		withStreams(id, cfg)
-		cfg.Timing.Heartbeat = 2 * time.Second // long, because blocked calls end with their term
-	}
+	c.tune = withStreams
 	c.startAll()
 	n := c.leader()
 	names := streamNames(3)
@@ -96,8 +94,9 @@ func TestExpiryWithoutAsking(t *testing.T) {
 
 // A removal that is due when the leader dies is proposed by the next leader. A removal
 // that is due when a replica comes back is done there by the log alone.
-func TestExpiryAcrossLeaders(t *testing.T) {
-	t.Parallel()
+func TestExpiryAcrossLeaders(t *testing.T) { onFakeClock(t, testExpiryAcrossLeaders) }
+
+func testExpiryAcrossLeaders(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = withStreams
 	c.startAll()
@@ -140,7 +139,9 @@ func TestExpiryAcrossLeaders(t *testing.T) {
 
 // Entries go by age although nobody writes, on all replicas alike, and also when the leader that gave them their policy is
 // gone.
-func TestEntriesGoByAge(t *testing.T) {
+func TestEntriesGoByAge(t *testing.T) { onFakeClock(t, testEntriesGoByAge) }
+
+func testEntriesGoByAge(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = withStreams
 	c.startAll()
@@ -172,8 +173,9 @@ func TestEntriesGoByAge(t *testing.T) {
 
 // Deadlines come with a snapshot: a replica that got its names in one removes them when
 // it leads.
-func TestExpiryAfterSnapshot(t *testing.T) {
-	t.Parallel()
+func TestExpiryAfterSnapshot(t *testing.T) { onFakeClock(t, testExpiryAfterSnapshot) }
+
+func testExpiryAfterSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	small := smallLogs(60)
 	c.tune = func(id string, cfg *Config) {
@@ -268,7 +270,9 @@ func (n *testNode) tick(t testing.TB) {
 
 // A machine is asked when something was applied or its time has come, and never
 // otherwise.
-func TestDueAsksWhenItMust(t *testing.T) {
+func TestDueAsksWhenItMust(t *testing.T) { onFakeClock(t, testDueAsksWhenItMust) }
+
+func testDueAsksWhenItMust(t *testing.T) {
 	c, n, m := timedNode(t, func(int64) ([][]byte, int64) { return nil, 0 })
 	expect := func(when string, want int) {
 		t.Helper()
@@ -297,7 +301,9 @@ func TestDueAsksWhenItMust(t *testing.T) {
 }
 
 // Due commands are proposed one after the other until none is due, without another tick.
-func TestDueGoesOn(t *testing.T) {
+func TestDueGoesOn(t *testing.T) { onFakeClock(t, testDueGoesOn) }
+
+func testDueGoesOn(t *testing.T) {
 	left := 5
 	_, n, m := timedNode(t, nil)
 	m.tell(func(int64) ([][]byte, int64) {
@@ -319,7 +325,9 @@ type shortMachine struct{ *timedMachine }
 func (shortMachine) Shorten([][]byte) [][]byte { return words("APPEND", "short", "v") }
 
 // Beside a client, the commands of a backlog are shortened after the first ones. Without a client, none is.
-func TestDueGivesWay(t *testing.T) {
+func TestDueGivesWay(t *testing.T) { onFakeClock(t, testDueGivesWay) }
+
+func testDueGivesWay(t *testing.T) {
 	const steps = burstSteps + 5
 	for client, want := range map[bool]string{true: ":5\r\n", false: ":0\r\n"} {
 		c := newTestCluster(t, "a")
@@ -345,7 +353,9 @@ func TestDueGivesWay(t *testing.T) {
 }
 
 // A machine that names a time before the next tick is asked then. The supervisor of this shard never ticks.
-func TestDueBetweenTicks(t *testing.T) {
+func TestDueBetweenTicks(t *testing.T) { onFakeClock(t, testDueBetweenTicks) }
+
+func testDueBetweenTicks(t *testing.T) {
 	c, n, m := timedNode(t, nil)
 	at, done := c.clock.Load()+50, false
 	m.tell(func(nowMS int64) ([][]byte, int64) {
@@ -365,7 +375,9 @@ func TestDueBetweenTicks(t *testing.T) {
 
 // A record can make something due before the time that the machine named earlier. The supervisor of this shard never ticks, so
 // only its timer can ask.
-func TestDueEarlierThanThought(t *testing.T) {
+func TestDueEarlierThanThought(t *testing.T) { onFakeClock(t, testDueEarlierThanThought) }
+
+func testDueEarlierThanThought(t *testing.T) {
 	c, n, m := timedNode(t, nil)
 	far, near := c.clock.Load()+1<<40, c.clock.Load()+20
 	done := false
@@ -388,7 +400,9 @@ func TestDueEarlierThanThought(t *testing.T) {
 }
 
 // After a command was refused, or the machine panicked, the next tick asks again.
-func TestDueAfterAFailure(t *testing.T) {
+func TestDueAfterAFailure(t *testing.T) { onFakeClock(t, testDueAfterAFailure) }
+
+func testDueAfterAFailure(t *testing.T) {
 	_, n, m := timedNode(t, nil)
 	done := false
 	m.tell(func(int64) ([][]byte, int64) {

@@ -17,7 +17,6 @@ import (
 // TestDuePowerCut cuts the power at each sync while entries are promoted and others become dead letters. After each
 // cut the work goes on, and nothing is missing or there twice.
 func TestDuePowerCut(t *testing.T) {
-	t.Parallel()
 	const entries = 600 // more than one _DUE takes
 	key := streamNames(1)[0]
 	dead := "{" + key + "}:dead"
@@ -42,29 +41,31 @@ func TestDuePowerCut(t *testing.T) {
 	var mu sync.Mutex
 	var clones []vfs.FS
 	mem, rng := vfs.NewCrashableMem(), rand.New(rand.NewPCG(79, 80))
-	c := start(t, crashfs.Wrap(mem, func(string) {
-		mu.Lock()
-		defer mu.Unlock()
-		if nowMS.Load() > 1_000_000 {
-			clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * rng.IntN(3), RNG: rng}))
+	onFakeClock(t, func(t *testing.T) {
+		c := start(t, crashfs.Wrap(mem, func(string) {
+			mu.Lock()
+			defer mu.Unlock()
+			if nowMS.Load() > 1_000_000 {
+				clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * rng.IntN(3), RNG: rng}))
+			}
+		}))
+		write := func(line string) { c.leader().mustDo(t, call.Write, strings.Fields(line)...) }
+		for range entries {
+			write("XADD " + key + " * f v")
+			write("XADD " + key + " DELAY 100 * f v")
 		}
-	}))
-	write := func(line string) { c.leader().mustDo(t, call.Write, strings.Fields(line)...) }
-	for range entries {
-		write("XADD " + key + " * f v")
-		write("XADD " + key + " DELAY 100 * f v")
-	}
-	write("XGROUP CREATE " + key + " g 0")
-	write("XGROUP CFGSET " + key + " g ACK-TIMEOUT 100 MAX-DELIVERIES 1 DEAD-LETTER " + dead)
-	write("XREADGROUP GROUP g c STREAMS " + key + " >")
-	nowMS.Add(1000)
-	finish(t, c)
-	c.stop("a")
+		write("XGROUP CREATE " + key + " g 0")
+		write("XGROUP CFGSET " + key + " g ACK-TIMEOUT 100 MAX-DELIVERIES 1 DEAD-LETTER " + dead)
+		write("XREADGROUP GROUP g c STREAMS " + key + " >")
+		nowMS.Add(1000)
+		finish(t, c)
+		c.stop("a")
+	})
 	if len(clones) < 3 {
 		t.Fatalf("only %d syncs", len(clones))
 	}
 	for i, fs := range clones {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint(i), func(t *testing.T) {
 			if err := diagnose(fs); err != nil {
 				t.Error(err)
 			}

@@ -32,7 +32,6 @@ type family struct {
 
 func newFamily(t *testing.T, ids ...string) *family {
 	f := &family{t: t, parent: newStreamCluster(t, ids...)}
-	f.parent.steady()
 	for i, first := range []uint16{0, testCut} {
 		last := uint16(testCut - 1)
 		if i == 1 {
@@ -171,6 +170,7 @@ func (w *tally) load(c *testCluster) {
 				for range 4 {
 					s := leading(replicas)
 					if s == nil {
+						time.Sleep(netTrip) // see backOff
 						continue
 					}
 					q, done := newCall(call.Write, s.leads(), "INCR", w.keys[i])
@@ -190,6 +190,7 @@ func (w *tally) load(c *testCluster) {
 					case call.NotDone(r.Err):
 						w.sent[i].Add(-1)
 					}
+					backOff(r.Err)
 				}
 			}
 		})
@@ -216,7 +217,9 @@ func (w *tally) check(f *family) {
 
 // A shard is split under load. No acknowledged write is lost or done twice, the old shard refuses
 // everything from then on, and the heirs go on with sound states.
-func TestSplit(t *testing.T) {
+func TestSplit(t *testing.T) { onFakeClock(t, testSplit) }
+
+func testSplit(t *testing.T) {
 	f := newFamily(t, "a", "b", "c")
 	f.parent.startAll()
 	l := f.parent.leader()
@@ -259,7 +262,9 @@ func TestSplit(t *testing.T) {
 }
 
 // The controller needs the status of a shard that was split, also from a node without a replica and after an election.
-func TestSplitShardNamesItsLeader(t *testing.T) {
+func TestSplitShardNamesItsLeader(t *testing.T) { onFakeClock(t, testSplitShardNamesItsLeader) }
+
+func testSplitShardNamesItsLeader(t *testing.T) {
 	f := newFamily(t, "a", "b", "c")
 	f.parent.startAll()
 	f.parent.leader()
@@ -293,8 +298,9 @@ func (c *testCluster) anyLeader() *testNode {
 
 // A replica misses the end of the log. The heirs begin without it. Later it gets the rest of the log from
 // the others, also after they have restarted, and joins the heirs with the state that it has by then.
-func TestSplitLateReplica(t *testing.T) {
-	t.Parallel()
+func TestSplitLateReplica(t *testing.T) { onFakeClock(t, testSplitLateReplica) }
+
+func testSplitLateReplica(t *testing.T) {
 	f := newFamily(t, "a", "b", "c")
 	f.parent.startAll()
 	l := f.parent.leader()
@@ -334,12 +340,13 @@ func TestSplitLateReplica(t *testing.T) {
 
 // A replica needs records that the log does not have any more when the shard is split. It gets the end of the
 // log in place of a snapshot, and then both heirs.
-func TestSplitBehindTheLog(t *testing.T) {
-	t.Parallel()
+func TestSplitBehindTheLog(t *testing.T) { onFakeClock(t, testSplitBehindTheLog) }
+
+func testSplitBehindTheLog(t *testing.T) {
 	f := newFamily(t, "a", "b", "c")
-	steady := f.parent.tune
+	tune := f.parent.tune
 	f.parent.tune = func(node string, cfg *Config) {
-		steady(node, cfg)
+		tune(node, cfg)
 		smallLogs(20)(node, cfg)
 	}
 	f.parent.startAll()
@@ -378,7 +385,9 @@ func TestSplitBehindTheLog(t *testing.T) {
 
 // An heir must not be opened on the state of a shard that has not ended there, because both would write
 // to the same keys. Nor may the shard be opened on the state of its heirs.
-func TestSplitKeepsOwners(t *testing.T) {
+func TestSplitKeepsOwners(t *testing.T) { onFakeClock(t, testSplitKeepsOwners) }
+
+func testSplitKeepsOwners(t *testing.T) {
 	f := newFamily(t, "a")
 	f.parent.startAll()
 	f.parent.leader().mustDo(t, call.Write, "SET", "x", "1")
@@ -410,6 +419,8 @@ func TestSplitKeepsOwners(t *testing.T) {
 
 // The power of all replicas is cut around the end of the log. When they are back, each finds out by
 // itself whether the shard has ended. In the end there are two heirs that have every acknowledged write.
+//
+// The clock is real, because on the fake one a replica takes all steps of its end in one instant, and no cut falls between them.
 func TestSplitPowerCut(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(66, 67))
@@ -421,6 +432,10 @@ func TestSplitPowerCut(t *testing.T) {
 func splitPowerCut(t *testing.T, rng *rand.Rand) {
 	f := newFamily(t, "a", "b", "c")
 	c := f.parent
+	for _, each := range []*testCluster{c, f.heirs[0], f.heirs[1]} {
+		each.hurry()
+		each.timing.Heartbeat = testHeartbeat // a shorter one would run out on a busy machine
+	}
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
 	c.startAll()
 	w := newTally(4)
@@ -498,7 +513,9 @@ func splitPowerCut(t *testing.T, rng *rand.Rand) {
 }
 
 // A write may enter the log right behind its end. The shard must not apply it, because the keys belong to the heirs.
-func TestRecordBehindTheEnd(t *testing.T) {
+func TestRecordBehindTheEnd(t *testing.T) { onFakeClock(t, testRecordBehindTheEnd) }
+
+func testRecordBehindTheEnd(t *testing.T) {
 	f := newFamily(t, "a")
 	f.parent.startAll()
 	f.split()

@@ -20,7 +20,9 @@ func (n *testNode) exec(t testing.TB, kind call.Kind, lines ...string) (string, 
 }
 
 // An EXEC that only reads runs on one view after a read index, and writes no record.
-func TestReadTransaction(t *testing.T) {
+func TestReadTransaction(t *testing.T) { onFakeClock(t, testReadTransaction) }
+
+func testReadTransaction(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
 	c.startAll()
 	l := c.leader()

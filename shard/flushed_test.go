@@ -20,7 +20,9 @@ import (
 )
 
 // A marker waits for a flush that somebody else makes. It forces one only when the log has grown by its bound again.
-func TestMarkerWaitsForFlush(t *testing.T) {
+func TestMarkerWaitsForFlush(t *testing.T) { onFakeClock(t, testMarkerWaitsForFlush) }
+
+func testMarkerWaitsForFlush(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.tune = func(id string, cfg *Config) {
 		smallLogs(100)(id, cfg)
@@ -51,6 +53,8 @@ func TestMarkerWaitsForFlush(t *testing.T) {
 }
 
 // While no flush succeeds, a replica takes writes, drops the records that its marker covers, and can be closed.
+//
+// The clock is real, because Pebble repeats a failed flush without a pause, which stops the fake one.
 func TestFlushOnFullDisk(t *testing.T) {
 	t.Parallel()
 	fs := faultfs.New(vfs.NewMem())
@@ -61,6 +65,7 @@ func TestFlushOnFullDisk(t *testing.T) {
 		smallLogs(60)(id, cfg)
 		cfg.Scarce = scarce.Load
 	}
+	c.hurry()
 	c.startAll()
 	n := c.leader()
 	c.fill(60, 10)
@@ -94,7 +99,9 @@ func (c *testCluster) crash(id string) {
 
 // A replica that has lost applied records refuses stale reads until it has them again, although the end of its log
 // is never committed. After a graceful stop it needs no majority for them.
-func TestStaleReadsAfterCrash(t *testing.T) {
+func TestStaleReadsAfterCrash(t *testing.T) { onFakeClock(t, testStaleReadsAfterCrash) }
+
+func testStaleReadsAfterCrash(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
 	c.startAll()
@@ -150,7 +157,9 @@ func TestReached(t *testing.T) {
 
 // A shard is split between two flushes. After a power cut at any sync, its log has ended only if the state belongs
 // to the heirs, and the replay brings back every acknowledged write.
-func TestCrashSplit(t *testing.T) {
+func TestCrashSplit(t *testing.T) { onFakeClock(t, testCrashSplit) }
+
+func testCrashSplit(t *testing.T) {
 	var acked atomic.Int64
 	cr := newCrasher(t, 15, 1000, func() func(*clone) error {
 		must := acked.Load()

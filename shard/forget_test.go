@@ -29,7 +29,6 @@ type forgetful struct {
 
 // newForgetful returns a cluster whose nodes have all applied one write, and are stopped.
 func newForgetful(t *testing.T, ids ...string) *forgetful {
-	t.Parallel()
 	f := &forgetful{testCluster: newTestCluster(t, ids...), absent: time.Hour, witnesses: map[string]*witness.Witness{}}
 	f.tune = func(id string, cfg *Config) {
 		w := startWitness(t, f.next)
@@ -37,6 +36,7 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 		cfg.Witness, cfg.Started, cfg.Timing.absent = w, time.Now(), f.absent
 		cfg.Level = func() uint8 { return level.Four }
 		cfg.Limits.LogRecords, cfg.Limits.TrailingRecords = 100, 1
+		cfg.Timing.FlushWait = time.Nanosecond // as in smallLogs
 	}
 	f.startAll()
 	f.write("old", 1, ids...)
@@ -194,7 +194,7 @@ func TestConflictHalts(t *testing.T) {
 		"older leader":      {theirElections: 3, writes: 2 * acked, old: true},
 		"five voters":       {theirElections: 3, writes: 2 * acked, five: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runOnFakeClock(t, name, func(t *testing.T) {
 			g := groups[0]
 			if tc.five {
 				g = groups[1]
@@ -266,7 +266,9 @@ func (f *forgetful) leadOnly(leader, voter string) uint64 {
 }
 
 // Node a keeps running while its leader is rolled back, and wins the same term once more.
-func TestConflictWithTheSameLeader(t *testing.T) {
+func TestConflictWithTheSameLeader(t *testing.T) { onFakeClock(t, testConflictWithTheSameLeader) }
+
+func testConflictWithTheSameLeader(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
 	rollBack := f.save("b")
 	f.leadOnly("b", "a")
@@ -288,7 +290,7 @@ func TestConflictWithTheSameLeader(t *testing.T) {
 // No leader speaks to a replica that was removed while it was away. It finds the conflict before its node deletes it.
 func TestRemovedReplicaIsKept(t *testing.T) {
 	for _, forgets := range []bool{false, true} {
-		t.Run(fmt.Sprint("b forgets: ", forgets), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint("b forgets: ", forgets), func(t *testing.T) {
 			f, ctx := newForgetful(t, "a", "b", "c"), background(t)
 			if forgets {
 				f.forget("a", "b")
@@ -309,7 +311,9 @@ func TestRemovedReplicaIsKept(t *testing.T) {
 }
 
 // A leader that was rolled back with its memory steps down, and its followers do not take it for a conflict.
-func TestRolledBackLeaderStepsDown(t *testing.T) {
+func TestRolledBackLeaderStepsDown(t *testing.T) { onFakeClock(t, testRolledBackLeaderStepsDown) }
+
+func testRolledBackLeaderStepsDown(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
 	f.startAs(witness.Stopped, f.ids...)
 	f.write("acked", acked)
@@ -326,7 +330,9 @@ func TestRolledBackLeaderStepsDown(t *testing.T) {
 }
 
 // A replica that was sent a snapshot knows where the terms before it began, so that it can show them when it leads.
-func TestSnapshotBringsEpochs(t *testing.T) {
+func TestSnapshotBringsEpochs(t *testing.T) { onFakeClock(t, testSnapshotBringsEpochs) }
+
+func testSnapshotBringsEpochs(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
 	f.elect(2, "a", "b")
 	f.startAs(witness.Stopped, "a", "b")
@@ -344,7 +350,7 @@ func TestSnapshotBringsEpochs(t *testing.T) {
 
 func TestCrashedVoterWaitsForAll(t *testing.T) {
 	for _, g := range groups {
-		t.Run(g.name, func(t *testing.T) {
+		runOnFakeClock(t, g.name, func(t *testing.T) {
 			f := newForgetful(t, g.ids...)
 			f.forget(g.wrote...)
 			f.startAs(witness.Crashed, g.ids[1:]...)
@@ -353,7 +359,7 @@ func TestCrashedVoterWaitsForAll(t *testing.T) {
 			f.whole(g.ids...)
 		})
 	}
-	t.Run("beside older nodes", func(t *testing.T) {
+	runOnFakeClock(t, "beside older nodes", func(t *testing.T) {
 		f := newForgetful(t, "a", "b", "c")
 		f.forget("a", "b")
 		f.net.old = map[string]bool{"a": true, "c": true}
@@ -366,16 +372,22 @@ func TestCrashedVoterWaitsForAll(t *testing.T) {
 }
 
 // After the wait, the replicas go on without a voter, but still prefer the newest log among those that answer.
-func TestCrashedVoterGoesOn(t *testing.T) {
+func TestCrashedVoterGoesOn(t *testing.T) { onFakeClock(t, testCrashedVoterGoesOn) }
+
+func testCrashedVoterGoesOn(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c", "d", "e")
 	f.forget("a", "b", "c")
-	f.absent = 40 * testHeartbeat
+	f.absent = 0 // the default
 	f.startAs(witness.Crashed, "a", "b", "c", "d")
 	f.whole("a", "b", "c", "d")
 }
 
 // A replica waits for nothing once a leader has confirmed its log, or if it was stopped in order.
 func TestConfirmedVoterWaitsForNothing(t *testing.T) {
+	onFakeClock(t, testConfirmedVoterWaitsForNothing)
+}
+
+func testConfirmedVoterWaitsForNothing(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
 	f.startAs(witness.Stopped, "a", "b")
 	f.write("acked", acked, "a", "b")
@@ -388,7 +400,7 @@ func TestConfirmedVoterWaitsForNothing(t *testing.T) {
 
 func TestForgetfulVoterWaits(t *testing.T) {
 	for _, g := range groups {
-		t.Run(g.name, func(t *testing.T) {
+		runOnFakeClock(t, g.name, func(t *testing.T) {
 			f := newForgetful(t, g.ids...)
 			f.forget(g.wrote...)
 			f.absent = time.Nanosecond
@@ -402,7 +414,9 @@ func TestForgetfulVoterWaits(t *testing.T) {
 }
 
 // A replica that may have forgotten a term does not count for a leader until enough others show that there is no later one.
-func TestForgetfulVoterDoesNotCount(t *testing.T) {
+func TestForgetfulVoterDoesNotCount(t *testing.T) { onFakeClock(t, testForgetfulVoterDoesNotCount) }
+
+func testForgetfulVoterDoesNotCount(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c", "d", "e")
 	f.startAs(witness.Stopped, "a", "b", "c")
 	f.write("acked", acked)
@@ -423,7 +437,9 @@ func TestForgetfulVoterDoesNotCount(t *testing.T) {
 }
 
 // If a majority has forgotten, the newest log that is left wins, and the operator hears of it.
-func TestMajorityForgot(t *testing.T) {
+func TestMajorityForgot(t *testing.T) { onFakeClock(t, testMajorityForgot) }
+
+func testMajorityForgot(t *testing.T) {
 	f := newForgetful(t, "a", "b", "c")
 	f.forget("a", "b")
 	f.startAs(witness.Forgot, "a", "b", "c")
@@ -438,7 +454,7 @@ func TestMajorityForgot(t *testing.T) {
 // Node b forgets that d has taken the place of c, which is gone for good.
 func TestForgottenChangeOfMembers(t *testing.T) {
 	for _, l := range []witness.Cause{witness.Crashed, witness.Forgot} {
-		t.Run(fmt.Sprint("cause ", l), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint("cause ", l), func(t *testing.T) {
 			f := newForgetful(t, "a", "b", "c")
 			f.ids = append(f.ids, "d")
 			rollBack := f.save("b")
@@ -464,7 +480,7 @@ func TestForgottenChangeOfMembers(t *testing.T) {
 // A log that ends before the state is filled again by a leader, with records or with a snapshot.
 func TestShortLogIsMended(t *testing.T) {
 	for _, writes := range []int{acked, 300} {
-		t.Run(fmt.Sprint(writes, " writes"), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint(writes, " writes"), func(t *testing.T) {
 			f := newForgetful(t, "a", "b", "c")
 			cut := f.save("b", "raftlog")
 			f.startAs(witness.Stopped, f.ids...)
@@ -485,7 +501,7 @@ func TestShortLogIsMended(t *testing.T) {
 			f.converge()
 		})
 	}
-	t.Run("ahead of all logs", func(t *testing.T) {
+	runOnFakeClock(t, "ahead of all logs", func(t *testing.T) {
 		f := newForgetful(t, "a", "b", "c")
 		cuts := []func(){f.save("a", "raftlog"), f.save("b"), f.save("c")}
 		f.startAs(witness.Stopped, f.ids...)
@@ -501,7 +517,7 @@ func TestShortLogIsMended(t *testing.T) {
 		}
 		f.converge()
 	})
-	t.Run("only voter", func(t *testing.T) {
+	runOnFakeClock(t, "only voter", func(t *testing.T) {
 		f := newForgetful(t, "a")
 		cut := f.save("a", "raftlog")
 		f.elect(1, "a")

@@ -37,8 +37,9 @@ func (c *testCluster) marksAgree(ids ...string) (common int, err error) {
 
 // Replicas take digests at the same indexes while writes go on, also a replica that came
 // by a snapshot. A replica with a wrong state shows it at the next digest.
-func TestDigests(t *testing.T) {
-	t.Parallel()
+func TestDigests(t *testing.T) { onFakeClock(t, testDigests) }
+
+func testDigests(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(id string, cfg *Config) {
 		smallLogs(60)(id, cfg)
@@ -78,7 +79,9 @@ func TestDigests(t *testing.T) {
 }
 
 // The digest of a state is read again only when something was applied.
-func TestDigestOnDemand(t *testing.T) {
+func TestDigestOnDemand(t *testing.T) { onFakeClock(t, testDigestOnDemand) }
+
+func testDigestOnDemand(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -48,9 +47,10 @@ func (n *testNode) part(t *testing.T) *raftlog.Part {
 // A survivor is forced to go on alone, with all acknowledged writes and with those that
 // were on their way when the others were lost. It can be forced again, and the shard
 // begins with a snapshot.
-func TestForce(t *testing.T) {
+func TestForce(t *testing.T) { onFakeClock(t, testForce) }
+
+func testForce(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = testPatience }
 	c.startAll()
 	l := c.leader()
 	for range 20 {
@@ -106,7 +106,9 @@ func TestForce(t *testing.T) {
 
 // A survivor that has fewer records gives its replica up, and keeps the term it has come
 // to.
-func TestForget(t *testing.T) {
+func TestForget(t *testing.T) { onFakeClock(t, testForget) }
+
+func testForget(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	c.fillOne()
@@ -128,12 +130,11 @@ func TestForget(t *testing.T) {
 }
 
 // Inspect names the reasons for which replicas would not open.
-func TestInspect(t *testing.T) {
+func TestInspect(t *testing.T) { onFakeClock(t, testInspect) }
+
+func testInspect(t *testing.T) {
 	c := newTestCluster(t, "a")
-	c.tune = func(id string, cfg *Config) {
-		smallLogs(20)(id, cfg)
-		cfg.Timing.Watch = 10 * time.Millisecond
-	}
+	c.tune = smallLogs(20)
 	c.startAll()
 	c.fill(60, 10)
 	c.truncated("a", 5)

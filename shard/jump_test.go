@@ -56,7 +56,9 @@ func TestJumpOfARecord(t *testing.T) {
 }
 
 // A RATE gives no token when all clocks are set ahead by more than its period, whether the leader or its successor sees that first.
-func TestRateHoldsWhenClocksJump(t *testing.T) {
+func TestRateHoldsWhenClocksJump(t *testing.T) { onFakeClock(t, testRateHoldsWhenClocksJump) }
+
+func testRateHoldsWhenClocksJump(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	var offsetMS atomic.Int64
 	start := time.Now()

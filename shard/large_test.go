@@ -15,7 +15,9 @@ import (
 
 // A large read waits while the clients of the node hold too much, and is refused if that lasts.
 // Small reads go on.
-func TestLargeReads(t *testing.T) {
+func TestLargeReads(t *testing.T) { onFakeClock(t, testLargeReads) }
+
+func testLargeReads(t *testing.T) {
 	held := account.New(8 << 20)
 	c := newStreamCluster(t, "a")
 	tune := c.tune
@@ -51,7 +53,9 @@ func TestLargeReads(t *testing.T) {
 
 // Blocked reads of a large entry are answered by and by, and wait while too many replies are on
 // their way. Those of a small entry are answered at once.
-func TestLargeEntriesWake(t *testing.T) {
+func TestLargeEntriesWake(t *testing.T) { onFakeClock(t, testLargeEntriesWake) }
+
+func testLargeEntriesWake(t *testing.T) {
 	sent := account.New(8 << 20)
 	c := newStreamCluster(t, "a")
 	tune := c.tune
@@ -108,7 +112,9 @@ func TestLargeEntriesWake(t *testing.T) {
 
 // TestFirstLook lets many clients ask for a large entry with XREAD BLOCK. Their replies wait for their turn among the large
 // reads of the node, and nothing is read for those that have left.
-func TestFirstLook(t *testing.T) {
+func TestFirstLook(t *testing.T) { onFakeClock(t, testFirstLook) }
+
+func testFirstLook(t *testing.T) {
 	c := newStreamCluster(t, "a")
 	tune := c.tune
 	large := NewLargeReads(account.New(8<<20), account.New(1<<20), new(atomic.Int64))
@@ -177,7 +183,9 @@ func (m *countedReads) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, wit
 
 // Once large replies have used up their rate, large reads are refused, and small ones go on. A short reply about a long
 // string counts as large.
-func TestLargeRate(t *testing.T) {
+func TestLargeRate(t *testing.T) { onFakeClock(t, testLargeRate) }
+
+func testLargeRate(t *testing.T) {
 	rate := new(atomic.Int64)
 	rate.Store(1)
 	c := newStreamCluster(t, "a")

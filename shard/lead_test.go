@@ -99,7 +99,9 @@ func (e *earlyShard) wantMoved(t *testing.T, leader string, term uint64, names .
 
 // A call can come before this replica's supervisor knows that it leads. The call is kept,
 // and goes first when its term opens. A call of any other term is refused at once.
-func TestEarlyCalls(t *testing.T) {
+func TestEarlyCalls(t *testing.T) { onFakeClock(t, testEarlyCalls) }
+
+func testEarlyCalls(t *testing.T) {
 	s := newEarlyShard(t)
 	s.become(5, raft.Follower, "b")
 	s.lead.update(s.role)

@@ -110,7 +110,9 @@ func BenchmarkLoad(b *testing.B) {
 }
 
 // TestMiddle finds the border at which a split divides the bytes, although almost all of them are in few slots.
-func TestMiddle(t *testing.T) {
+func TestMiddle(t *testing.T) { onFakeClock(t, testMiddle) }
+
+func testMiddle(t *testing.T) {
 	c := newStreamCluster(t, "a")
 	c.startAll()
 	sh := c.leader().shard

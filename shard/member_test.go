@@ -14,10 +14,11 @@ import (
 
 // A node joins as a non-voter, catches up and gets a vote. Another node leaves, and then
 // the leader itself does.
-func TestMembership(t *testing.T) {
+func TestMembership(t *testing.T) { onFakeClock(t, testMembership) }
+
+func testMembership(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c", "d")
 	c.founders = []string{"a", "b", "c"}
-	c.steady()
 	for _, id := range c.founders {
 		c.start(id)
 	}
@@ -96,7 +97,9 @@ func (c *testCluster) destroy(id string) {
 
 // A replica knows its members from the start, before any record is committed again. It answers stale
 // reads then, and only if it is a voter: the state of a new replica is empty.
-func TestMembersAtStart(t *testing.T) {
+func TestMembersAtStart(t *testing.T) { onFakeClock(t, testMembersAtStart) }
+
+func testMembersAtStart(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.founders = []string{"a"}
 	c.startAll()
@@ -131,7 +134,9 @@ func TestMembersAtStart(t *testing.T) {
 }
 
 // Non-voters do not count: a leader with none but them on its side cannot read.
-func TestReadsCountVotersOnly(t *testing.T) {
+func TestReadsCountVotersOnly(t *testing.T) { onFakeClock(t, testReadsCountVotersOnly) }
+
+func testReadsCountVotersOnly(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c", "d")
 	c.founders = []string{"a", "b", "c"}
 	c.startAll()
@@ -152,10 +157,11 @@ func TestReadsCountVotersOnly(t *testing.T) {
 }
 
 // Admin calls make the same changes by their words.
-func TestAdminCalls(t *testing.T) {
+func TestAdminCalls(t *testing.T) { onFakeClock(t, testAdminCalls) }
+
+func testAdminCalls(t *testing.T) {
 	c := newTestCluster(t, "a", "b")
 	c.founders = []string{"a"}
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	for _, step := range []struct {
@@ -200,7 +206,9 @@ func TestAdminCalls(t *testing.T) {
 }
 
 // A vote is not enough for stale reads while the replica is below StaleFrom.
-func TestStaleFrom(t *testing.T) {
+func TestStaleFrom(t *testing.T) { onFakeClock(t, testStaleFrom) }
+
+func testStaleFrom(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.StaleFrom = 20 }
 	c.startAll()

@@ -12,7 +12,9 @@ type publishing struct{ Machine }
 
 func (publishing) Published() []byte { return []byte("m") }
 
-func TestFollowWaitsForCommit(t *testing.T) {
+func TestFollowWaitsForCommit(t *testing.T) { onFakeClock(t, testFollowWaitsForCommit) }
+
+func testFollowWaitsForCommit(t *testing.T) {
 	m := newMessages(newStopwatch())
 	defer m.close()
 	var pages []feed.Page

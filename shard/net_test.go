@@ -16,6 +16,10 @@ import (
 
 var errCut = errors.New("test network: cut")
 
+// netTrip is the time that a message and its answer take. Without it, replicas that answer each other would
+// stop the fake clock.
+const netTrip = 500 * time.Microsecond
+
 // testNet joins the replicas of one shard in memory. Links can be cut in one direction,
 // for Raft's messages and for probes apart.
 type testNet struct {
@@ -32,6 +36,7 @@ type testNet struct {
 	onInstall func(to string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
 	noStale   bool // lets stale snapshots through, which a transport must answer itself
 	timeout   time.Duration
+	delay     time.Duration // of a message, and of its answer; set before the first replica starts
 }
 
 func newTestNet() *testNet {
@@ -84,6 +89,19 @@ func (n *testNet) isCut(from, to string) bool {
 	return n.cut[[2]string{from, to}]
 }
 
+// travel waits while a message or an answer is on its way. It returns false if its sender gives up before.
+func (n *testNet) travel(givenUp <-chan struct{}) bool {
+	if n.delay == 0 {
+		return true
+	}
+	select {
+	case <-time.After(n.delay):
+		return true
+	case <-givenUp:
+		return false
+	}
+}
+
 // prober asks in the name of one node.
 type prober struct {
 	net  *testNet
@@ -91,6 +109,10 @@ type prober struct {
 }
 
 func (p prober) Probe(ctx context.Context, node string, shard uint32) (call.Probe, error) {
+	if !p.net.travel(ctx.Done()) {
+		return call.Probe{}, ctx.Err()
+	}
+	defer p.net.travel(ctx.Done())
 	p.net.mu.Lock()
 	s := p.net.shards[node]
 	cut := p.net.cutProbe[[2]string{p.self, node}]
@@ -108,7 +130,11 @@ func (p prober) Probe(ctx context.Context, node string, shard uint32) (call.Prob
 }
 
 // askLog implements Config.AskLog. It takes the way of Raft's messages.
-func (p prober) askLog(_ context.Context, node string, _ uint32) (witness.View, error) {
+func (p prober) askLog(ctx context.Context, node string, _ uint32) (witness.View, error) {
+	if !p.net.travel(ctx.Done()) {
+		return witness.View{}, ctx.Err()
+	}
+	defer p.net.travel(ctx.Done())
 	p.net.mu.Lock()
 	s, old := p.net.shards[node], p.net.old[node]
 	p.net.mu.Unlock()
@@ -150,6 +176,9 @@ func (e *testEndpoint) Connections(id raft.ServerID) uint64 {
 }
 
 func (e *testEndpoint) rpc(target raft.ServerAddress, args any, r io.Reader, timeout time.Duration) (any, error) {
+	if !e.net.travel(e.closed) {
+		return nil, errCut
+	}
 	to := string(target)
 	e.net.mu.Lock()
 	t := e.net.endpoints[to]
@@ -171,7 +200,7 @@ func (e *testEndpoint) rpc(target raft.ServerAddress, args any, r io.Reader, tim
 	}
 	select {
 	case a := <-answer:
-		if e.net.isCut(to, e.id) {
+		if !e.net.travel(e.closed) || e.net.isCut(to, e.id) {
 			return nil, errCut
 		}
 		return a.Response, a.Error

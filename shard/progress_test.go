@@ -15,16 +15,14 @@ import (
 )
 
 // holding returns a running cluster, and for each node the function that ends its HOLD commands.
-func holding(t *testing.T, tune func(*Config), ids ...string) (*testCluster, map[string]func()) {
+func holding(t *testing.T, ids ...string) (*testCluster, map[string]func()) {
 	c := newTestCluster(t, ids...)
 	release := make(map[string]func())
 	c.tune = func(id string, cfg *Config) {
 		hold := make(chan struct{})
 		cfg.Machine.(*listMachine).hold, release[id] = hold, sync.OnceFunc(func() { close(hold) })
 		t.Cleanup(release[id])
-		tune(cfg)
 	}
-	c.steady()
 	c.startAll()
 	return c, release
 }
@@ -37,9 +35,10 @@ func (n *testNode) submit(kind call.Kind, timeoutMS uint32, argv ...string) <-ch
 }
 
 // Calls wait behind a record that runs for longer than their timeouts.
-func TestCallsOutwaitLongRecord(t *testing.T) {
-	t.Parallel()
-	c, release := holding(t, func(*Config) {}, "a")
+func TestCallsOutwaitLongRecord(t *testing.T) { onFakeClock(t, testCallsOutwaitLongRecord) }
+
+func testCallsOutwaitLongRecord(t *testing.T) {
+	c, release := holding(t, "a")
 	n := c.leader()
 	answers := []<-chan call.Result{n.submit(call.Write, 10_000, "HOLD")}
 	c.eventually("the record runs", func() bool { return n.shard.Probe().Working })
@@ -56,9 +55,10 @@ func TestCallsOutwaitLongRecord(t *testing.T) {
 }
 
 // A follower that runs a long record goes on storing records, but hands too few of them to its applier to block Raft.
-func TestFollowerInLongRecord(t *testing.T) {
-	t.Parallel()
-	c, release := holding(t, func(*Config) {}, "a", "b", "c")
+func TestFollowerInLongRecord(t *testing.T) { onFakeClock(t, testFollowerInLongRecord) }
+
+func testFollowerInLongRecord(t *testing.T) {
+	c, release := holding(t, "a", "b", "c")
 	l := c.leader()
 	others := c.others(l.id)
 	release[l.id]()
@@ -78,14 +78,17 @@ func TestFollowerInLongRecord(t *testing.T) {
 }
 
 // A leader whose record does not end leaves the shard to the others, and comes back if it does end.
-func TestHungRecord(t *testing.T) {
-	t.Parallel()
-	c, release := holding(t, func(cfg *Config) { cfg.Timing.hung = 500 * time.Millisecond }, "a", "b", "c")
+func TestHungRecord(t *testing.T) { onFakeClock(t, testHungRecord) }
+
+func testHungRecord(t *testing.T) {
+	c, release := holding(t, "a", "b", "c")
 	l := c.leader()
 	others := c.others(l.id)
 	release[others[0]]()
 	release[others[1]]()
-	if _, err := await(t, l.submit(call.Write, 10_000, "HOLD")); !errors.Is(err, call.ErrInDoubt) {
+	hung := l.submit(call.Write, 10_000, "HOLD")
+	time.Sleep(l.shard.cfg.Timing.hung)
+	if _, err := await(t, hung); !errors.Is(err, call.ErrInDoubt) {
 		t.Fatalf("the hung write: %v", err)
 	}
 	if p := l.shard.Probe(); p.Working || p.Term != 0 {
@@ -173,8 +176,9 @@ func TestQueueClock(t *testing.T) {
 }
 
 // A leader with more writes than fit into a record says so in its probes, and stops when they are done.
-func TestQueueIsWork(t *testing.T) {
-	t.Parallel()
+func TestQueueIsWork(t *testing.T) { onFakeClock(t, testQueueIsWork) }
+
+func testQueueIsWork(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 1 << 10 }
 	c.startAll()

@@ -54,10 +54,9 @@ func pauseDispatch(t *testing.T, n *testNode, index uint64) (resume func()) {
 // promotion is committed all the same, and so is a write that was under way.
 func TestPromotionAcknowledgedEarly(t *testing.T) {
 	for _, writes := range []bool{false, true} {
-		t.Run(fmt.Sprint("a write is under way: ", writes), func(t *testing.T) {
+		runOnFakeClock(t, fmt.Sprint("a write is under way: ", writes), func(t *testing.T) {
 			c := newTestCluster(t, "a", "b", "c", "new")
 			c.founders = []string{"a", "b", "c"}
-			c.steady()
 			c.startAll()
 			n, ctx := c.leader(), background(t)
 			if err := n.shard.AddNonvoter(ctx, "new", 0); err != nil {

@@ -13,10 +13,11 @@ import (
 
 // Followers learn at once that a lone write is committed, although Raft would tell them
 // only with the next record or after an hour. Each hears of it once.
-func TestFollowersLearnCommit(t *testing.T) {
+func TestFollowersLearnCommit(t *testing.T) { onFakeClock(t, testFollowersLearnCommit) }
+
+func testFollowersLearnCommit(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.CommitTimeout = time.Hour }
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	for i := range 3 {
@@ -46,7 +47,9 @@ func TestFollowersLearnCommit(t *testing.T) {
 }
 
 // A follower that was away is told nothing before it has the records, and is told then.
-func TestAnnouncementAfterAbsence(t *testing.T) {
+func TestAnnouncementAfterAbsence(t *testing.T) { onFakeClock(t, testAnnouncementAfterAbsence) }
+
+func testAnnouncementAfterAbsence(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.CommitTimeout = time.Hour }
 	c.startAll()
@@ -84,7 +87,9 @@ func (f *toldTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 
 // An announcement goes only to a follower that has the record, and proves that its log
 // agrees with the leader's.
-func TestAnnouncement(t *testing.T) {
+func TestAnnouncement(t *testing.T) { onFakeClock(t, testAnnouncement) }
+
+func testAnnouncement(t *testing.T) {
 	cfg := Config{NodeID: "a", Limits: Limits{}.withDefaults()}
 	sh := newShared(&cfg)
 	far := &toldTransport{told: make(chan *raft.AppendEntriesRequest, 4)}

@@ -8,7 +8,9 @@ import (
 // TestFirstElection shows that the first founder leads a new shard as soon as all founders have
 // opened their replicas. The heartbeat time-out is longer than the test may last, so that
 // Raft's own timer elects nobody.
-func TestFirstElection(t *testing.T) {
+func TestFirstElection(t *testing.T) { onFakeClock(t, testFirstElection) }
+
+func testFirstElection(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.founders = []string{"b", "c", "a"}
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.Heartbeat = 10 * testPatience }
@@ -28,7 +30,9 @@ func TestFirstElection(t *testing.T) {
 
 // TestFirstElectionWithout shows that a shard gets its first leader also without its first
 // founder, and that closing a founder that waits for the others does not wait for them.
-func TestFirstElectionWithout(t *testing.T) {
+func TestFirstElectionWithout(t *testing.T) { onFakeClock(t, testFirstElectionWithout) }
+
+func testFirstElectionWithout(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.start("b")
 	c.start("c")

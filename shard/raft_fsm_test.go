@@ -20,14 +20,15 @@ func (m *applyBatches) Applied(records int, _ time.Duration) {
 func (m *applyBatches) ReadIndex(int, time.Duration, bool) {}
 
 // Followers apply records together that come in quick succession, and the last ones soon after they have come.
-func TestFollowersApplyTogether(t *testing.T) {
+func TestFollowersApplyTogether(t *testing.T) { onFakeClock(t, testFollowersApplyTogether) }
+
+func testFollowersApplyTogether(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	counts := map[string]*applyBatches{}
 	c.tune = func(id string, cfg *Config) {
 		counts[id] = &applyBatches{}
 		cfg.Metrics = counts[id]
 	}
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	follower := counts[c.others(n.id)[0]]

@@ -37,7 +37,7 @@ func TestRecordHurriesPing(t *testing.T) {
 		{"a record meanwhile", 7, func(e *endpoint, l *lazyTransport) { <-l.held; e.logEnd.moveTo(8) }, 7},
 		{"a record just before", 8, func(*endpoint, *lazyTransport) {}, 7},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runOnFakeClock(t, c.name, func(t *testing.T) {
 			lazy := &lazyTransport{held: make(chan struct{}, 1), release: make(chan struct{})}
 			defer close(lazy.release)
 			e, err := newEndpoint(lazy, newRetention(newStopwatch(), time.Second), nil, func(string, uint64) bool { return false })

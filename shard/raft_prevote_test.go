@@ -22,7 +22,9 @@ func (v *refusingVoter) RequestPreVote(_ raft.ServerID, _ raft.ServerAddress, _ 
 }
 
 // A candidate in term 4 with 9 records asks a voter again only if that voter cannot be elected itself.
-func TestPreVoteIsAskedAgain(t *testing.T) {
+func TestPreVoteIsAskedAgain(t *testing.T) { onFakeClock(t, testPreVoteIsAskedAgain) }
+
+func testPreVoteIsAskedAgain(t *testing.T) {
 	voter := func(term, last uint64, leader string) call.Probe {
 		return call.Probe{Hosted: true, Term: term, LastIndex: last, Leader: leader}
 	}

@@ -55,7 +55,9 @@ func TestRest(t *testing.T) {
 }
 
 // Only the question of a WAIT keeps followers from resting. The controller asks for the status all the time.
-func TestWaitEndsRests(t *testing.T) {
+func TestWaitEndsRests(t *testing.T) { onFakeClock(t, testWaitEndsRests) }
+
+func testWaitEndsRests(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -147,8 +147,9 @@ func TestQuietLog(t *testing.T) {
 
 // After a start the log's size is known as before. Otherwise it would be truncated only
 // by a process that itself writes as much as the bound.
-func TestLogIsCountedAtStart(t *testing.T) {
-	t.Parallel()
+func TestLogIsCountedAtStart(t *testing.T) { onFakeClock(t, testLogIsCountedAtStart) }
+
+func testLogIsCountedAtStart(t *testing.T) {
 	const bound = 100
 	c := newTestCluster(t, "a")
 	c.tune = smallLogs(bound)
@@ -277,12 +278,12 @@ func TestCutIsLookedAtAgain(t *testing.T) {
 
 // A snapshot that travels for longer than it takes to fill the log is the last one,
 // because the records written meanwhile are still there.
-func TestOneSnapshotIsEnough(t *testing.T) {
-	t.Parallel()
+func TestOneSnapshotIsEnough(t *testing.T) { onFakeClock(t, testOneSnapshotIsEnough) }
+
+func testOneSnapshotIsEnough(t *testing.T) {
 	const records = 60
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(records)
-	c.steady() // a new leader would send a snapshot of its own
 	c.startAll()
 	away := c.others(c.leader().id)[0]
 	rest := c.others(away)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
@@ -24,6 +25,7 @@ func smallLogs(records uint64) func(string, *Config) {
 		cfg.Limits.LogRecords = records
 		cfg.Limits.TrailingRecords = 1
 		cfg.Limits.TableBytes = 4 << 10
+		cfg.Timing.FlushWait = time.Nanosecond // no other shard flushes the state
 	}
 }
 
@@ -60,9 +62,12 @@ func (c *testCluster) truncated(id string, beyond uint64) {
 
 // A follower that was away until the log was truncated catches up by a snapshot, while
 // writes go on and stale reads run on it.
+//
+// The clock is real, because the reads must run without a pause to meet the install half done.
 func TestCatchUpBySnapshot(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
+	c.hurry()
 	c.tune = smallLogs(60)
 	c.startAll()
 	l := c.leader()
@@ -181,7 +186,9 @@ func (c *testCluster) behind(id string) *recorded {
 
 // A late duplicate of a snapshot must not take a replica back. The transport answers it
 // alone, and if it does not, the shard refuses it.
-func TestStaleSnapshot(t *testing.T) {
+func TestStaleSnapshot(t *testing.T) { onFakeClock(t, testStaleSnapshot) }
+
+func testStaleSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(40)
 	c.startAll()
@@ -232,7 +239,9 @@ func TestStaleSnapshot(t *testing.T) {
 // Records that nobody has acknowledged, at and beyond the index of a snapshot, make a
 // replica refuse everything that follows the snapshot. The supervisor starts it anew
 // without its log, and nobody has to intervene.
-func TestDivergentSuffixThenSnapshot(t *testing.T) {
+func TestDivergentSuffixThenSnapshot(t *testing.T) { onFakeClock(t, testDivergentSuffixThenSnapshot) }
+
+func testDivergentSuffixThenSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(30)
 	c.startAll()
@@ -266,8 +275,9 @@ func TestDivergentSuffixThenSnapshot(t *testing.T) {
 
 // A snapshot that is damaged or cut short on its way leaves no trace. The next one is
 // installed.
-func TestDamagedSnapshot(t *testing.T) {
-	t.Parallel()
+func TestDamagedSnapshot(t *testing.T) { onFakeClock(t, testDamagedSnapshot) }
+
+func testDamagedSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = smallLogs(40)
 	c.startAll()
@@ -279,10 +289,7 @@ func TestDamagedSnapshot(t *testing.T) {
 
 	rng := rand.New(rand.NewPCG(1, 2))
 	var bad atomic.Int64
-	attempts := int64(6) // Raft waits longer after each
-	if testing.Short() {
-		attempts = 3
-	}
+	const attempts = 6 // Raft waits up to ten seconds after each
 	c.net.mu.Lock()
 	c.net.onInstall = func(_ string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 		b, err := io.ReadAll(data)
@@ -310,14 +317,16 @@ func TestDamagedSnapshot(t *testing.T) {
 	c.fill(150, 100, c.others(id)...)
 	c.truncated(c.leader(c.others(id)...).id, n.shard.Probe().LastIndex)
 	c.net.isolate(id, c.ids, false, true)
-	c.eventually("damaged snapshots were tried", func() bool {
-		if k := bad.Load(); k > 0 && k <= attempts {
-			if !bytes.Equal(before, n.dump(t)) && n.shard.Status().SnapshotsStaged == 0 {
-				t.Fatal("a damaged snapshot changed the state")
+	for tried := range int64(attempts + 1) {
+		c.eventually("the next snapshot is sent", func() bool {
+			if k := bad.Load(); k > 0 && k <= attempts {
+				if !bytes.Equal(before, n.dump(t)) && n.shard.Status().SnapshotsStaged == 0 {
+					t.Fatal("a damaged snapshot changed the state")
+				}
 			}
-		}
-		return bad.Load() > attempts
-	})
+			return bad.Load() > tried
+		})
+	}
 	c.converge()
 	c.eventually("nothing is left", func() bool {
 		names, err := n.fs.List("staging/7")
@@ -333,7 +342,9 @@ type brokenReader struct{}
 func (brokenReader) Read([]byte) (int, error) { return 0, errors.New("the connection broke") }
 
 // A snapshot of another shard, or of other slots, is refused.
-func TestForeignSnapshot(t *testing.T) {
+func TestForeignSnapshot(t *testing.T) { onFakeClock(t, testForeignSnapshot) }
+
+func testForeignSnapshot(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()
@@ -388,7 +399,9 @@ func TestForeignSnapshot(t *testing.T) {
 }
 
 // Snapshots in a row, with no record after them, raise an alarm and bring a new instance.
-func TestSnapshotLoopAlarm(t *testing.T) {
+func TestSnapshotLoopAlarm(t *testing.T) { onFakeClock(t, testSnapshotLoopAlarm) }
+
+func testSnapshotLoopAlarm(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()
@@ -409,7 +422,7 @@ func TestOpenRefusals(t *testing.T) {
 		{"the log begins too late", loseHead, ErrLogGap},
 		{"the staged snapshot is gone", loseStaged, ErrStaged},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		runOnFakeClock(t, tc.name, func(t *testing.T) {
 			c := newTestCluster(t, "a")
 			c.tune = smallLogs(20)
 			c.startAll()

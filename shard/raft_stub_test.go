@@ -28,12 +28,13 @@ func (e weighingEndpoint) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 }
 
 // A follower that lacks small and large records gets them all, and the leader loads only one message at a time.
-func TestCatchUpLoadsOneMessage(t *testing.T) {
+func TestCatchUpLoadsOneMessage(t *testing.T) { onFakeClock(t, testCatchUpLoadsOneMessage) }
+
+func testCatchUpLoadsOneMessage(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(id string, cfg *Config) {
 		cfg.Transport = func() raft.Transport { return weighingEndpoint{c.net.endpoint(id).(*testEndpoint), t} }
 	}
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	away := c.others(n.id)[0]

@@ -95,8 +95,7 @@ func (e *evidence) wantNoElection(term uint64, leaderless ...string) {
 
 func TestLostLeaderIsReplaced(t *testing.T) {
 	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b", "c", "d", "e"}} {
-		t.Run(fmt.Sprint(len(ids), " voters"), func(t *testing.T) {
-			t.Parallel()
+		runOnFakeClock(t, fmt.Sprint(len(ids), " voters"), func(t *testing.T) {
 			e, old := newEvidence(t, ids...)
 			term, rest := old.shard.lead.leads(), e.others(old.id)
 			e.net.isolate(old.id, ids, true, true)
@@ -106,7 +105,9 @@ func TestLostLeaderIsReplaced(t *testing.T) {
 	}
 }
 
-func TestLongestLogSucceeds(t *testing.T) {
+func TestLongestLogSucceeds(t *testing.T) { onFakeClock(t, testLongestLogSucceeds) }
+
+func testLongestLogSucceeds(t *testing.T) {
 	for behind := range 2 {
 		e, old := newEvidence(t, "a", "b", "c")
 		term, rest := old.shard.lead.leads(), e.others(old.id)
@@ -121,7 +122,9 @@ func TestLongestLogSucceeds(t *testing.T) {
 }
 
 // A former leader has the longest log, but its last records were never committed. The voter with the newer log must stand.
-func TestNewerLogBeatsLongerLog(t *testing.T) {
+func TestNewerLogBeatsLongerLog(t *testing.T) { onFakeClock(t, testNewerLogBeatsLongerLog) }
+
+func testNewerLogBeatsLongerLog(t *testing.T) {
 	e, first := newEvidence(t, "a", "b", "c")
 	term, rest := first.shard.lead.leads(), e.others(first.id)
 	e.net.isolate(first.id, e.ids, true, true)
@@ -146,7 +149,9 @@ func TestNewerLogBeatsLongerLog(t *testing.T) {
 }
 
 // A leader that is started again before the others dial it is not lost. But it says that it does not lead.
-func TestRestartedLeaderIsReplaced(t *testing.T) {
+func TestRestartedLeaderIsReplaced(t *testing.T) { onFakeClock(t, testRestartedLeaderIsReplaced) }
+
+func testRestartedLeaderIsReplaced(t *testing.T) {
 	e, old := newEvidence(t, "a", "b", "c")
 	term, rest := old.shard.lead.leads(), e.others(old.id)
 	e.stop(old.id)
@@ -158,7 +163,9 @@ func TestRestartedLeaderIsReplaced(t *testing.T) {
 }
 
 // Neither a voter that has lost the leader alone, nor broken connections to a leader that lives, cause an election.
-func TestOneVoterUnseatsNobody(t *testing.T) {
+func TestOneVoterUnseatsNobody(t *testing.T) { onFakeClock(t, testOneVoterUnseatsNobody) }
+
+func testOneVoterUnseatsNobody(t *testing.T) {
 	e, leader := newEvidence(t, "a", "b", "c")
 	term, rest := leader.shard.lead.leads(), e.others(leader.id)
 	for _, lonely := range rest { // a hash decides which of them would stand first
@@ -182,8 +189,7 @@ func TestOneVoterUnseatsNobody(t *testing.T) {
 
 func TestCutOffVoterUnseatsNobody(t *testing.T) {
 	for name, cut := range map[string]struct{ in, out bool }{"deaf": {in: true}, "mute": {out: true}, "both": {true, true}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runOnFakeClock(t, name, func(t *testing.T) {
 			e, leader := newEvidence(t, "a", "b", "c")
 			term, lonely := leader.shard.lead.leads(), e.others(leader.id)[0]
 			for _, id := range e.others(lonely) {
@@ -199,8 +205,9 @@ func TestCutOffVoterUnseatsNobody(t *testing.T) {
 }
 
 // Non-voters neither stand nor complete a majority, and the voters do not wait for them.
-func TestNonvotersTakeNoPart(t *testing.T) {
-	t.Parallel()
+func TestNonvotersTakeNoPart(t *testing.T) { onFakeClock(t, testNonvotersTakeNoPart) }
+
+func testNonvotersTakeNoPart(t *testing.T) {
 	e := &evidence{voters: []string{"a", "b", "c"}}
 	old := e.begin(t, "a", "b", "c", "x", "y")
 	term, rest := old.shard.lead.leads(), e.others(old.id)
@@ -215,7 +222,10 @@ func TestNonvotersTakeNoPart(t *testing.T) {
 
 // A voter that has just crashed names no leader, but refuses its vote while the leader does not answer.
 func TestCrashedVoterCompletesNoMajority(t *testing.T) {
-	t.Parallel()
+	onFakeClock(t, testCrashedVoterCompletesNoMajority)
+}
+
+func testCrashedVoterCompletesNoMajority(t *testing.T) {
 	e, old := newEvidence(t, "a", "b", "c")
 	term, rest := old.shard.lead.leads(), e.others(old.id)
 	e.stop(rest[0])
@@ -231,7 +241,9 @@ func TestCrashedVoterCompletesNoMajority(t *testing.T) {
 }
 
 // A voter whose own timer has run out ignores TimeoutNow. Another that has lost the leader grants its pre-vote and its vote.
-func TestVoterDropsLoyalty(t *testing.T) {
+func TestVoterDropsLoyalty(t *testing.T) { onFakeClock(t, testVoterDropsLoyalty) }
+
+func testVoterDropsLoyalty(t *testing.T) {
 	e, old := newEvidence(t, "a", "b", "c")
 	term, rest := old.shard.lead.leads(), e.others(old.id)
 	candidate, voter := raft.ServerID(rest[0]), raft.ServerAddress(rest[1])
@@ -258,7 +270,9 @@ func TestVoterDropsLoyalty(t *testing.T) {
 }
 
 // A candidate reports the term of its election while that is still being written, so that the next voter does not stand too.
-func TestStandingShowsAtOnce(t *testing.T) {
+func TestStandingShowsAtOnce(t *testing.T) { onFakeClock(t, testStandingShowsAtOnce) }
+
+func testStandingShowsAtOnce(t *testing.T) {
 	e := &evidence{}
 	var slow atomic.Bool
 	stalled, release := make(chan string, 3), make(chan struct{})

@@ -104,7 +104,9 @@ func loadedApplier(cfg *Config) *applier {
 }
 
 // The shard's clock never goes back, whatever the leaders' clocks do.
-func TestClockNeverGoesBack(t *testing.T) {
+func TestClockNeverGoesBack(t *testing.T) { onFakeClock(t, testClockNeverGoesBack) }
+
+func testClockNeverGoesBack(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	n := c.leader()
@@ -135,7 +137,9 @@ func TestClockNeverGoesBack(t *testing.T) {
 
 // A transfer takes far less time than an election. No write in flight is lost or in
 // doubt, because they are drained first.
-func TestTransfer(t *testing.T) {
+func TestTransfer(t *testing.T) { onFakeClock(t, testTransfer) }
+
+func testTransfer(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	var stop atomic.Bool
@@ -153,6 +157,7 @@ func TestTransfer(t *testing.T) {
 				default:
 					doubts.Add(1)
 				}
+				backOff(err)
 			}
 		})
 	}
@@ -201,9 +206,10 @@ func (c *testCluster) leaderNow() *testNode {
 
 // A transfer to a replica that does not answer, or is behind, changes nothing, and the
 // leader goes on writing.
-func TestTransferRefused(t *testing.T) {
+func TestTransferRefused(t *testing.T) { onFakeClock(t, testTransferRefused) }
+
+func testTransferRefused(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(_ string, cfg *Config) { cfg.Timing.Transfer = 300 * time.Millisecond }
 	c.startAll()
 	n := c.leader()
 	var other string
@@ -247,9 +253,10 @@ func TestTransferRefused(t *testing.T) {
 
 // A node that hands over its leaderships gets none back. Otherwise its shards would wait for
 // an election when it stops.
-func TestTransferToDraining(t *testing.T) {
+func TestTransferToDraining(t *testing.T) { onFakeClock(t, testTransferToDraining) }
+
+func testTransferToDraining(t *testing.T) {
 	c := newTestCluster(t, "a", "b")
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	other := c.ids[0]
@@ -270,7 +277,9 @@ func TestTransferToDraining(t *testing.T) {
 
 // A leader that is cut off refuses soon. Its proposed writes are in doubt or not done.
 // The others go on, and the old leader follows them when it is back.
-func TestPartition(t *testing.T) {
+func TestPartition(t *testing.T) { onFakeClock(t, testPartition) }
+
+func testPartition(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "APPEND", "k", "before")
@@ -376,8 +385,9 @@ func (h *hungLog) hang(t *testing.T) func() {
 // A process that was stopped, or whose disk hangs, still believes that it leads after the
 // others have elected another leader. Its peers answer its polls, and it must not answer
 // reads from its own state.
-func TestReadsOnStaleLeader(t *testing.T) {
-	t.Parallel()
+func TestReadsOnStaleLeader(t *testing.T) { onFakeClock(t, testReadsOnStaleLeader) }
+
+func testReadsOnStaleLeader(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	logs := map[string]*hungLog{}
 	c.wrapLog = func(id string, l LogStore) LogStore {
@@ -388,12 +398,8 @@ func TestReadsOnStaleLeader(t *testing.T) {
 	c.startAll()
 	for round := range 5 {
 		key := fmt.Sprint("k", round)
-		var old *testNode
-		c.eventually("a leader takes a write", func() bool { // on a busy machine it may lose the leadership first
-			old = c.leader()
-			_, err := old.do(t, call.Write, "APPEND", key, "1")
-			return err == nil
-		})
+		old := c.leader()
+		old.mustDo(t, call.Write, "APPEND", key, "1")
 		term := old.shard.lead.leads()
 		// Its main loop hangs in a write, so that it cannot step down.
 		resume := logs[old.id].hang(t)
@@ -435,14 +441,15 @@ func TestReadsOnStaleLeader(t *testing.T) {
 
 // A leader whose log does not answer gives up: its transport goes silent, another replica
 // leads, and it comes back when the disk does.
-func TestLogStall(t *testing.T) {
+func TestLogStall(t *testing.T) { onFakeClock(t, testLogStall) }
+
+func testLogStall(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	logs := map[string]*hungLog{}
 	c.wrapLog = func(id string, l LogStore) LogStore {
 		logs[id] = &hungLog{LogStore: l}
 		return logs[id]
 	}
-	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = 200 * time.Millisecond }
 	c.startAll()
 	old := c.leader()
 	old.mustDo(t, call.Write, "APPEND", "k", "1")
@@ -459,7 +466,7 @@ func TestLogStall(t *testing.T) {
 			others = append(others, id)
 		}
 	}
-	c.write(others, "APPEND", "k", "2") // on a busy machine, the first new leader may not last
+	c.leader(others...).mustDo(t, call.Write, "APPEND", "k", "2")
 	// The hung write is answered while the disk still hangs.
 	if _, err := await(t, hungDone); !errors.Is(err, call.ErrInDoubt) {
 		t.Fatalf("the hung write: %v", err)
@@ -478,6 +485,10 @@ func TestLogStall(t *testing.T) {
 // no records. It must not commit the further records of the follower, which is an old
 // leader.
 func TestCommitIsNotBeyondWhatWasShown(t *testing.T) {
+	onFakeClock(t, testCommitIsNotBeyondWhatWasShown)
+}
+
+func testCommitIsNotBeyondWhatWasShown(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.AskLog = nil } // the message below has no way back
 	c.startAll()
@@ -515,7 +526,9 @@ func TestCommitIsNotBeyondWhatWasShown(t *testing.T) {
 }
 
 // A restarted instance goes on, and everything else of the shard is as it was.
-func TestRestartInstance(t *testing.T) {
+func TestRestartInstance(t *testing.T) { onFakeClock(t, testRestartInstance) }
+
+func testRestartInstance(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	for i := range 5 {
@@ -539,9 +552,8 @@ func TestRestartInstance(t *testing.T) {
 // A record that cannot be applied halts the shard on every replica, and nothing else. Its
 // calls are in doubt, later ones are refused, and the process lives.
 func TestHalt(t *testing.T) {
-	t.Parallel()
 	for _, poison := range []string{"FAIL", "PANIC"} {
-		t.Run(poison, func(t *testing.T) {
+		runOnFakeClock(t, poison, func(t *testing.T) {
 			c := newTestCluster(t, "a", "b", "c")
 			c.startAll()
 			n := c.leader()
@@ -587,8 +599,9 @@ func TestHalt(t *testing.T) {
 }
 
 // A replica that was away while the others halted never had the record. It needs no skipping.
-func TestHaltWithoutOneReplica(t *testing.T) {
-	t.Parallel()
+func TestHaltWithoutOneReplica(t *testing.T) { onFakeClock(t, testHaltWithoutOneReplica) }
+
+func testHaltWithoutOneReplica(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.startAll()
 	n := c.leader()
@@ -614,7 +627,9 @@ func listKeys(dump []byte) []byte {
 }
 
 // An unknown record format halts too.
-func TestUnknownFormat(t *testing.T) {
+func TestUnknownFormat(t *testing.T) { onFakeClock(t, testUnknownFormat) }
+
+func testUnknownFormat(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -55,7 +55,9 @@ func (f *farTransport) Absent(err error) bool { return errors.Is(err, errAbsent)
 
 // Records wait for a node that cannot be reached, as long as they are still to go there.
 // Heartbeats do not wait.
-func TestRecordsWaitForNode(t *testing.T) {
+func TestRecordsWaitForNode(t *testing.T) { onFakeClock(t, testRecordsWaitForNode) }
+
+func testRecordsWaitForNode(t *testing.T) {
 	records := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7}
 	open := func() (*farTransport, *endpoint, *atomic.Bool) {
 		far, leads := &farTransport{up: make(chan struct{})}, new(atomic.Bool)
@@ -115,7 +117,9 @@ func TestRecordsWaitForNode(t *testing.T) {
 
 // A snapshot is made only when its receiver is there, and its description is filled in
 // then.
-func TestSnapshotWaitsForNode(t *testing.T) {
+func TestSnapshotWaitsForNode(t *testing.T) { onFakeClock(t, testSnapshotWaitsForNode) }
+
+func testSnapshotWaitsForNode(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	c.fill(30, 10)

@@ -50,7 +50,9 @@ func (l *lateLog) hold(on bool) {
 
 // A leader whose followers have a record on disk, and which has not, neither answers the write
 // nor tells the followers that it is committed. A read that has to see the write waits too.
-func TestLeaderWaitsForItsDisk(t *testing.T) {
+func TestLeaderWaitsForItsDisk(t *testing.T) { onFakeClock(t, testLeaderWaitsForItsDisk) }
+
+func testLeaderWaitsForItsDisk(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	logs := map[string]*lateLog{}
 	c.wrapLog = func(id string, l LogStore) LogStore {
@@ -58,7 +60,6 @@ func TestLeaderWaitsForItsDisk(t *testing.T) {
 		return logs[id]
 	}
 	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = time.Hour }
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	n.mustDo(t, call.Write, "APPEND", "k", "1")
@@ -96,14 +97,15 @@ func TestLeaderWaitsForItsDisk(t *testing.T) {
 }
 
 // A leader whose disk does not finish a write gives up, as with one that does not begin.
-func TestLateSyncStalls(t *testing.T) {
+func TestLateSyncStalls(t *testing.T) { onFakeClock(t, testLateSyncStalls) }
+
+func testLateSyncStalls(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	logs := map[string]*lateLog{}
 	c.wrapLog = func(id string, l LogStore) LogStore {
 		logs[id] = &lateLog{LogStore: l}
 		return logs[id]
 	}
-	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = 200 * time.Millisecond }
 	c.startAll()
 	old := c.leader()
 	logs[old.id].hold(true)

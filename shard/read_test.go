@@ -87,8 +87,8 @@ func TestPoll(t *testing.T) {
 		{"not a leader", fakeRaft{5, raft.Follower, servers("a", "")}, nil, false},
 		{"leader of a later term", fakeRaft{6, raft.Leader, servers("a", "")}, nil, false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			cfg := &Config{NodeID: "a", Prober: c.peers, Timing: Timing{Probe: 30 * time.Millisecond}}
+		runOnFakeClock(t, c.name, func(t *testing.T) {
+			cfg := &Config{NodeID: "a", Prober: c.peers, Timing: Timing{}.withDefaults()}
 			sh := newShared(cfg)
 			r := newReads(sh, newViewer(sh))
 			defer r.cancel()
@@ -114,7 +114,9 @@ func (p *askedProber) Probe(ctx context.Context, node string, shard uint32) (cal
 }
 
 // The ally is asked alone, and all voters are if it does not confirm the term.
-func TestAlly(t *testing.T) {
+func TestAlly(t *testing.T) { onFakeClock(t, testAlly) }
+
+func testAlly(t *testing.T) {
 	yes, later := call.Probe{Hosted: true, Term: 5}, call.Probe{Hosted: true, Term: 6}
 	for _, tc := range []struct {
 		ally  string
@@ -167,21 +169,12 @@ func TestGateKeepsOrder(t *testing.T) {
 	})
 }
 
-// readAtLeisure keeps the replicas from leaving out reads of a call because the earlier ones took long.
-func (c *testCluster) readAtLeisure() {
-	tune := c.tune
-	c.tune = func(id string, cfg *Config) {
-		tune(id, cfg)
-		cfg.Timing.Reading = time.Hour
-	}
-}
-
 // The reads of a pipeline share a call, a read index and a view, and each has its own reply. The
 // shard leaves the last ones out when the others answer much.
-func TestReadsOfAPipeline(t *testing.T) {
+func TestReadsOfAPipeline(t *testing.T) { onFakeClock(t, testReadsOfAPipeline) }
+
+func testReadsOfAPipeline(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
-	c.steady()
-	c.readAtLeisure()
 	c.startAll()
 	l := c.leader()
 	for i := range 3 {
@@ -235,10 +228,10 @@ func TestReadsOfAPipeline(t *testing.T) {
 
 // The router of release 438e5a5 may send an XACK among reads. The shard leaves it out with all commands
 // behind it, and nothing has happened.
-func TestWriteAmongReads(t *testing.T) {
+func TestWriteAmongReads(t *testing.T) { onFakeClock(t, testWriteAmongReads) }
+
+func testWriteAmongReads(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
-	c.steady()
-	c.readAtLeisure()
 	c.startAll()
 	l := c.leader()
 	l.mustDo(t, call.Write, "XADD", "s", "1-1", "f", "v")

@@ -55,9 +55,10 @@ func TestReplyCacheForgets(t *testing.T) {
 }
 
 // The next leader has the reply to a write that it applied as a follower, and knows that a write of a cut-off leader is gone.
-func TestInquiryAfterFailover(t *testing.T) {
+func TestInquiryAfterFailover(t *testing.T) { onFakeClock(t, testInquiryAfterFailover) }
+
+func testInquiryAfterFailover(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	old := c.leader()
 	old.mustDo(t, call.Write, "APPEND", "k", "first")
@@ -91,10 +92,13 @@ func TestInquiryAfterFailover(t *testing.T) {
 
 // A replica that has the effect of a write from a snapshot, or from before its restart, never denies that write.
 func TestInquiryAfterSnapshotOrRestart(t *testing.T) {
+	onFakeClock(t, testInquiryAfterSnapshotOrRestart)
+}
+
+func testInquiryAfterSnapshotOrRestart(t *testing.T) {
 	for _, bySnapshot := range []bool{true, false} {
 		c := newTestCluster(t, "a", "b", "c")
 		c.tune = smallLogs(60)
-		c.steady()
 		c.startAll()
 		l := c.leader()
 		away := c.others(l.id)[0]

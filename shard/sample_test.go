@@ -41,8 +41,9 @@ func (c *testCluster) sampled(after uint64, look func(*Shard)) (differ []string)
 
 // A replica with other data shows it after a few records: in a new window of the clock, when the shard is idle,
 // and after an election.
-func TestSamples(t *testing.T) {
-	t.Parallel()
+func TestSamples(t *testing.T) { onFakeClock(t, testSamples) }
+
+func testSamples(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.DigestEvery = 1 << 14 }
 	c.startAll()
@@ -81,8 +82,9 @@ func (c *testCluster) converged() {
 }
 
 // A start takes no sample in the old windows that it replays, and an idle shard takes one only.
-func TestSamplesAreFew(t *testing.T) {
-	t.Parallel()
+func TestSamplesAreFew(t *testing.T) { onFakeClock(t, testSamplesAreFew) }
+
+func testSamplesAreFew(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.fsOf = func(string) vfs.FS { return vfs.NewCrashableMem() }
 	c.tune = func(_ string, cfg *Config) { cfg.DigestEvery = 1 << 14 }

@@ -59,8 +59,9 @@ func (p *popper) gets(done <-chan call.Result, want string) {
 	}
 }
 
-func TestPopsAreWokenByAnyWrite(t *testing.T) {
-	t.Parallel()
+func TestPopsAreWokenByAnyWrite(t *testing.T) { onFakeClock(t, testPopsAreWokenByAnyWrite) }
+
+func testPopsAreWokenByAnyWrite(t *testing.T) {
 	p := newPopper(t)
 	for _, c := range [][2]string{
 		{"BLPOP {k}0 k 0", "LPUSH k elem"},
@@ -93,7 +94,10 @@ func TestPopsAreWokenByAnyWrite(t *testing.T) {
 }
 
 func TestPopsWithCountsInOrderOfArrival(t *testing.T) {
-	t.Parallel()
+	onFakeClock(t, testPopsWithCountsInOrderOfArrival)
+}
+
+func testPopsWithCountsInOrderOfArrival(t *testing.T) {
 	p := newPopper(t)
 	pops := []<-chan call.Result{p.wait("BLMPOP 0 1 k LEFT COUNT 2", 1), p.wait("BLPOP k 0", 2), p.wait("BLMPOP 0 1 k LEFT COUNT 2", 3)}
 	p.n.together(func() {
@@ -106,8 +110,9 @@ func TestPopsWithCountsInOrderOfArrival(t *testing.T) {
 }
 
 // A pop that arrives with a push comes after those that wait, whether or not the leader foresees the push.
-func TestPopsInOrderOfArrival(t *testing.T) {
-	t.Parallel()
+func TestPopsInOrderOfArrival(t *testing.T) { onFakeClock(t, testPopsInOrderOfArrival) }
+
+func testPopsInOrderOfArrival(t *testing.T) {
 	p := newPopper(t)
 	for _, push := range []string{"RPUSH k e0 e1 e2 e3", "RPUSH k e0; RPUSH k e1; RPUSH k e2; RPUSH k e3", "RPUSH {k}2 e0 e1 e2 e3; RENAME {k}2 k"} {
 		var pops []<-chan call.Result
@@ -125,8 +130,9 @@ func TestPopsInOrderOfArrival(t *testing.T) {
 }
 
 // A pop that arrives with a push shares its record, unless it would overtake a pop that waits.
-func TestLonePopSharesRecordWithPush(t *testing.T) {
-	t.Parallel()
+func TestLonePopSharesRecordWithPush(t *testing.T) { onFakeClock(t, testLonePopSharesRecordWithPush) }
+
+func testLonePopSharesRecordWithPush(t *testing.T) {
 	p := newPopper(t)
 	const unforeseen = "RPUSH {k}2 elem; RENAME {k}2 k"
 	p.gets(p.submit("SET other v"), "OK")     // comes after the first records of the term
@@ -143,8 +149,9 @@ func TestLonePopSharesRecordWithPush(t *testing.T) {
 	p.gets(first, "elem")
 }
 
-func TestPopOutlastsOtherTypes(t *testing.T) {
-	t.Parallel()
+func TestPopOutlastsOtherTypes(t *testing.T) { onFakeClock(t, testPopOutlastsOtherTypes) }
+
+func testPopOutlastsOtherTypes(t *testing.T) {
 	p := newPopper(t)
 	done := p.wait("BLPOP k 0", 1)
 	for _, lines := range []string{"LPUSH k gone; DEL k; SET k v", "DEL k; XADD k 1 f v", "DEL k; ZADD k 1 m"} {
@@ -165,7 +172,10 @@ func TestPopOutlastsOtherTypes(t *testing.T) {
 
 // A pop has still waited if its record is cut before it, so that it is proposed again.
 func TestPopOutlastsOtherTypeInCutRecord(t *testing.T) {
-	t.Parallel()
+	onFakeClock(t, testPopOutlastsOtherTypeInCutRecord)
+}
+
+func testPopOutlastsOtherTypeInCutRecord(t *testing.T) {
 	p := newPopper(t)
 	done := p.wait("BLPOP k 0", 1)
 	cl, dear := newCall(call.Write, p.n.shard.lead.leads(), "LPUSH", "k", "gone")
@@ -179,7 +189,10 @@ func TestPopOutlastsOtherTypeInCutRecord(t *testing.T) {
 }
 
 func TestNewLeaderWaitsForConfirmations(t *testing.T) {
-	t.Parallel()
+	onFakeClock(t, testNewLeaderWaitsForConfirmations)
+}
+
+func testNewLeaderWaitsForConfirmations(t *testing.T) {
 	for _, grace := range []time.Duration{time.Hour, time.Millisecond} {
 		c := newStreamCluster(t, "a")
 		tune := c.tune

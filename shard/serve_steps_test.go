@@ -9,8 +9,9 @@ import (
 )
 
 // A blocked XREADGROUP gets an entry that is behind more others than one record passes over.
-func TestServedInSteps(t *testing.T) {
-	t.Parallel()
+func TestServedInSteps(t *testing.T) { onFakeClock(t, testServedInSteps) }
+
+func testServedInSteps(t *testing.T) {
 	c := newStreamCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -13,7 +13,9 @@ import (
 )
 
 // A call that is canceled in the queue takes nothing, also if no other call waits.
-func TestCanceledInQueue(t *testing.T) {
+func TestCanceledInQueue(t *testing.T) { onFakeClock(t, testCanceledInQueue) }
+
+func testCanceledInQueue(t *testing.T) {
 	n := single(t)
 	n.mustDo(t, call.Write, "APPEND", "k", "v")
 	n.together(func() {
@@ -44,7 +46,9 @@ func (m hookedMachine) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) ([]resp.V
 
 // A call that is canceled while its command is in a record takes nothing if the record ends before
 // that command.
-func TestCanceledInCutRecord(t *testing.T) {
+func TestCanceledInCutRecord(t *testing.T) { onFakeClock(t, testCanceledInCutRecord) }
+
+func testCanceledInCutRecord(t *testing.T) {
 	hook := func() {}
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.Machine = hookedMachine{cfg.Machine.(*listMachine), &hook} }
@@ -77,7 +81,9 @@ func (m *recordSizes) Applied(int, time.Duration)            {}
 func (m *recordSizes) ReadIndex(int, time.Duration, bool)    {}
 
 // Large calls that may all find something are served by several records, in order of arrival.
-func TestServingsBytes(t *testing.T) {
+func TestServingsBytes(t *testing.T) { onFakeClock(t, testServingsBytes) }
+
+func testServingsBytes(t *testing.T) {
 	const limit, count = 2000, 40
 	var sizes recordSizes
 	c := newTestCluster(t, "a")
@@ -117,7 +123,9 @@ func TestServingsBytes(t *testing.T) {
 
 // An entry that has been pending for long enough does not send all calls that may claim it to the log.
 // Many such entries reach as many calls.
-func TestClaimWakesFew(t *testing.T) {
+func TestClaimWakesFew(t *testing.T) { onFakeClock(t, testClaimWakesFew) }
+
+func testClaimWakesFew(t *testing.T) {
 	const count = 200
 	for _, entries := range []int{1, count} {
 		c := newStreamCluster(t, "a")

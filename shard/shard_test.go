@@ -11,10 +11,15 @@ import (
 	"millrace/call"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	startColdCodecs()
+	goleak.VerifyTestMain(m)
+}
 
 // With one voter, reads need no poll. After a restart every write is there.
-func TestSingle(t *testing.T) {
+func TestSingle(t *testing.T) { onFakeClock(t, testSingle) }
+
+func testSingle(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()
@@ -37,9 +42,10 @@ func TestSingle(t *testing.T) {
 }
 
 // Three voters elect one leader. Its writes reach all, and the others name it.
-func TestElectApply(t *testing.T) {
+func TestElectApply(t *testing.T) { onFakeClock(t, testElectApply) }
+
+func testElectApply(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	var wg sync.WaitGroup

@@ -63,7 +63,9 @@ func (c *testCluster) quiet(id string) Config {
 }
 
 // Only a record with calls that is not applied can be skipped.
-func TestSkipRefuses(t *testing.T) {
+func TestSkipRefuses(t *testing.T) { onFakeClock(t, testSkipRefuses) }
+
+func testSkipRefuses(t *testing.T) {
 	c := newTestCluster(t, "a")
 	c.startAll()
 	n := c.leader()

@@ -43,10 +43,10 @@ func (c *testCluster) work(round int, among ...string) (pending int) {
 // Everything of a group is the same on every replica: positions, pending entries, their
 // owners and times of delivery. So it is on a replica that got it by a snapshot, which
 // may lead later.
-func TestGroupsOnAllReplicas(t *testing.T) {
-	t.Parallel()
+func TestGroupsOnAllReplicas(t *testing.T) { onFakeClock(t, testGroupsOnAllReplicas) }
+
+func testGroupsOnAllReplicas(t *testing.T) {
 	c := newStreamCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "XGROUP", "CREATE", "s", "g", "0", "MKSTREAM")
 	round, pending := 1, 0

@@ -11,8 +11,10 @@ type totalTime struct{ micros atomic.Uint32 }
 
 func (t *totalTime) Ran(_ int, micros uint32) { t.micros.Add(micros) }
 
+// The clock is real, because a command takes no time on the fake one.
 func TestCallsAreTimed(t *testing.T) {
 	c := newStreamCluster(t, "a")
+	c.hurry()
 	c.startAll()
 	l := c.leader()
 	for kind, argv := range map[call.Kind][]string{call.Write: {"XADD", "s", "*", "f", "v"}, call.Read: {"XRANGE", "s", "-", "+"}} {

@@ -47,7 +47,6 @@ func hangingCluster(t *testing.T) (*testCluster, *hangs) {
 	c.tune = func(id string, cfg *Config) {
 		cfg.Transport = func() raft.Transport { return hangingEndpoint{c.net.endpoint(id).(*testEndpoint), h} }
 	}
-	c.steady()
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "APPEND", "k", "first")
 	c.converge()
@@ -56,8 +55,9 @@ func hangingCluster(t *testing.T) (*testCluster, *hangs) {
 
 // A log of the right length may end with records of another term, so a target must have acknowledged
 // the last record. Otherwise the transfer is refused, and the leader goes on writing.
-func TestTransferWithoutAck(t *testing.T) {
-	t.Parallel()
+func TestTransferWithoutAck(t *testing.T) { onFakeClock(t, testTransferWithoutAck) }
+
+func testTransferWithoutAck(t *testing.T) {
 	c, h := hangingCluster(t)
 	old := c.leader()
 	target := c.nodes[c.others(old.id)[0]]
@@ -74,8 +74,9 @@ func TestTransferWithoutAck(t *testing.T) {
 }
 
 // While a TimeoutNow still hangs, the leader writes again in the same term, and can choose another target.
-func TestTransferToSilentTarget(t *testing.T) {
-	t.Parallel()
+func TestTransferToSilentTarget(t *testing.T) { onFakeClock(t, testTransferToSilentTarget) }
+
+func testTransferToSilentTarget(t *testing.T) {
 	c, h := hangingCluster(t)
 	old := c.leader()
 	term, others := old.shard.leads(), c.others(old.id)

@@ -31,7 +31,9 @@ func (m notingMachine) Read(v kv.Reader, nowMS int64, cmds [][][]byte) ([]resp.V
 }
 
 // Views of the same state share the notes, and views of another state do not. A panic drops them.
-func TestNotesBelongToAState(t *testing.T) {
+func TestNotesBelongToAState(t *testing.T) { onFakeClock(t, testNotesBelongToAState) }
+
+func testNotesBelongToAState(t *testing.T) {
 	var read atomic.Int64
 	c := newTestCluster(t, "a")
 	c.tune = func(_ string, cfg *Config) { cfg.Machine = notingMachine{cfg.Machine.(*listMachine), &read} }

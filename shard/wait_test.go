@@ -43,7 +43,9 @@ func single(t *testing.T) *testNode {
 }
 
 // Blocked calls of both kinds are served when a value comes.
-func TestBlockServed(t *testing.T) {
+func TestBlockServed(t *testing.T) { onFakeClock(t, testBlockServed) }
+
+func testBlockServed(t *testing.T) {
 	n := single(t)
 	_, read := n.block(0, "AFTER", "k", "0")
 	_, take := n.block(0, "TAKE", "k")
@@ -72,7 +74,9 @@ func TestBlockServed(t *testing.T) {
 }
 
 // A blocked call that is submitted behind a write shares its record.
-func TestBlockSharesRecord(t *testing.T) {
+func TestBlockSharesRecord(t *testing.T) { onFakeClock(t, testBlockSharesRecord) }
+
+func testBlockSharesRecord(t *testing.T) {
 	n := single(t)
 	term := n.shard.lead.leads()
 	before := n.shard.Status().Proposals
@@ -91,7 +95,9 @@ func TestBlockSharesRecord(t *testing.T) {
 }
 
 // A value that is there already is answered at once.
-func TestBlockAtOnce(t *testing.T) {
+func TestBlockAtOnce(t *testing.T) { onFakeClock(t, testBlockAtOnce) }
+
+func testBlockAtOnce(t *testing.T) {
 	n := single(t)
 	n.mustDo(t, call.Write, "APPEND", "k", "1")
 	n.mustDo(t, call.Write, "APPEND", "k", "2")
@@ -112,9 +118,10 @@ func TestBlockAtOnce(t *testing.T) {
 }
 
 // Calls are served in the order in which they came, each with one value.
-func TestBlockInOrder(t *testing.T) {
+func TestBlockInOrder(t *testing.T) { onFakeClock(t, testBlockInOrder) }
+
+func testBlockInOrder(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	const calls = 100
@@ -151,6 +158,8 @@ func TestBlockInOrder(t *testing.T) {
 }
 
 // Order holds also for calls that have not been looked at yet when the value comes.
+//
+// The clock is real, because the test spins for microseconds to meet the calls at each step of their way.
 func TestBlockInOrderOfArrival(t *testing.T) {
 	n := single(t)
 	for i := range 2000 {
@@ -172,7 +181,9 @@ func TestBlockInOrderOfArrival(t *testing.T) {
 
 // When its time is over a call is answered with the null array of its protocol, and not
 // before.
-func TestBlockTimeout(t *testing.T) {
+func TestBlockTimeout(t *testing.T) { onFakeClock(t, testBlockTimeout) }
+
+func testBlockTimeout(t *testing.T) {
 	n := single(t)
 	for _, argv := range [][]string{{"TAKE", "k"}, {"AFTER", "k", "0"}} {
 		for proto, want := range map[uint8]string{2: "*-1\r\n", 3: "_\r\n"} {
@@ -215,7 +226,9 @@ func TestBlockTimeout(t *testing.T) {
 }
 
 // A canceled call takes nothing, and leaves its place.
-func TestBlockCancel(t *testing.T) {
+func TestBlockCancel(t *testing.T) { onFakeClock(t, testBlockCancel) }
+
+func testBlockCancel(t *testing.T) {
 	n := single(t)
 	c, done := n.block(0, "TAKE", "k")
 	_, next := n.block(0, "TAKE", "k")
@@ -239,7 +252,9 @@ func TestBlockCancel(t *testing.T) {
 }
 
 // Blocked calls have a bound, and end with the term and with the shard.
-func TestBlockEnds(t *testing.T) {
+func TestBlockEnds(t *testing.T) { onFakeClock(t, testBlockEnds) }
+
+func testBlockEnds(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.Waiters = 3 }
 	c.startAll()
@@ -280,6 +295,8 @@ func TestBlockEnds(t *testing.T) {
 
 // A value reaches the call that waits for it, although an earlier call leaves at that
 // moment or has no use for the value. No later write comes to wake anybody once more.
+//
+// The clock is real, for the same reason as in TestBlockInOrderOfArrival.
 func TestBlockNobodyIsForgotten(t *testing.T) {
 	t.Parallel()
 	n := single(t)

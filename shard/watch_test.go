@@ -18,7 +18,9 @@ import (
 // EXEC that runs only if nobody else has changed the value in between, while the
 // leadership moves. All acknowledged steps are in the value, and no two of them are the
 // same.
-func TestWatchContended(t *testing.T) {
+func TestWatchContended(t *testing.T) { onFakeClock(t, testWatchContended) }
+
+func testWatchContended(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)} }
 	c.startAll()
@@ -76,6 +78,7 @@ func (s *watchedSteps) step(c *testCluster, key string) error {
 	number, err := n.do(c.t, call.Read, "_MODIFIED", key)
 	value, err2 := n.do(c.t, call.Read, "GET", key)
 	if err != nil || err2 != nil {
+		backOff(errors.Join(err, err2))
 		return nil // refused: the leadership moves
 	}
 	next := 1
@@ -106,10 +109,11 @@ func (s *watchedSteps) step(c *testCluster, key string) error {
 }
 
 // TestFlushWakes removes all names of a shard while a call is blocked on one of them.
-func TestFlushWakes(t *testing.T) {
+func TestFlushWakes(t *testing.T) { onFakeClock(t, testFlushWakes) }
+
+func testFlushWakes(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Machine = streamMachine{state.New(cfg.FirstSlot, cfg.LastSlot)} }
-	c.steady()
 	c.startAll()
 	n := c.leader()
 	key := keyBelow(99)
