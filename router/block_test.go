@@ -44,7 +44,7 @@ func testBlockOneShard(t *testing.T) {
 }
 
 // A blocked call ends when its client leaves, even if the client has sent more than is read ahead.
-// It runs on the real clock, because only a real socket tells hungUp that the client has left.
+// It runs on the real clock, because the buffers of a real socket are its subject.
 func TestBlockedClientLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
 	for _, behind := range []int{1, 3 * sizes.Large / 2, 12 << 20} { // the last is more than the buffers of the system take

@@ -30,9 +30,8 @@ func (g *rig) settle(shard uint32) {
 
 func isConfirm(c *call.Call) bool { return strings.EqualFold(string(c.Cmds[0][0]), "_CONFIRM") }
 
-func TestPopReplies(t *testing.T) { synctest.Test(t, testPopReplies) }
-
-func testPopReplies(t *testing.T) {
+// This test runs on the real clock, because a pop asks the system whether its client has left (hungUp). That needs a real socket.
+func TestPopReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, other := g.dial(), g.dial()
 	c.send("BRPOP {k}a {k}b 0", "PING")

@@ -37,26 +37,25 @@ func runInBubble(t *testing.T, name string, test func(*testing.T)) {
 // inBubble reports whether the caller runs on the fake clock, which begins in the year 2000.
 func inBubble() bool { return time.Now().Year() == 2000 }
 
-// listen returns a listener and the function that connects to it: in memory inside a bubble, and otherwise on a loopback port.
-func listen(t testing.TB) (net.Listener, func() (net.Conn, error)) {
+// listen returns a listener: in memory inside a bubble, and otherwise on a loopback port.
+func listen(t testing.TB) net.Listener {
 	t.Helper()
 	if inBubble() {
-		l := newMemListener()
-		return l, l.dial
+		return newMemListener()
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return l, func() (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
+	return l
 }
 
 // rig is a router in front of a fake cluster.
 type rig struct {
-	t       testing.TB
-	cl      *cluster
-	r       *Router
-	connect func() (net.Conn, error)
+	t        testing.TB
+	cl       *cluster
+	r        *Router
+	listener net.Listener
 }
 
 // newRig starts a router, and closes it at the end of the test. Unless it is nil, change may
@@ -69,7 +68,7 @@ func newRig(t testing.TB, shards int, change func(*Config)) *rig {
 // startRig starts a router on a node of a cluster.
 func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 	t.Helper()
-	l, connect := listen(t)
+	l := listen(t)
 	cfg := Config{
 		NodeID: nodeID(node), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
@@ -92,7 +91,15 @@ func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 		}
 	})
 	time.Sleep(time.Millisecond) // the router counts time from its start, and takes zero for "never"
-	return &rig{t: t, cl: cl, r: r, connect: connect}
+	return &rig{t: t, cl: cl, r: r, listener: l}
+}
+
+// connect opens a connection to the router. Unlike dial, it returns its error and leaves the closing to the caller.
+func (g *rig) connect() (net.Conn, error) {
+	if l, ok := g.listener.(*memListener); ok {
+		return l.dial()
+	}
+	return net.Dial("tcp", g.r.Addr().String())
 }
 
 // client is one connection of a test.

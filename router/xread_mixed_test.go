@@ -19,8 +19,8 @@ import (
 )
 
 // newGroupRig returns a rig of three shards with the stream s, which has six partitions and the group g, and a client.
-func newGroupRig(t *testing.T) (*rig, *client) {
-	g := newRig(t, 3, nil)
+func newGroupRig(t *testing.T, change func(*Config)) (*rig, *client) {
+	g := newRig(t, 3, change)
 	c := g.dial()
 	c.want("XPART CREATE s 6 BY k", "+OK")
 	c.want("XGROUP CREATE s g 0", "+OK")
@@ -130,7 +130,7 @@ func TestPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 
 func testPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 	for _, hello := range []string{"HELLO 2", "HELLO 3"} {
-		g, c := newGroupRig(t)
+		g, c := newGroupRig(t, nil)
 		c.do(hello)
 		c.addKeys(100)
 		seen := map[string]bool{}
@@ -159,7 +159,7 @@ func testPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 func TestNoPartitionStarves(t *testing.T) { synctest.Test(t, testNoPartitionStarves) }
 
 func testNoPartitionStarves(t *testing.T) {
-	g, c := newGroupRig(t)
+	g, c := newGroupRig(t, nil)
 	c.addKeys(60)
 	served := map[string]bool{}
 	for range 6 {
@@ -174,7 +174,7 @@ func testNoPartitionStarves(t *testing.T) {
 func TestPartitionedReadRefusals(t *testing.T) { synctest.Test(t, testPartitionedReadRefusals) }
 
 func testPartitionedReadRefusals(t *testing.T) {
-	_, c := newGroupRig(t)
+	_, c := newGroupRig(t, nil)
 	c.addKeys(3)
 	c.do("XGROUP CREATE plain g $ MKSTREAM")
 	c.do("XGROUP CREATE plain other $")
@@ -195,7 +195,7 @@ func testPartitionedReadRefusals(t *testing.T) {
 func TestReadOfMixedNames(t *testing.T) { synctest.Test(t, testReadOfMixedNames) }
 
 func testReadOfMixedNames(t *testing.T) {
-	g, c := newGroupRig(t)
+	g, c := newGroupRig(t, nil)
 	for _, name := range []string{"a", "b"} {
 		c.do("XGROUP CREATE " + name + " g 0 MKSTREAM")
 		c.do("XADD " + name + " * x 1")
@@ -230,7 +230,7 @@ func testBlockedOnPartitions(t *testing.T) {
 		"XREAD BLOCK 0 STREAMS s $", "XREAD BLOCK 0 STREAMS s +", "XREAD BLOCK 0 FILTER f.k=='7' STREAMS s 0", "XREADGROUP GROUP g c BLOCK 0 STREAMS s >",
 	} {
 		grouped := strings.HasPrefix(read, "XREADGROUP")
-		g, w := newGroupRig(t)
+		g, w := newGroupRig(t, nil)
 		c := g.dial()
 		id := c.do("CLIENT ID")[1:]
 		block := func() { c.send(read); g.blockedOnAll(1) }
@@ -294,7 +294,7 @@ func TestBlockedOnPartitionsOverASplit(t *testing.T) {
 }
 
 func testBlockedOnPartitionsOverASplit(t *testing.T) {
-	g, w := newGroupRig(t)
+	g, w := newGroupRig(t, nil)
 	c := g.dial()
 	c.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
 	g.blockedOnAll(1)
@@ -308,7 +308,7 @@ func testBlockedOnPartitionsOverASplit(t *testing.T) {
 func TestOneEntryWakesOneConsumer(t *testing.T) { synctest.Test(t, testOneEntryWakesOneConsumer) }
 
 func testOneEntryWakesOneConsumer(t *testing.T) {
-	g, w := newGroupRig(t)
+	g, w := newGroupRig(t, nil)
 	const workers = 20
 	var clients []*client
 	for i := range workers {
@@ -345,10 +345,16 @@ func (g *rig) queued() (n int) {
 	return n
 }
 
-func TestGroupReadsAroundADeadShard(t *testing.T) { synctest.Test(t, testGroupReadsAroundADeadShard) }
+// By default, a read gives up on the dead shard before the call to it fails. With a short Limits.Patience, the call fails first.
+func TestGroupReadsAroundADeadShard(t *testing.T) {
+	runInBubble(t, "default patience", func(t *testing.T) { readAroundADeadShard(t, nil) })
+	runInBubble(t, "short patience", func(t *testing.T) {
+		readAroundADeadShard(t, func(c *Config) { c.Limits.Patience = 500 * time.Millisecond })
+	})
+}
 
-func testGroupReadsAroundADeadShard(t *testing.T) {
-	g, c := newGroupRig(t)
+func readAroundADeadShard(t *testing.T, change func(*Config)) {
+	g, c := newGroupRig(t, change)
 	dead, live := g.keyOn(0), g.keyOn(1)
 	c.do(fmt.Sprint("XADD s * k ", dead))
 	g.cl.move(0, -1)
@@ -371,7 +377,7 @@ func testGroupReadsAroundADeadShard(t *testing.T) {
 func TestDeliveryInDoubt(t *testing.T) { synctest.Test(t, testDeliveryInDoubt) }
 
 func testDeliveryInDoubt(t *testing.T) {
-	g, c := newGroupRig(t)
+	g, c := newGroupRig(t, nil)
 	c.addKeys(30)
 	var tries atomic.Int64
 	g.cl.setFault(func(_ string, c *call.Call) fault {
@@ -393,7 +399,7 @@ func TestPartitionedReadTravelsWithAcks(t *testing.T) {
 
 func testPartitionedReadTravelsWithAcks(t *testing.T) {
 	for _, block := range []string{"", "BLOCK 0"} {
-		g, c := newGroupRig(t)
+		g, c := newGroupRig(t, nil)
 		c.addKeys(120)
 		for range 6 {
 			id := c.readStreams("XREADGROUP GROUP g c COUNT 1 STREAMS s >")["s"][0]
@@ -416,7 +422,7 @@ func testPartitionedReadTravelsWithAcks(t *testing.T) {
 func TestStayEnds(t *testing.T) { synctest.Test(t, testStayEnds) }
 
 func testStayEnds(t *testing.T) {
-	_, c := newGroupRig(t)
+	_, c := newGroupRig(t, nil)
 	c.addKeys(600)
 	id, served := "0-1", map[string]bool{}
 	for range 6 * (1 + stayReads) {
@@ -443,7 +449,7 @@ func (cl *cluster) heldCalls() (n int) {
 func TestDrainEndsReadsOfPartitions(t *testing.T) { synctest.Test(t, testDrainEndsReadsOfPartitions) }
 
 func testDrainEndsReadsOfPartitions(t *testing.T) {
-	g, _ := newGroupRig(t)
+	g, _ := newGroupRig(t, nil)
 	first, second := g.dial(), g.dial()
 	for _, c := range []*client{first, second} {
 		c.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
