@@ -242,11 +242,13 @@ func testReadFailure(t *testing.T) {
 
 // Writes of one caller keep their order, however they are cut into records. Of two sent
 // in order under one term, the second is never done after the first was refused.
-func TestWriteOrder(t *testing.T) { onFakeClock(t, testWriteOrder) }
-
-func testWriteOrder(t *testing.T) {
+//
+// The clock is real, so that a term can end between two writes of a pipeline. On the fake one, all are sent in one instant.
+func TestWriteOrder(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(_ string, cfg *Config) { cfg.Limits.RecordBytes = 150 }
+	c.hurry()
 	c.startAll()
 	const callers, rounds = 6, 4
 	var wg sync.WaitGroup
@@ -298,10 +300,8 @@ func (c *testCluster) pipeline(key string, i int) {
 		all = append(all, done)
 	}
 	refused := -1
-	var last error
 	for j, done := range all {
 		_, err := await(c.t, done)
-		last = err
 		var moved *call.NotLeader
 		if errors.As(err, &moved) && refused < 0 {
 			refused = j
@@ -310,7 +310,6 @@ func (c *testCluster) pipeline(key string, i int) {
 			c.t.Errorf("%d was done after %d was refused", j, refused)
 		}
 	}
-	backOff(last)
 }
 
 // checkOrder checks that the values of pipelines rise: "0.3", "0.5", "2.0" …

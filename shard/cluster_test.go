@@ -57,7 +57,7 @@ type testCluster struct {
 	wrapLog func(id string, l LogStore) LogStore
 }
 
-// newTestCluster returns a cluster for the fake clock. A test on the real clock calls hurry.
+// newTestCluster returns a cluster for the fake clock. On the real clock, hurry makes its elections short.
 func newTestCluster(t *testing.T, ids ...string) *testCluster {
 	c := &testCluster{t: t, net: newTestNet(), ids: ids, nodes: map[string]*testNode{}, founders: ids}
 	c.net.delay = netTrip / 2
@@ -281,7 +281,7 @@ func (n *testNode) appendRecords(count int, value string) {
 }
 
 // read runs a read on the leader. It follows a change of leader, as a router does, because a
-// leader can lose its term at any time on a busy machine. Any other error ends the test.
+// leader can lose its term at any time on the real clock. Any other error ends the test.
 func (c *testCluster) read(argv ...string) (reply string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprint(argv, " is answered"), func() bool {
