@@ -2,10 +2,9 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 )
 
-func TestAbsentCommands(t *testing.T) { synctest.Test(t, testAbsentCommands) }
+func TestAbsentCommands(t *testing.T) { onFakeClock(t, testAbsentCommands) }
 
 func testAbsentCommands(t *testing.T) {
 	c := newRig(t, 1, nil).dial()

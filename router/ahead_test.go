@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -32,7 +31,7 @@ func (c *client) recvAll(want ...string) {
 
 // An XREADGROUP with BLOCK reaches its shard together with the XACK before it, also when the
 // two are refused because the leader has moved.
-func TestBlockGoesAhead(t *testing.T) { synctest.Test(t, testBlockGoesAhead) }
+func TestBlockGoesAhead(t *testing.T) { onFakeClock(t, testBlockGoesAhead) }
 
 func testBlockGoesAhead(t *testing.T) {
 	for _, moves := range []bool{false, true} {
@@ -69,7 +68,7 @@ func testBlockGoesAhead(t *testing.T) {
 
 // An XACK that is refused alone is not sent again, because it would come after the XREADGROUP that
 // went ahead.
-func TestBlockAheadOfRefusedAck(t *testing.T) { synctest.Test(t, testBlockAheadOfRefusedAck) }
+func TestBlockAheadOfRefusedAck(t *testing.T) { onFakeClock(t, testBlockAheadOfRefusedAck) }
 
 func testBlockAheadOfRefusedAck(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -90,7 +89,7 @@ func testBlockAheadOfRefusedAck(t *testing.T) {
 }
 
 // A call that went ahead ends with its connection, although its turn never comes.
-func TestBlockAheadOfLostClient(t *testing.T) { synctest.Test(t, testBlockAheadOfLostClient) }
+func TestBlockAheadOfLostClient(t *testing.T) { onFakeClock(t, testBlockAheadOfLostClient) }
 
 func testBlockAheadOfLostClient(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
@@ -109,7 +108,7 @@ func testBlockAheadOfLostClient(t *testing.T) {
 }
 
 // Only an XACK may be overtaken: its effect and that of a read of new entries are independent.
-func TestBlockBehindOthers(t *testing.T) { synctest.Test(t, testBlockBehindOthers) }
+func TestBlockBehindOthers(t *testing.T) { onFakeClock(t, testBlockBehindOthers) }
 
 func testBlockBehindOthers(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -122,7 +121,7 @@ func testBlockBehindOthers(t *testing.T) {
 }
 
 // A call that went ahead and is divided between two shards later keeps the end of its BLOCK time.
-func TestBlockAheadKeepsItsEnd(t *testing.T) { synctest.Test(t, testBlockAheadKeepsItsEnd) }
+func TestBlockAheadKeepsItsEnd(t *testing.T) { onFakeClock(t, testBlockAheadKeepsItsEnd) }
 
 func testBlockAheadKeepsItsEnd(t *testing.T) {
 	left, right := keysOf(0, 8191, 1)[0], keysOf(8192, kv.Slots-1, 1)[0]

@@ -6,11 +6,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 )
 
 // The audit log has administrative and dangerous commands and every refusal, without passwords.
-func TestAudit(t *testing.T) { synctest.Test(t, testAudit) }
+func TestAudit(t *testing.T) { onFakeClock(t, testAudit) }
 
 func testAudit(t *testing.T) {
 	var out bytes.Buffer
@@ -65,7 +64,7 @@ func TestRefusalsHaveABound(t *testing.T) {
 }
 
 // A command is not run without its line. Others go on, so that an operator can find the cause.
-func TestAuditFails(t *testing.T) { synctest.Test(t, testAuditFails) }
+func TestAuditFails(t *testing.T) { onFakeClock(t, testAuditFails) }
 
 func testAuditFails(t *testing.T) {
 	_, broken := io.Pipe()
@@ -76,7 +75,7 @@ func testAuditFails(t *testing.T) {
 	c.want("GET a", `"1"`)
 }
 
-func TestLogLevel(t *testing.T) { synctest.Test(t, testLogLevel) }
+func TestLogLevel(t *testing.T) { onFakeClock(t, testLogLevel) }
 
 func testLogLevel(t *testing.T) {
 	var level slog.LevelVar

@@ -4,10 +4,9 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 )
 
-func TestAuth(t *testing.T) { synctest.Test(t, testAuth) }
+func TestAuth(t *testing.T) { onFakeClock(t, testAuth) }
 
 func testAuth(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
@@ -50,7 +49,7 @@ func testAuth(t *testing.T) {
 	f.ended()
 }
 
-func TestAuthWithoutPassword(t *testing.T) { synctest.Test(t, testAuthWithoutPassword) }
+func TestAuthWithoutPassword(t *testing.T) { onFakeClock(t, testAuthWithoutPassword) }
 
 func testAuthWithoutPassword(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -65,7 +64,7 @@ func testAuthWithoutPassword(t *testing.T) {
 // A client that has not authenticated may send only small commands, and its connection ends
 // after AuthTimeout. The number of such clients is limited, here to 2: one more takes the place
 // of the oldest.
-func TestBeforeAuth(t *testing.T) { synctest.Test(t, testBeforeAuth) }
+func TestBeforeAuth(t *testing.T) { onFakeClock(t, testBeforeAuth) }
 
 func testBeforeAuth(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
@@ -125,7 +124,7 @@ type remote struct{ net.Conn }
 
 func (remote) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 7), Port: 4711} }
 
-func TestProtectedMode(t *testing.T) { synctest.Test(t, testProtectedMode) }
+func TestProtectedMode(t *testing.T) { onFakeClock(t, testProtectedMode) }
 
 func testProtectedMode(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Listener = fromElsewhere{c.Listener} })

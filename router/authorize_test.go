@@ -5,12 +5,11 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 // A user who comes over HTTP needs the same password and rights, and a wrong password counts.
-func TestAuthorize(t *testing.T) { synctest.Test(t, testAuthorize) }
+func TestAuthorize(t *testing.T) { onFakeClock(t, testAuthorize) }
 
 func testAuthorize(t *testing.T) {
 	var log strings.Builder
@@ -53,7 +52,7 @@ func testAuthorize(t *testing.T) {
 }
 
 // A log-in succeeds if the node hears of its user while it waits for news.
-func TestLoginWaitsForNews(t *testing.T) { synctest.Test(t, testLoginWaitsForNews) }
+func TestLoginWaitsForNews(t *testing.T) { onFakeClock(t, testLoginWaitsForNews) }
 
 func testLoginWaitsForNews(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -20,7 +20,7 @@ func (g *rig) blocked(shard, n int) {
 	eventually(g.t, fmt.Sprintf("shard %d keeps %d calls", shard, n), func() bool { return g.cl.blockedCalls(shard) == n })
 }
 
-func TestBlockOneShard(t *testing.T) { synctest.Test(t, testBlockOneShard) }
+func TestBlockOneShard(t *testing.T) { onFakeClock(t, testBlockOneShard) }
 
 func testBlockOneShard(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -60,7 +60,7 @@ func TestBlockedClientLeaves(t *testing.T) {
 }
 
 // No goroutine waits for a blocked read, on one shard or on several.
-func TestBlockedReadIsParked(t *testing.T) { synctest.Test(t, testBlockedReadIsParked) }
+func TestBlockedReadIsParked(t *testing.T) { onFakeClock(t, testBlockedReadIsParked) }
 
 func testBlockedReadIsParked(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -76,7 +76,7 @@ func testBlockedReadIsParked(t *testing.T) {
 }
 
 // A blocking read sees the writes that were pipelined before it.
-func TestBlockBehindWrites(t *testing.T) { synctest.Test(t, testBlockBehindWrites) }
+func TestBlockBehindWrites(t *testing.T) { onFakeClock(t, testBlockBehindWrites) }
 
 func testBlockBehindWrites(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -154,7 +154,7 @@ func TestBlockedReadIgnoresOtherTypes(t *testing.T) {
 }
 
 // A blocked call survives a broken connection to the leader: it is registered again.
-func TestBlockSurvivesBrokenLink(t *testing.T) { synctest.Test(t, testBlockSurvivesBrokenLink) }
+func TestBlockSurvivesBrokenLink(t *testing.T) { onFakeClock(t, testBlockSurvivesBrokenLink) }
 
 func testBlockSurvivesBrokenLink(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -176,7 +176,7 @@ func testBlockSurvivesBrokenLink(t *testing.T) {
 
 // A leader may have served an XREADGROUP before it was lost. When no other leader is found,
 // the reply is therefore INDOUBT. An XREAD changes nothing, so its reply is CLUSTERDOWN.
-func TestBlockRemembersDoubt(t *testing.T) { synctest.Test(t, testBlockRemembersDoubt) }
+func TestBlockRemembersDoubt(t *testing.T) { onFakeClock(t, testBlockRemembersDoubt) }
 
 func testBlockRemembersDoubt(t *testing.T) {
 	for _, tc := range []struct{ read, want string }{
@@ -208,7 +208,7 @@ func testBlockRemembersDoubt(t *testing.T) {
 // The leader of a blocked XREADGROUP may lose its term after the call was canceled, with the
 // command in its log. An entry may be delivered by it, so the reply is INDOUBT, whether the
 // call ended by its time or by CLIENT UNBLOCK.
-func TestDoubtAfterCancel(t *testing.T) { synctest.Test(t, testDoubtAfterCancel) }
+func TestDoubtAfterCancel(t *testing.T) { onFakeClock(t, testDoubtAfterCancel) }
 
 func testDoubtAfterCancel(t *testing.T) {
 	for _, tc := range []struct{ read, unblock, want string }{
@@ -243,7 +243,7 @@ func testDoubtAfterCancel(t *testing.T) {
 
 // XREADGROUP refuses "$" before it looks at later keys, with and without BLOCK, on one shard
 // and on several.
-func TestDollarIsNoIDOfAGroup(t *testing.T) { synctest.Test(t, testDollarIsNoIDOfAGroup) }
+func TestDollarIsNoIDOfAGroup(t *testing.T) { onFakeClock(t, testDollarIsNoIDOfAGroup) }
 
 func testDollarIsNoIDOfAGroup(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -307,7 +307,7 @@ func TestBlockEndsWithoutLeader(t *testing.T) {
 	}
 }
 
-func TestBlockOverShards(t *testing.T) { synctest.Test(t, testBlockOverShards) }
+func TestBlockOverShards(t *testing.T) { onFakeClock(t, testBlockOverShards) }
 
 func testBlockOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -333,7 +333,7 @@ func testBlockOverShards(t *testing.T) {
 
 // An XREADGROUP over shards delivers nothing to a call that has returned. When another
 // consumer takes the entry that woke it, it waits on.
-func TestBlockGroupOverShards(t *testing.T) { synctest.Test(t, testBlockGroupOverShards) }
+func TestBlockGroupOverShards(t *testing.T) { onFakeClock(t, testBlockGroupOverShards) }
 
 func testBlockGroupOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -404,7 +404,7 @@ func TestBlockedClientVanishes(t *testing.T) {
 	}
 }
 
-func TestUnblock(t *testing.T) { synctest.Test(t, testUnblock) }
+func TestUnblock(t *testing.T) { onFakeClock(t, testUnblock) }
 
 func testUnblock(t *testing.T) {
 	for _, keys := range []int{1, 2} {
@@ -435,7 +435,7 @@ func testUnblock(t *testing.T) {
 
 // COUNT, MAXCOUNT and MAXSIZE hold for a call that was woken too. Entries beyond them are
 // not made pending.
-func TestBlockCapped(t *testing.T) { synctest.Test(t, testBlockCapped) }
+func TestBlockCapped(t *testing.T) { onFakeClock(t, testBlockCapped) }
 
 func testBlockCapped(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -466,7 +466,7 @@ func testBlockCapped(t *testing.T) {
 
 // A blocked call that ends with an error counts as one failed call, even if the shard looked
 // at it several times.
-func TestBlockedFailureCounts(t *testing.T) { synctest.Test(t, testBlockedFailureCounts) }
+func TestBlockedFailureCounts(t *testing.T) { onFakeClock(t, testBlockedFailureCounts) }
 
 func testBlockedFailureCounts(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -494,7 +494,7 @@ func testBlockedFailureCounts(t *testing.T) {
 
 // The number of blocked calls is bounded, and so are the commands that a blocked client
 // pipelines.
-func TestBlockBounds(t *testing.T) { synctest.Test(t, testBlockBounds) }
+func TestBlockBounds(t *testing.T) { onFakeClock(t, testBlockBounds) }
 
 func testBlockBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Blocked = 1 })
@@ -602,7 +602,7 @@ func (a *tally) add(reply resp.Value) bool {
 
 // A short BLOCK time bounds the wait, but not the first look at the stream. With BLOCK 1 the
 // shard still has the usual time to answer an entry that is there already.
-func TestShortBlockIsLookedAt(t *testing.T) { synctest.Test(t, testShortBlockIsLookedAt) }
+func TestShortBlockIsLookedAt(t *testing.T) { onFakeClock(t, testShortBlockIsLookedAt) }
 
 func testShortBlockIsLookedAt(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -627,7 +627,7 @@ func testShortBlockIsLookedAt(t *testing.T) {
 }
 
 // TestBlockBehindFilterOverShards waits on two shards. One has a match behind more entries than a record passes over.
-func TestBlockBehindFilterOverShards(t *testing.T) { synctest.Test(t, testBlockBehindFilterOverShards) }
+func TestBlockBehindFilterOverShards(t *testing.T) { onFakeClock(t, testBlockBehindFilterOverShards) }
 
 func testBlockBehindFilterOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"pgregory.net/rapid"
 
@@ -13,7 +12,7 @@ import (
 
 // A call with MAXCOUNT or MAXSIZE over several shards answers the same as on one shard, and
 // leaves the same entries pending.
-func TestCapsOverShards(t *testing.T) { synctest.Test(t, testCapsOverShards) }
+func TestCapsOverShards(t *testing.T) { onFakeClock(t, testCapsOverShards) }
 
 func testCapsOverShards(t *testing.T) {
 	one, many := newRig(t, 1, nil), newRig(t, 3, nil)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -78,7 +77,7 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestErrorsCloseAtAnyDepth(t *testing.T) { synctest.Test(t, testErrorsCloseAtAnyDepth) }
+func TestErrorsCloseAtAnyDepth(t *testing.T) { onFakeClock(t, testErrorsCloseAtAnyDepth) }
 
 func testErrorsCloseAtAnyDepth(t *testing.T) {
 	const full = `redis.error_reply('FULL\32stream')`
@@ -103,7 +102,7 @@ func testErrorsCloseAtAnyDepth(t *testing.T) {
 }
 
 // A refusal by the user's own limits closes the connection before the next command is read.
-func TestErrorsCloseAtLimits(t *testing.T) { synctest.Test(t, testErrorsCloseAtLimits) }
+func TestErrorsCloseAtLimits(t *testing.T) { onFakeClock(t, testErrorsCloseAtLimits) }
 
 func testErrorsCloseAtLimits(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = func() int64 { return 71 } })
@@ -129,7 +128,7 @@ func testErrorsCloseAtLimits(t *testing.T) {
 }
 
 // A producer that takes every reply for success, as rsyslog does, loses entries unless its user has the rule.
-func TestProducerThatIgnoresErrors(t *testing.T) { synctest.Test(t, testProducerThatIgnoresErrors) }
+func TestProducerThatIgnoresErrors(t *testing.T) { onFakeClock(t, testProducerThatIgnoresErrors) }
 
 func testProducerThatIgnoresErrors(t *testing.T) {
 	const batch = 20
@@ -167,7 +166,7 @@ func testProducerThatIgnoresErrors(t *testing.T) {
 }
 
 func TestErrorsCloseSettlesDoubtsFirst(t *testing.T) {
-	synctest.Test(t, testErrorsCloseSettlesDoubtsFirst)
+	onFakeClock(t, testErrorsCloseSettlesDoubtsFirst)
 }
 
 func testErrorsCloseSettlesDoubtsFirst(t *testing.T) {
@@ -183,7 +182,7 @@ func testErrorsCloseSettlesDoubtsFirst(t *testing.T) {
 }
 
 // Operators are told why a command fails, even if they share the user of a producer.
-func TestErrorsCloseSparesOperators(t *testing.T) { synctest.Test(t, testErrorsCloseSparesOperators) }
+func TestErrorsCloseSparesOperators(t *testing.T) { onFakeClock(t, testErrorsCloseSparesOperators) }
 
 func testErrorsCloseSparesOperators(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = func() int64 { return 71 } })
@@ -202,7 +201,7 @@ func testErrorsCloseSparesOperators(t *testing.T) {
 	}
 }
 
-func TestNewerRulesNeedTheirLevel(t *testing.T) { synctest.Test(t, testNewerRulesNeedTheirLevel) }
+func TestNewerRulesNeedTheirLevel(t *testing.T) { onFakeClock(t, testNewerRulesNeedTheirLevel) }
 
 func testNewerRulesNeedTheirLevel(t *testing.T) {
 	var active atomic.Uint32
@@ -224,7 +223,7 @@ func testNewerRulesNeedTheirLevel(t *testing.T) {
 
 // rsyslog would take a lone reply to AUTH for that to its line.
 func TestErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
-	synctest.Test(t, testErrorsCloseAnswersAuthWithTheNextCommand)
+	onFakeClock(t, testErrorsCloseAnswersAuthWithTheNextCommand)
 }
 
 func testErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
@@ -247,7 +246,7 @@ func testErrorsCloseAnswersAuthWithTheNextCommand(t *testing.T) {
 }
 
 func TestConsoleGetsErrorsInANumberedDatabase(t *testing.T) {
-	synctest.Test(t, testConsoleGetsErrorsInANumberedDatabase)
+	onFakeClock(t, testConsoleGetsErrorsInANumberedDatabase)
 }
 
 func testConsoleGetsErrorsInANumberedDatabase(t *testing.T) {

@@ -4,13 +4,12 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/internal/base/limit"
 	"millrace/resp"
 )
 
-func TestClientListOfOtherNodes(t *testing.T) { synctest.Test(t, testClientListOfOtherNodes) }
+func TestClientListOfOtherNodes(t *testing.T) { onFakeClock(t, testClientListOfOtherNodes) }
 
 func testClientListOfOtherNodes(t *testing.T) {
 	far := newRig(t, 1, func(cfg *Config) { cfg.ClientIDBase = 500 })
@@ -26,7 +25,7 @@ func testClientListOfOtherNodes(t *testing.T) {
 	g.dial().want("CLIENT LIST ID 501", `""`)
 }
 
-func TestClientListRefusesALargePart(t *testing.T) { synctest.Test(t, testClientListRefusesALargePart) }
+func TestClientListRefusesALargePart(t *testing.T) { onFakeClock(t, testClientListRefusesALargePart) }
 
 func testClientListRefusesALargePart(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) {

@@ -4,13 +4,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/internal/base/level"
 	"millrace/resp"
 )
 
-func TestConfigSetIfPolicies(t *testing.T) { synctest.Test(t, testConfigSetIfPolicies) }
+func TestConfigSetIfPolicies(t *testing.T) { onFakeClock(t, testConfigSetIfPolicies) }
 
 func testConfigSetIfPolicies(t *testing.T) {
 	replace := func(c *client, old, text, want string) {

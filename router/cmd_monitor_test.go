@@ -3,7 +3,6 @@ package router
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/command"
@@ -21,7 +20,7 @@ func TestMonitorIsListedBeforeReply(t *testing.T) {
 
 // A client would take a line before the OK, or after the reply to RESET, for the reply to a command.
 func TestMonitorLinesStayBetweenReplies(t *testing.T) {
-	synctest.Test(t, testMonitorLinesStayBetweenReplies)
+	onFakeClock(t, testMonitorLinesStayBetweenReplies)
 }
 
 func testMonitorLinesStayBetweenReplies(t *testing.T) {
@@ -51,7 +50,7 @@ func testMonitorLinesStayBetweenReplies(t *testing.T) {
 }
 
 // The user loses the permission after MONITOR was checked, and before it runs.
-func TestMonitorRevokedAtStart(t *testing.T) { synctest.Test(t, testMonitorRevokedAtStart) }
+func TestMonitorRevokedAtStart(t *testing.T) { onFakeClock(t, testMonitorRevokedAtStart) }
 
 func testMonitorRevokedAtStart(t *testing.T) {
 	checked, revoked := make(chan struct{}), make(chan struct{})
@@ -79,7 +78,7 @@ func testMonitorRevokedAtStart(t *testing.T) {
 
 // As in Redis, the commands of a transaction under WATCH are shown unless a watched key has changed.
 func TestMonitorShowsWatchedTransaction(t *testing.T) {
-	synctest.Test(t, testMonitorShowsWatchedTransaction)
+	onFakeClock(t, testMonitorShowsWatchedTransaction)
 }
 
 func testMonitorShowsWatchedTransaction(t *testing.T) {

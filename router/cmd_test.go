@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/state"
@@ -129,7 +128,7 @@ var connectionReplies = []struct{ line, want string }{
 
 // The replies and error texts are those of Redis 8.6.3 in cluster mode, except for refusals of
 // our own such as that of CLUSTER MEET.
-func TestConnectionCommands(t *testing.T) { synctest.Test(t, testConnectionCommands) }
+func TestConnectionCommands(t *testing.T) { onFakeClock(t, testConnectionCommands) }
 
 func testConnectionCommands(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -141,7 +140,7 @@ func testConnectionCommands(t *testing.T) {
 
 // INFO answers a bulk string in RESP2, in which show quotes the line ends, and in RESP3 a
 // verbatim string, which show leaves as it is.
-func TestInfo(t *testing.T) { synctest.Test(t, testInfo) }
+func TestInfo(t *testing.T) { onFakeClock(t, testInfo) }
 
 func testInfo(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
@@ -190,7 +189,7 @@ func testInfo(t *testing.T) {
 }
 
 // Clients of Redis Cluster learn the topology, also while no leader is known.
-func TestClusterCommands(t *testing.T) { synctest.Test(t, testClusterCommands) }
+func TestClusterCommands(t *testing.T) { onFakeClock(t, testClusterCommands) }
 
 func testClusterCommands(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -227,7 +226,7 @@ func testClusterCommands(t *testing.T) {
 	}
 }
 
-func TestClientListAndKill(t *testing.T) { synctest.Test(t, testClientListAndKill) }
+func TestClientListAndKill(t *testing.T) { onFakeClock(t, testClientListAndKill) }
 
 func testClientListAndKill(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -269,7 +268,7 @@ func testClientListAndKill(t *testing.T) {
 	e.ended()
 }
 
-func TestClientReply(t *testing.T) { synctest.Test(t, testClientReply) }
+func TestClientReply(t *testing.T) { onFakeClock(t, testClientReply) }
 
 func testClientReply(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -287,7 +286,7 @@ func testClientReply(t *testing.T) {
 }
 
 // READONLY reads come from this node's replica while it has one, wherever the leader is.
-func TestReadOnly(t *testing.T) { synctest.Test(t, testReadOnly) }
+func TestReadOnly(t *testing.T) { onFakeClock(t, testReadOnly) }
 
 func testReadOnly(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -317,7 +316,7 @@ func testReadOnly(t *testing.T) {
 	c.want("XLEN s", ":2")
 }
 
-func TestCommandTable(t *testing.T) { synctest.Test(t, testCommandTable) }
+func TestCommandTable(t *testing.T) { onFakeClock(t, testCommandTable) }
 
 func testCommandTable(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/format/database"
@@ -33,7 +32,7 @@ func (c *client) wantAll(lines ...string) {
 	}
 }
 
-func TestDatabasesAreSeparate(t *testing.T) { synctest.Test(t, testDatabasesAreSeparate) }
+func TestDatabasesAreSeparate(t *testing.T) { onFakeClock(t, testDatabasesAreSeparate) }
 
 func testDatabasesAreSeparate(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
@@ -56,7 +55,7 @@ func testDatabasesAreSeparate(t *testing.T) {
 	}
 }
 
-func TestDatabaseNamesInReplies(t *testing.T) { synctest.Test(t, testDatabaseNamesInReplies) }
+func TestDatabaseNamesInReplies(t *testing.T) { onFakeClock(t, testDatabaseNamesInReplies) }
 
 func testDatabaseNamesInReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -81,7 +80,7 @@ func testDatabaseNamesInReplies(t *testing.T) {
 	}
 }
 
-func TestDatabaseTransactions(t *testing.T) { synctest.Test(t, testDatabaseTransactions) }
+func TestDatabaseTransactions(t *testing.T) { onFakeClock(t, testDatabaseTransactions) }
 
 func testDatabaseTransactions(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -97,7 +96,7 @@ func testDatabaseTransactions(t *testing.T) {
 		"MULTI => +OK", "SELECT 2 => -"+textSelectInMulti, "INCR a => +QUEUED", "EXEC => ~-EXECABORT", "GET a => nil")
 }
 
-func TestAllKeysInTransaction(t *testing.T) { synctest.Test(t, testAllKeysInTransaction) }
+func TestAllKeysInTransaction(t *testing.T) { onFakeClock(t, testAllKeysInTransaction) }
 
 func testAllKeysInTransaction(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
@@ -117,7 +116,7 @@ func testAllKeysInTransaction(t *testing.T) {
 }
 
 func TestAllKeysInTransactionRefusals(t *testing.T) {
-	synctest.Test(t, testAllKeysInTransactionRefusals)
+	onFakeClock(t, testAllKeysInTransactionRefusals)
 }
 
 func testAllKeysInTransactionRefusals(t *testing.T) {
@@ -136,7 +135,7 @@ func testAllKeysInTransactionRefusals(t *testing.T) {
 }
 
 // A transaction that writes has no limit for KEYS but its budget.
-func TestTransactionOverManyKeys(t *testing.T) { synctest.Test(t, testTransactionOverManyKeys) }
+func TestTransactionOverManyKeys(t *testing.T) { onFakeClock(t, testTransactionOverManyKeys) }
 
 func testTransactionOverManyKeys(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) { cfg.EnableFlush, cfg.Limits.Keys = true, 2 })
@@ -147,7 +146,7 @@ func testTransactionOverManyKeys(t *testing.T) {
 	c.wantExec("[:1, +OK, :0]", "DEL more", "FLUSHDB", "DBSIZE")
 }
 
-func TestDatabaseRefusals(t *testing.T) { synctest.Test(t, testDatabaseRefusals) }
+func TestDatabaseRefusals(t *testing.T) { onFakeClock(t, testDatabaseRefusals) }
 
 func testDatabaseRefusals(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -159,7 +158,7 @@ func testDatabaseRefusals(t *testing.T) {
 }
 
 // The rights of a user are about the keys as the client names them, also when EXEC checks them again.
-func TestDatabaseRights(t *testing.T) { synctest.Test(t, testDatabaseRights) }
+func TestDatabaseRights(t *testing.T) { onFakeClock(t, testDatabaseRights) }
 
 func testDatabaseRights(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -170,7 +169,7 @@ func testDatabaseRights(t *testing.T) {
 	c.wantAll("SELECT 0 => +OK", "GET {millrace-db-1}app:k => ~-NOPERM")
 }
 
-func TestDatabaseLooksStandalone(t *testing.T) { synctest.Test(t, testDatabaseLooksStandalone) }
+func TestDatabaseLooksStandalone(t *testing.T) { onFakeClock(t, testDatabaseLooksStandalone) }
 
 func testDatabaseLooksStandalone(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.DefaultDB, cfg.KeyspaceScope = 7, "node" })
@@ -189,7 +188,7 @@ func testDatabaseLooksStandalone(t *testing.T) {
 	c.wantAll(standalone...)
 }
 
-func TestDatabaseNeedsLevel3(t *testing.T) { synctest.Test(t, testDatabaseNeedsLevel3) }
+func TestDatabaseNeedsLevel3(t *testing.T) { onFakeClock(t, testDatabaseNeedsLevel3) }
 
 func testDatabaseNeedsLevel3(t *testing.T) {
 	var active atomic.Uint32
@@ -208,7 +207,7 @@ func testDatabaseNeedsLevel3(t *testing.T) {
 }
 
 // The replies before the failure arrive, and none behind it.
-func TestDatabaseHangsUp(t *testing.T) { synctest.Test(t, testDatabaseHangsUp) }
+func TestDatabaseHangsUp(t *testing.T) { onFakeClock(t, testDatabaseHangsUp) }
 
 func testDatabaseHangsUp(t *testing.T) {
 	for _, err := range []error{call.ErrInDoubt, call.ErrStopping, call.ErrTimeout} {
@@ -228,7 +227,7 @@ func testDatabaseHangsUp(t *testing.T) {
 }
 
 // A command without a key finds its database after a split.
-func TestDatabaseAfterSplit(t *testing.T) { synctest.Test(t, testDatabaseAfterSplit) }
+func TestDatabaseAfterSplit(t *testing.T) { onFakeClock(t, testDatabaseAfterSplit) }
 
 func testDatabaseAfterSplit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -246,7 +245,7 @@ func testDatabaseAfterSplit(t *testing.T) {
 
 // A client would repeat the script after a close, although it was done.
 func TestDatabasePassesErrorsOfScripts(t *testing.T) {
-	synctest.Test(t, testDatabasePassesErrorsOfScripts)
+	onFakeClock(t, testDatabasePassesErrorsOfScripts)
 }
 
 func testDatabasePassesErrorsOfScripts(t *testing.T) {
@@ -260,7 +259,7 @@ func testDatabasePassesErrorsOfScripts(t *testing.T) {
 }
 
 func TestReadableTestsTheDatabaseOfTheKey(t *testing.T) {
-	synctest.Test(t, testReadableTestsTheDatabaseOfTheKey)
+	onFakeClock(t, testReadableTestsTheDatabaseOfTheKey)
 }
 
 func testReadableTestsTheDatabaseOfTheKey(t *testing.T) {
@@ -275,7 +274,7 @@ func testReadableTestsTheDatabaseOfTheKey(t *testing.T) {
 	}
 }
 
-func TestDatabaseReachedBothWays(t *testing.T) { synctest.Test(t, testDatabaseReachedBothWays) }
+func TestDatabaseReachedBothWays(t *testing.T) { onFakeClock(t, testDatabaseReachedBothWays) }
 
 func testDatabaseReachedBothWays(t *testing.T) {
 	var log strings.Builder

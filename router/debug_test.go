@@ -4,13 +4,12 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/resp"
 )
 
 // DEBUG is refused as Redis refuses it, unless the node serves it.
-func TestDebug(t *testing.T) { synctest.Test(t, testDebug) }
+func TestDebug(t *testing.T) { onFakeClock(t, testDebug) }
 
 func testDebug(t *testing.T) {
 	refused := newRig(t, 1, nil).dial()

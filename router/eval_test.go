@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/command"
 	"millrace/internal/state/script"
@@ -28,7 +27,7 @@ func (c *client) wantStart(line, start string) {
 	}
 }
 
-func TestEvalGoesToTheShardOfItsKeys(t *testing.T) { synctest.Test(t, testEvalGoesToTheShardOfItsKeys) }
+func TestEvalGoesToTheShardOfItsKeys(t *testing.T) { onFakeClock(t, testEvalGoesToTheShardOfItsKeys) }
 
 func testEvalGoesToTheShardOfItsKeys(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -56,7 +55,7 @@ func testEvalGoesToTheShardOfItsKeys(t *testing.T) {
 	c.want("GET "+b, `"2"`)
 }
 
-func TestBadScriptsStayOutOfTheLog(t *testing.T) { synctest.Test(t, testBadScriptsStayOutOfTheLog) }
+func TestBadScriptsStayOutOfTheLog(t *testing.T) { onFakeClock(t, testBadScriptsStayOutOfTheLog) }
 
 func testBadScriptsStayOutOfTheLog(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -74,7 +73,7 @@ func testBadScriptsStayOutOfTheLog(t *testing.T) {
 	}
 }
 
-func TestEvalInTransactions(t *testing.T) { synctest.Test(t, testEvalInTransactions) }
+func TestEvalInTransactions(t *testing.T) { onFakeClock(t, testEvalInTransactions) }
 
 func testEvalInTransactions(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -101,7 +100,7 @@ func testEvalInTransactions(t *testing.T) {
 	c.want("GET k", `"1"`)
 }
 
-func TestEvalWakesBlockedCalls(t *testing.T) { synctest.Test(t, testEvalWakesBlockedCalls) }
+func TestEvalWakesBlockedCalls(t *testing.T) { onFakeClock(t, testEvalWakesBlockedCalls) }
 
 func testEvalWakesBlockedCalls(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -114,7 +113,7 @@ func testEvalWakesBlockedCalls(t *testing.T) {
 	}
 }
 
-func TestEvalFollowsASplit(t *testing.T) { synctest.Test(t, testEvalFollowsASplit) }
+func TestEvalFollowsASplit(t *testing.T) { onFakeClock(t, testEvalFollowsASplit) }
 
 func testEvalFollowsASplit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -129,7 +128,7 @@ func testEvalFollowsASplit(t *testing.T) {
 }
 
 // Below the level of scripts, the answers are those of the release before.
-func TestScriptsBelowTheirLevel(t *testing.T) { synctest.Test(t, testScriptsBelowTheirLevel) }
+func TestScriptsBelowTheirLevel(t *testing.T) { onFakeClock(t, testScriptsBelowTheirLevel) }
 
 func testScriptsBelowTheirLevel(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return 2 } })
@@ -146,7 +145,7 @@ func testScriptsBelowTheirLevel(t *testing.T) {
 }
 
 // A script may run a command exactly if its user may.
-func TestEvalHasTheRightsOfItsUser(t *testing.T) { synctest.Test(t, testEvalHasTheRightsOfItsUser) }
+func TestEvalHasTheRightsOfItsUser(t *testing.T) { onFakeClock(t, testEvalHasTheRightsOfItsUser) }
 
 func testEvalHasTheRightsOfItsUser(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -180,7 +179,7 @@ func testEvalHasTheRightsOfItsUser(t *testing.T) {
 }
 
 func TestEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
-	synctest.Test(t, testEvalObeysTheDiskLimitOfItsUser)
+	onFakeClock(t, testEvalObeysTheDiskLimitOfItsUser)
 }
 
 func testEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
@@ -196,7 +195,7 @@ func testEvalObeysTheDiskLimitOfItsUser(t *testing.T) {
 }
 
 func TestEvalObeysTheScriptLimitOfItsUser(t *testing.T) {
-	synctest.Test(t, testEvalObeysTheScriptLimitOfItsUser)
+	onFakeClock(t, testEvalObeysTheScriptLimitOfItsUser)
 }
 
 func testEvalObeysTheScriptLimitOfItsUser(t *testing.T) {
@@ -217,7 +216,7 @@ func TestMayWrite(t *testing.T) {
 }
 
 // A script that fails keeps its writes, so it is not done again behind a redirected command.
-func TestFailedScriptRunsOnce(t *testing.T) { synctest.Test(t, testFailedScriptRunsOnce) }
+func TestFailedScriptRunsOnce(t *testing.T) { onFakeClock(t, testFailedScriptRunsOnce) }
 
 func testFailedScriptRunsOnce(t *testing.T) {
 	c := newPartRig(t, nil).dial()

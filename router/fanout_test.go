@@ -5,12 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
 
-func TestSumsOverShards(t *testing.T) { synctest.Test(t, testSumsOverShards) }
+func TestSumsOverShards(t *testing.T) { onFakeClock(t, testSumsOverShards) }
 
 func testSumsOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -35,7 +34,7 @@ func testSumsOverShards(t *testing.T) {
 }
 
 // The values come in the order of the keys, on any shards.
-func TestMGetOverShards(t *testing.T) { synctest.Test(t, testMGetOverShards) }
+func TestMGetOverShards(t *testing.T) { onFakeClock(t, testMGetOverShards) }
 
 func testMGetOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -66,7 +65,7 @@ func testMGetOverShards(t *testing.T) {
 
 // TestSumsInSteps names more keys than a shard gets in one call. The calls follow each other, and
 // the commands after them on the connection wait.
-func TestSumsInSteps(t *testing.T) { synctest.Test(t, testSumsInSteps) }
+func TestSumsInSteps(t *testing.T) { onFakeClock(t, testSumsInSteps) }
 
 func testSumsInSteps(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys = 3 })
@@ -109,7 +108,7 @@ func testSumsInSteps(t *testing.T) {
 }
 
 // A part that fails decides the reply, even when the other parts succeed.
-func TestSumWithFailure(t *testing.T) { synctest.Test(t, testSumWithFailure) }
+func TestSumWithFailure(t *testing.T) { onFakeClock(t, testSumWithFailure) }
 
 func testSumWithFailure(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -128,7 +127,7 @@ func testSumWithFailure(t *testing.T) {
 }
 
 // A write that is in doubt on one shard is in doubt as a whole, whatever the others answer.
-func TestPartInDoubt(t *testing.T) { synctest.Test(t, testPartInDoubt) }
+func TestPartInDoubt(t *testing.T) { onFakeClock(t, testPartInDoubt) }
 
 func testPartInDoubt(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.StepKeys = 1 })
@@ -162,7 +161,7 @@ func testPartInDoubt(t *testing.T) {
 
 // When one shard refuses its part, the reply tells what the others have done: a DEL is in doubt if
 // it has deleted a key, and an XREADGROUP answers the entries that it has delivered.
-func TestPartRefused(t *testing.T) { synctest.Test(t, testPartRefused) }
+func TestPartRefused(t *testing.T) { onFakeClock(t, testPartRefused) }
 
 func testPartRefused(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -244,7 +243,7 @@ func TestXReadOverShards(t *testing.T) {
 	}
 }
 
-func TestXReadGroupOverShards(t *testing.T) { synctest.Test(t, testXReadGroupOverShards) }
+func TestXReadGroupOverShards(t *testing.T) { onFakeClock(t, testXReadGroupOverShards) }
 
 func testXReadGroupOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -277,7 +276,7 @@ func testXReadGroupOverShards(t *testing.T) {
 
 // A call over shards is refused for the first error in the order of its words, and delivers
 // nothing then.
-func TestXReadRefusalsOverShards(t *testing.T) { synctest.Test(t, testXReadRefusalsOverShards) }
+func TestXReadRefusalsOverShards(t *testing.T) { onFakeClock(t, testXReadRefusalsOverShards) }
 
 func testXReadRefusalsOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -312,7 +311,7 @@ func testXReadRefusalsOverShards(t *testing.T) {
 }
 
 // An explicit ID switches CLAIM off for the streams after it, also on other shards.
-func TestClaimOverShards(t *testing.T) { synctest.Test(t, testClaimOverShards) }
+func TestClaimOverShards(t *testing.T) { onFakeClock(t, testClaimOverShards) }
 
 func testClaimOverShards(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -326,7 +325,7 @@ func testClaimOverShards(t *testing.T) {
 		fmt.Sprintf(`[["%s", [["1-1", ["k", "v"], :0, :0]]], ["%s", []], ["%s", [["1-1", ["k", "v"]]]]]`, a, b, a2))
 }
 
-func TestKeyBounds(t *testing.T) { synctest.Test(t, testKeyBounds) }
+func TestKeyBounds(t *testing.T) { onFakeClock(t, testKeyBounds) }
 
 func testKeyBounds(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.FanOut = 4 })

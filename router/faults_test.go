@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -56,7 +55,7 @@ func TestErrorClasses(t *testing.T) {
 }
 
 // A lone command waits until there is a leader.
-func TestWaitsForLeader(t *testing.T) { synctest.Test(t, testWaitsForLeader) }
+func TestWaitsForLeader(t *testing.T) { onFakeClock(t, testWaitsForLeader) }
 
 func testWaitsForLeader(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -73,7 +72,7 @@ func testWaitsForLeader(t *testing.T) {
 
 // Of a pipeline of six commands, the shard refuses 2, 3, 5 and 6. The router sends 5 and 6
 // again, because no later command was accepted. 2 and 3 would now come after 4, so they fail.
-func TestOvertaken(t *testing.T) { synctest.Test(t, testOvertaken) }
+func TestOvertaken(t *testing.T) { onFakeClock(t, testOvertaken) }
 
 func testOvertaken(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -112,7 +111,7 @@ func testOvertaken(t *testing.T) {
 }
 
 // A write that is never answered is in doubt, and such a read times out. The connection lives on.
-func TestSilence(t *testing.T) { synctest.Test(t, testSilence) }
+func TestSilence(t *testing.T) { onFakeClock(t, testSilence) }
 
 func testSilence(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -127,7 +126,7 @@ func testSilence(t *testing.T) {
 
 // Connections that look for the leader of the same shard share one search, so the number of
 // questions to replicas does not grow with them.
-func TestSeekersAreShared(t *testing.T) { synctest.Test(t, testSeekersAreShared) }
+func TestSeekersAreShared(t *testing.T) { onFakeClock(t, testSeekersAreShared) }
 
 func testSeekersAreShared(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = 300 * time.Millisecond }) // the time in which questions are counted

@@ -4,12 +4,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
 
-func TestFlush(t *testing.T) { synctest.Test(t, testFlush) }
+func TestFlush(t *testing.T) { onFakeClock(t, testFlush) }
 
 func testFlush(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.EnableFlush = true })
@@ -29,7 +28,7 @@ func testFlush(t *testing.T) {
 }
 
 // Commands that are pipelined around a FLUSHALL run in their order.
-func TestFlushInOrder(t *testing.T) { synctest.Test(t, testFlushInOrder) }
+func TestFlushInOrder(t *testing.T) { onFakeClock(t, testFlushInOrder) }
 
 func testFlushInOrder(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
@@ -43,7 +42,7 @@ func testFlushInOrder(t *testing.T) {
 	}
 }
 
-func TestFlushIsGuarded(t *testing.T) { synctest.Test(t, testFlushIsGuarded) }
+func TestFlushIsGuarded(t *testing.T) { onFakeClock(t, testFlushIsGuarded) }
 
 func testFlushIsGuarded(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -60,7 +59,7 @@ func testFlushIsGuarded(t *testing.T) {
 }
 
 // A FLUSHALL wakes the calls that are blocked on a group, and trips WATCH.
-func TestFlushIsNoticed(t *testing.T) { synctest.Test(t, testFlushIsNoticed) }
+func TestFlushIsNoticed(t *testing.T) { onFakeClock(t, testFlushIsNoticed) }
 
 func testFlushIsNoticed(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
@@ -82,7 +81,7 @@ func testFlushIsNoticed(t *testing.T) {
 }
 
 // If one shard fails, its error is the reply.
-func TestFlushWithFailure(t *testing.T) { synctest.Test(t, testFlushWithFailure) }
+func TestFlushWithFailure(t *testing.T) { onFakeClock(t, testFlushWithFailure) }
 
 func testFlushWithFailure(t *testing.T) {
 	g := newRig(t, 2, func(cfg *Config) { cfg.EnableFlush = true })
@@ -96,7 +95,7 @@ func testFlushWithFailure(t *testing.T) {
 	c.want("FLUSHALL", "-"+textInDoubt)
 }
 
-func TestOneDatabase(t *testing.T) { synctest.Test(t, testOneDatabase) }
+func TestOneDatabase(t *testing.T) { onFakeClock(t, testOneDatabase) }
 
 func testOneDatabase(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -107,7 +106,7 @@ func testOneDatabase(t *testing.T) {
 }
 
 func TestFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
-	synctest.Test(t, testFlushDBOnNodeBehindTheUpgrade)
+	onFakeClock(t, testFlushDBOnNodeBehindTheUpgrade)
 }
 
 func testFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
@@ -120,7 +119,7 @@ func testFlushDBOnNodeBehindTheUpgrade(t *testing.T) {
 }
 
 // The cluster's setting allows FLUSHDB in a numbered database, and nothing else.
-func TestFlushDBSetting(t *testing.T) { synctest.Test(t, testFlushDBSetting) }
+func TestFlushDBSetting(t *testing.T) { onFakeClock(t, testFlushDBSetting) }
 
 func testFlushDBSetting(t *testing.T) {
 	var on atomic.Bool

@@ -3,7 +3,6 @@ package router
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 )
 
 // stackExchangeSeesCluster shakes hands as StackExchange.Redis does, and reports whether it would take the server for
@@ -36,7 +35,7 @@ func stackExchangeSeesCluster(c *client, login ...string) (cluster bool) {
 }
 
 func TestStackExchangeSelectsADatabase(t *testing.T) {
-	synctest.Test(t, testStackExchangeSelectsADatabase)
+	onFakeClock(t, testStackExchangeSelectsADatabase)
 }
 
 func testStackExchangeSelectsADatabase(t *testing.T) {
@@ -60,7 +59,7 @@ func testStackExchangeSelectsADatabase(t *testing.T) {
 }
 
 // Kafka Connect's sink selects its database without a look at the server. It keeps the offsets of all its partitions with one MSET.
-func TestKafkaConnectKeepsItsOffsets(t *testing.T) { synctest.Test(t, testKafkaConnectKeepsItsOffsets) }
+func TestKafkaConnectKeepsItsOffsets(t *testing.T) { onFakeClock(t, testKafkaConnectKeepsItsOffsets) }
 
 func testKafkaConnectKeepsItsOffsets(t *testing.T) {
 	const first, second = "com.redis.kafka.connect.sink.offset.orders.0", "com.redis.kafka.connect.sink.offset.orders.1"

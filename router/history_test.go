@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
 
 // TestHistory reads the history of a consumer, which no record does.
-func TestHistory(t *testing.T) { synctest.Test(t, testHistory) }
+func TestHistory(t *testing.T) { onFakeClock(t, testHistory) }
 
 func testHistory(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -51,7 +50,7 @@ func testHistory(t *testing.T) {
 }
 
 // TestHistoryChanges changes a history after it was read and before its deliveries are counted.
-func TestHistoryChanges(t *testing.T) { synctest.Test(t, testHistoryChanges) }
+func TestHistoryChanges(t *testing.T) { onFakeClock(t, testHistoryChanges) }
 
 func testHistoryChanges(t *testing.T) {
 	for _, test := range []struct {
@@ -88,7 +87,7 @@ func testHistoryChanges(t *testing.T) {
 }
 
 // TestHistoryBehindSpentEntries reads a history that begins with more used-up entries than one record gives up.
-func TestHistoryBehindSpentEntries(t *testing.T) { synctest.Test(t, testHistoryBehindSpentEntries) }
+func TestHistoryBehindSpentEntries(t *testing.T) { onFakeClock(t, testHistoryBehindSpentEntries) }
 
 func testHistoryBehindSpentEntries(t *testing.T) {
 	g := newRig(t, 1, nil)

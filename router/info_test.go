@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 )
 
 // redisInfo are the fields of INFO that redis-server 7.0.15 has in each section, in its
@@ -67,7 +66,7 @@ var unknownInfo = strings.Fields(`
 	mem_fragmentation_bytes expired_keys expired_stale_perc keyspace_hits keyspace_misses`)
 
 // INFO has the fields that exporters and clients look for, in Redis's order, and none twice.
-func TestInfoFields(t *testing.T) { synctest.Test(t, testInfoFields) }
+func TestInfoFields(t *testing.T) { onFakeClock(t, testInfoFields) }
 
 func testInfoFields(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -95,7 +94,7 @@ func testInfoFields(t *testing.T) {
 }
 
 // The peak covers every measurement of the memory, of any caller.
-func TestInfoPeak(t *testing.T) { synctest.Test(t, testInfoPeak) }
+func TestInfoPeak(t *testing.T) { onFakeClock(t, testInfoPeak) }
 
 func testInfoPeak(t *testing.T) {
 	used := "2048"
@@ -116,7 +115,7 @@ func testInfoPeak(t *testing.T) {
 }
 
 // TestInfoCountsOwnWrites has a node that applies a write only when INFO waits for it. A connection without writes does not wait.
-func TestInfoCountsOwnWrites(t *testing.T) { synctest.Test(t, testInfoCountsOwnWrites) }
+func TestInfoCountsOwnWrites(t *testing.T) { onFakeClock(t, testInfoCountsOwnWrites) }
 
 func testInfoCountsOwnWrites(t *testing.T) {
 	var applied atomic.Int64

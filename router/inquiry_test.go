@@ -3,13 +3,12 @@ package router
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
 
 // A client of a numbered database gets the outcome of a write in doubt, which takes effect once. Database 0 does not ask.
-func TestWriteInDoubtIsSettled(t *testing.T) { synctest.Test(t, testWriteInDoubtIsSettled) }
+func TestWriteInDoubtIsSettled(t *testing.T) { onFakeClock(t, testWriteInDoubtIsSettled) }
 
 func testWriteInDoubtIsSettled(t *testing.T) {
 	for _, tc := range []struct {

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
@@ -74,7 +73,7 @@ func TestEndedWaitTakesNothing(t *testing.T) {
 	}
 }
 
-func TestUnblockAfterJobAnswersZero(t *testing.T) { synctest.Test(t, testUnblockAfterJobAnswersZero) }
+func TestUnblockAfterJobAnswersZero(t *testing.T) { onFakeClock(t, testUnblockAfterJobAnswersZero) }
 
 func testUnblockAfterJobAnswersZero(t *testing.T) {
 	g, worker, admin, awaitCancel := waitingWorker(t, "BLPOP q 0")

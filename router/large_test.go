@@ -75,7 +75,7 @@ func TestLargeRate(t *testing.T) {
 	}
 }
 
-func TestDrainEndsTheWaitForTheRate(t *testing.T) { synctest.Test(t, testDrainEndsTheWaitForTheRate) }
+func TestDrainEndsTheWaitForTheRate(t *testing.T) { onFakeClock(t, testDrainEndsTheWaitForTheRate) }
 
 func testDrainEndsTheWaitForTheRate(t *testing.T) {
 	g, c := throttled(t)
@@ -90,7 +90,7 @@ func testDrainEndsTheWaitForTheRate(t *testing.T) {
 }
 
 // A large command that waits for long is closed only while memory is scarce.
-func TestTricklingCommand(t *testing.T) { synctest.Test(t, testTricklingCommand) }
+func TestTricklingCommand(t *testing.T) { onFakeClock(t, testTricklingCommand) }
 
 func testTricklingCommand(t *testing.T) {
 	g, c := throttled(t)
@@ -104,7 +104,7 @@ func testTricklingCommand(t *testing.T) {
 	g.wantThrottled(g.r.lim.WriteStall)
 }
 
-func TestStrangersTakeNoTurns(t *testing.T) { synctest.Test(t, testStrangersTakeNoTurns) }
+func TestStrangersTakeNoTurns(t *testing.T) { onFakeClock(t, testStrangersTakeNoTurns) }
 
 func testStrangersTakeNoTurns(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
@@ -117,7 +117,7 @@ func testStrangersTakeNoTurns(t *testing.T) {
 	}
 }
 
-func TestLargeRateValues(t *testing.T) { synctest.Test(t, testLargeRateValues) }
+func TestLargeRateValues(t *testing.T) { onFakeClock(t, testLargeRateValues) }
 
 func testLargeRateValues(t *testing.T) {
 	c := newRig(t, 1, nil).dial()

@@ -3,11 +3,10 @@ package router
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 )
 
 // A command of the next level is refused until the upgrade is finalised, in a transaction too.
-func TestCommandOfTheNextLevel(t *testing.T) { synctest.Test(t, testCommandOfTheNextLevel) }
+func TestCommandOfTheNextLevel(t *testing.T) { onFakeClock(t, testCommandOfTheNextLevel) }
 
 func testCommandOfTheNextLevel(t *testing.T) {
 	var active atomic.Uint32
@@ -27,7 +26,7 @@ func testCommandOfTheNextLevel(t *testing.T) {
 }
 
 // A node that has just joined knows no level yet. Its clients get a refusal that they repeat, and no advice to upgrade.
-func TestLevelNotKnownYet(t *testing.T) { synctest.Test(t, testLevelNotKnownYet) }
+func TestLevelNotKnownYet(t *testing.T) { onFakeClock(t, testLevelNotKnownYet) }
 
 func testLevelNotKnownYet(t *testing.T) {
 	var active atomic.Uint32

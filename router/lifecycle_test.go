@@ -6,12 +6,11 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
 // Drain lets running commands end, gives up blocked calls, and takes no new clients.
-func TestDrain(t *testing.T) { synctest.Test(t, testDrain) }
+func TestDrain(t *testing.T) { onFakeClock(t, testDrain) }
 
 func testDrain(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -65,7 +64,7 @@ func testDrain(t *testing.T) {
 }
 
 // Close returns at once, even when clients and shards hang.
-func TestClose(t *testing.T) { synctest.Test(t, testClose) }
+func TestClose(t *testing.T) { onFakeClock(t, testClose) }
 
 func testClose(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -97,7 +96,7 @@ func testClose(t *testing.T) {
 }
 
 // When the context of Serve ends, connections live on until Close.
-func TestServeContext(t *testing.T) { synctest.Test(t, testServeContext) }
+func TestServeContext(t *testing.T) { onFakeClock(t, testServeContext) }
 
 func testServeContext(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -138,7 +137,7 @@ type noListener struct{ net.Listener }
 
 // A command that panics gets an error if it waits in the writer, and else ends its connection. The
 // node and its other clients go on.
-func TestPanicsStayWithTheirClient(t *testing.T) { synctest.Test(t, testPanicsStayWithTheirClient) }
+func TestPanicsStayWithTheirClient(t *testing.T) { onFakeClock(t, testPanicsStayWithTheirClient) }
 
 func testPanicsStayWithTheirClient(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -5,11 +5,10 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
-func TestMaxClients(t *testing.T) { synctest.Test(t, testMaxClients) }
+func TestMaxClients(t *testing.T) { onFakeClock(t, testMaxClients) }
 
 func testMaxClients(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Connections = 2 })
@@ -26,7 +25,7 @@ func testMaxClients(t *testing.T) {
 	g.dial().want("PING", "+PONG")
 }
 
-func TestHostileInput(t *testing.T) { synctest.Test(t, testHostileInput) }
+func TestHostileInput(t *testing.T) { onFakeClock(t, testHostileInput) }
 
 func testHostileInput(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -147,7 +146,7 @@ func TestSlowReader(t *testing.T) {
 }
 
 // The router closes a connection when its replies pile up beyond the hard limit.
-func TestOutputHardLimit(t *testing.T) { synctest.Test(t, testOutputHardLimit) }
+func TestOutputHardLimit(t *testing.T) { onFakeClock(t, testOutputHardLimit) }
 
 func testOutputHardLimit(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) {
@@ -182,7 +181,7 @@ func testOutputHardLimit(t *testing.T) {
 	w.want("PING", "+PONG")
 }
 
-func TestIdleTimeout(t *testing.T) { synctest.Test(t, testIdleTimeout) }
+func TestIdleTimeout(t *testing.T) { onFakeClock(t, testIdleTimeout) }
 
 func testIdleTimeout(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.IdleTimeout = 300 * time.Millisecond })
@@ -194,7 +193,7 @@ func testIdleTimeout(t *testing.T) {
 
 // A client is idle from its last reply on. Otherwise a consumer whose BLOCK time is longer than the
 // timeout would be closed between two calls.
-func TestIdleBeginsWithReply(t *testing.T) { synctest.Test(t, testIdleBeginsWithReply) }
+func TestIdleBeginsWithReply(t *testing.T) { onFakeClock(t, testIdleBeginsWithReply) }
 
 func testIdleBeginsWithReply(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.IdleTimeout = time.Hour })
@@ -210,7 +209,7 @@ func testIdleBeginsWithReply(t *testing.T) {
 }
 
 // At most Limits.InFlight commands of a connection are on their way to shards.
-func TestInFlightBound(t *testing.T) { synctest.Test(t, testInFlightBound) }
+func TestInFlightBound(t *testing.T) { onFakeClock(t, testInFlightBound) }
 
 func testInFlightBound(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.InFlight = 8 })

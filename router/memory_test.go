@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/internal/base/account"
 )
@@ -56,7 +55,7 @@ func TestMemoryLimit(t *testing.T) {
 }
 
 // CLIENT NO-EVICT ON protects a client while there are others to close.
-func TestNoEvict(t *testing.T) { synctest.Test(t, testNoEvict) }
+func TestNoEvict(t *testing.T) { onFakeClock(t, testNoEvict) }
 
 func testNoEvict(t *testing.T) {
 	g := newRig(t, 1, small)
@@ -73,7 +72,7 @@ func testNoEvict(t *testing.T) {
 
 // A pipeline of large reads whose client reads nothing costs the memory of a few replies, and
 // every reply comes in the end.
-func TestPipelineOfLargeReads(t *testing.T) { synctest.Test(t, testPipelineOfLargeReads) }
+func TestPipelineOfLargeReads(t *testing.T) { onFakeClock(t, testPipelineOfLargeReads) }
 
 func testPipelineOfLargeReads(t *testing.T) {
 	g := newRig(t, 2, func(c *Config) { c.Limits.OutputSoftBytes = 256 << 10 })
@@ -105,7 +104,7 @@ func testPipelineOfLargeReads(t *testing.T) {
 	}
 }
 
-func TestLongNames(t *testing.T) { synctest.Test(t, testLongNames) }
+func TestLongNames(t *testing.T) { onFakeClock(t, testLongNames) }
 
 func testLongNames(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
@@ -118,7 +117,7 @@ func testLongNames(t *testing.T) {
 
 // Clients that have yet to log in and send large commands are closed before they hold much
 // together. One that sends little is not.
-func TestStrangersHoldLittle(t *testing.T) { synctest.Test(t, testStrangersHoldLittle) }
+func TestStrangersHoldLittle(t *testing.T) { onFakeClock(t, testStrangersHoldLittle) }
 
 func testStrangersHoldLittle(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })

@@ -5,7 +5,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/acl"
@@ -14,7 +13,7 @@ import (
 
 // TestMillrace checks that MILLRACE reaches the node with its words, and only from users who may
 // operate the cluster.
-func TestMillrace(t *testing.T) { synctest.Test(t, testMillrace) }
+func TestMillrace(t *testing.T) { onFakeClock(t, testMillrace) }
 
 func testMillrace(t *testing.T) {
 	newRig(t, 1, nil).dial().want("MILLRACE UPGRADE STATUS", "-ERR MILLRACE is not served here")
@@ -42,7 +41,7 @@ func testMillrace(t *testing.T) {
 }
 
 // The console polls MILLRACE, so its waits for other nodes would push all else out of the slow log.
-func TestWaitOfMillraceIsNotSlow(t *testing.T) { synctest.Test(t, testWaitOfMillraceIsNotSlow) }
+func TestWaitOfMillraceIsNotSlow(t *testing.T) { onFakeClock(t, testWaitOfMillraceIsNotSlow) }
 
 func testWaitOfMillraceIsNotSlow(t *testing.T) {
 	wait := func(context.Context, [][]byte) resp.Value {
@@ -59,7 +58,7 @@ func testWaitOfMillraceIsNotSlow(t *testing.T) {
 }
 
 // The console visits no other node, so it needs all shards whatever keyspace-scope says.
-func TestGuestSeesTheCluster(t *testing.T) { synctest.Test(t, testGuestSeesTheCluster) }
+func TestGuestSeesTheCluster(t *testing.T) { onFakeClock(t, testGuestSeesTheCluster) }
 
 func testGuestSeesTheCluster(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.KeyspaceScope = "node" })

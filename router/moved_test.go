@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -109,7 +108,7 @@ func TestBlockOverSplit(t *testing.T) {
 }
 
 // A command whose keys are on both heirs was not done, and the client is told so, or it is done.
-func TestManyKeysOverSplit(t *testing.T) { synctest.Test(t, testManyKeysOverSplit) }
+func TestManyKeysOverSplit(t *testing.T) { onFakeClock(t, testManyKeysOverSplit) }
 
 func testManyKeysOverSplit(t *testing.T) {
 	left, right := keysOf(0, 8191, 1)[0], keysOf(8192, kv.Slots-1, 1)[0]
@@ -132,7 +131,7 @@ func testManyKeysOverSplit(t *testing.T) {
 
 // TestPipelineOverSplits sends commands while earlier ones are still on their way to the old shard. The reader knows the
 // heirs by then, but the order must stay.
-func TestPipelineOverSplits(t *testing.T) { synctest.Test(t, testPipelineOverSplits) }
+func TestPipelineOverSplits(t *testing.T) { onFakeClock(t, testPipelineOverSplits) }
 
 func testPipelineOverSplits(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -160,7 +159,7 @@ func testPipelineOverSplits(t *testing.T) {
 }
 
 // The map does not have the meta group, but a refusal of its leader does not mean that it was split.
-func TestMetaGroupIsNotSplit(t *testing.T) { synctest.Test(t, testMetaGroupIsNotSplit) }
+func TestMetaGroupIsNotSplit(t *testing.T) { onFakeClock(t, testMetaGroupIsNotSplit) }
 
 func testMetaGroupIsNotSplit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -172,7 +171,7 @@ func testMetaGroupIsNotSplit(t *testing.T) {
 
 // While many replies wait for a client, a lane sends only the command that the client waits for next. But the jobs
 // of a split shard leave all the same, because the lanes of other heirs wait until its lane is empty.
-func TestSplitsWhileRepliesWait(t *testing.T) { synctest.Test(t, testSplitsWhileRepliesWait) }
+func TestSplitsWhileRepliesWait(t *testing.T) { onFakeClock(t, testSplitsWhileRepliesWait) }
 
 func testSplitsWhileRepliesWait(t *testing.T) {
 	g := newRig(t, 4, func(c *Config) { c.Limits.OutputSoftBytes = 64 << 10 })

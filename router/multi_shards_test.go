@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/format/intent"
@@ -50,7 +49,7 @@ func (cl *cluster) intentRecords(name string) (n int) {
 
 func isCommand(c *call.Call, name string) bool { return string(c.Cmds[0][0]) == name }
 
-func TestExecOverShards(t *testing.T) { synctest.Test(t, testExecOverShards) }
+func TestExecOverShards(t *testing.T) { onFakeClock(t, testExecOverShards) }
 
 func testExecOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -75,7 +74,7 @@ func testExecOverShards(t *testing.T) {
 	}
 }
 
-func TestExecOverShardsRefusals(t *testing.T) { synctest.Test(t, testExecOverShardsRefusals) }
+func TestExecOverShardsRefusals(t *testing.T) { onFakeClock(t, testExecOverShardsRefusals) }
 
 func testExecOverShardsRefusals(t *testing.T) {
 	var active atomic.Uint32
@@ -159,7 +158,7 @@ func orderLines(option string, n int) (lines []string) {
 	return lines
 }
 
-func TestExecOnPartitions(t *testing.T) { synctest.Test(t, testExecOnPartitions) }
+func TestExecOnPartitions(t *testing.T) { onFakeClock(t, testExecOnPartitions) }
 
 func testExecOnPartitions(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -198,7 +197,7 @@ func testExecOnPartitions(t *testing.T) {
 	c.wantExec("[:0]", "XLEN orders")
 }
 
-func TestExecOverAScale(t *testing.T) { synctest.Test(t, testExecOverAScale) }
+func TestExecOverAScale(t *testing.T) { onFakeClock(t, testExecOverAScale) }
 
 func testExecOverAScale(t *testing.T) {
 	g := newRig(t, 3, nil)

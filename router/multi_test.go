@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -76,7 +75,7 @@ var multiCases = []struct {
 
 // TestMulti compares the replies of transactions, and the records of the shard of A.
 // Each case builds on the data of the cases before it, so all share one bubble.
-func TestMulti(t *testing.T) { synctest.Test(t, testMulti) }
+func TestMulti(t *testing.T) { onFakeClock(t, testMulti) }
 
 func testMulti(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -116,7 +115,7 @@ func testMulti(t *testing.T) {
 
 // HELLO runs in its place within a transaction. It cannot change the protocol version there,
 // because the shard encodes all replies of the transaction in one version.
-func TestMultiHello(t *testing.T) { synctest.Test(t, testMultiHello) }
+func TestMultiHello(t *testing.T) { onFakeClock(t, testMultiHello) }
 
 func testMultiHello(t *testing.T) {
 	c := newRig(t, 1, nil).dial()
@@ -128,7 +127,7 @@ func testMultiHello(t *testing.T) {
 }
 
 // An EXEC is retried like a single write, and is in doubt like one.
-func TestMultiFaults(t *testing.T) { synctest.Test(t, testMultiFaults) }
+func TestMultiFaults(t *testing.T) { onFakeClock(t, testMultiFaults) }
 
 func testMultiFaults(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -160,7 +159,7 @@ func testMultiFaults(t *testing.T) {
 }
 
 // Celery stores a message in a MULTI after it has popped it, so a refusal would lose the task.
-func TestLargeMulti(t *testing.T) { synctest.Test(t, testLargeMulti) }
+func TestLargeMulti(t *testing.T) { onFakeClock(t, testLargeMulti) }
 
 func testLargeMulti(t *testing.T) {
 	c := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return level.Three } }).dial()
@@ -178,7 +177,7 @@ func testLargeMulti(t *testing.T) {
 	}
 }
 
-func TestMultiBounds(t *testing.T) { synctest.Test(t, testMultiBounds) }
+func TestMultiBounds(t *testing.T) { onFakeClock(t, testMultiBounds) }
 
 func testMultiBounds(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.MultiCommands, c.Limits.MultiBytes = 3, 1<<20 })
@@ -257,7 +256,7 @@ func FuzzElements(f *testing.F) {
 // Every command of the table may stand in a transaction, beside a write, beside a read and behind
 // a WATCH. It is run or refused there; it must neither reach the log if the shard does not know it
 // nor put replies out of step.
-func TestEveryCommandInMulti(t *testing.T) { synctest.Test(t, testEveryCommandInMulti) }
+func TestEveryCommandInMulti(t *testing.T) { onFakeClock(t, testEveryCommandInMulti) }
 
 func testEveryCommandInMulti(t *testing.T) {
 	serve := func(_ context.Context, argv [][]byte) resp.Value { return resp.Bulk(bytes.Join(argv, []byte(","))) }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"millrace/kv"
 )
@@ -70,7 +69,7 @@ func TestScanOverShards(t *testing.T) {
 	}
 }
 
-func TestScanRefusals(t *testing.T) { synctest.Test(t, testScanRefusals) }
+func TestScanRefusals(t *testing.T) { onFakeClock(t, testScanRefusals) }
 
 func testScanRefusals(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -82,7 +81,7 @@ func testScanRefusals(t *testing.T) {
 	c.want("SCAN 0 MATCH "+strings.Repeat("x", 5000), "-ERR The pattern is longer than 4096 bytes")
 }
 
-func TestKeysOverShards(t *testing.T) { synctest.Test(t, testKeysOverShards) }
+func TestKeysOverShards(t *testing.T) { onFakeClock(t, testKeysOverShards) }
 
 func testKeysOverShards(t *testing.T) {
 	g := newRig(t, 3, func(cfg *Config) { cfg.Limits.Keys = 50 })
@@ -104,7 +103,7 @@ func testKeysOverShards(t *testing.T) {
 	}
 }
 
-func TestRandomKeyOverShards(t *testing.T) { synctest.Test(t, testRandomKeyOverShards) }
+func TestRandomKeyOverShards(t *testing.T) { onFakeClock(t, testRandomKeyOverShards) }
 
 func testRandomKeyOverShards(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -127,7 +126,7 @@ func testRandomKeyOverShards(t *testing.T) {
 	t.Errorf("%d of %d names were never drawn: %v", len(left), all, left)
 }
 
-func TestClusterSlotNames(t *testing.T) { synctest.Test(t, testClusterSlotNames) }
+func TestClusterSlotNames(t *testing.T) { onFakeClock(t, testClusterSlotNames) }
 
 func testClusterSlotNames(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -157,7 +156,7 @@ func testClusterSlotNames(t *testing.T) {
 	c.want("CLUSTER GETKEYSINSLOT 1 x", "-ERR value is not an integer or out of range")
 }
 
-func TestNamesInMulti(t *testing.T) { synctest.Test(t, testNamesInMulti) }
+func TestNamesInMulti(t *testing.T) { onFakeClock(t, testNamesInMulti) }
 
 func testNamesInMulti(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -174,7 +173,7 @@ func testNamesInMulti(t *testing.T) {
 
 // TestRenameWakes blocks a client on a stream. Then it renames that stream, or renames or copies
 // another key to its name, and checks the reply of the blocked call.
-func TestRenameWakes(t *testing.T) { synctest.Test(t, testRenameWakes) }
+func TestRenameWakes(t *testing.T) { onFakeClock(t, testRenameWakes) }
 
 func testRenameWakes(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -211,7 +210,7 @@ func testRenameWakes(t *testing.T) {
 	}
 }
 
-func TestRenameAndCopyOfTwoSlots(t *testing.T) { synctest.Test(t, testRenameAndCopyOfTwoSlots) }
+func TestRenameAndCopyOfTwoSlots(t *testing.T) { onFakeClock(t, testRenameAndCopyOfTwoSlots) }
 
 func testRenameAndCopyOfTwoSlots(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -231,7 +230,7 @@ func testRenameAndCopyOfTwoSlots(t *testing.T) {
 	c.want("EXEC", "[+OK, :1, :1]")
 }
 
-func TestObjectAndMemory(t *testing.T) { synctest.Test(t, testObjectAndMemory) }
+func TestObjectAndMemory(t *testing.T) { onFakeClock(t, testObjectAndMemory) }
 
 func testObjectAndMemory(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -276,7 +275,7 @@ func testObjectAndMemory(t *testing.T) {
 
 // TestScanUnderLoad scans ten times while other connections make and delete names. The names
 // that stay are in every scan, once.
-func TestScanUnderLoad(t *testing.T) { synctest.Test(t, testScanUnderLoad) }
+func TestScanUnderLoad(t *testing.T) { onFakeClock(t, testScanUnderLoad) }
 
 func testScanUnderLoad(t *testing.T) {
 	g := newRig(t, 3, nil)

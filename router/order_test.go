@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -185,7 +184,7 @@ func (p orderPlan) check(t *testing.T, n int, commands []sentCommand, replies []
 }
 
 // Without faults, every command of a pipeline is done, also while leaders move.
-func TestPipelineSurvivesMoves(t *testing.T) { synctest.Test(t, testPipelineSurvivesMoves) }
+func TestPipelineSurvivesMoves(t *testing.T) { onFakeClock(t, testPipelineSurvivesMoves) }
 
 func testPipelineSurvivesMoves(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -225,7 +224,7 @@ func testPipelineSurvivesMoves(t *testing.T) {
 }
 
 // A read sees the writes sent before it, and not those sent after.
-func TestReadsKeepTheirPlace(t *testing.T) { synctest.Test(t, testReadsKeepTheirPlace) }
+func TestReadsKeepTheirPlace(t *testing.T) { onFakeClock(t, testReadsKeepTheirPlace) }
 
 func testReadsKeepTheirPlace(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -246,7 +245,7 @@ func testReadsKeepTheirPlace(t *testing.T) {
 }
 
 // Replies leave in the order of the commands, even when the shard of a later one answers first.
-func TestRepliesInOrderAcrossShards(t *testing.T) { synctest.Test(t, testRepliesInOrderAcrossShards) }
+func TestRepliesInOrderAcrossShards(t *testing.T) { onFakeClock(t, testRepliesInOrderAcrossShards) }
 
 func testRepliesInOrderAcrossShards(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -266,7 +265,7 @@ func testRepliesInOrderAcrossShards(t *testing.T) {
 }
 
 // Commands that a client has sent together reach a shard together, so that they share a record.
-func TestPipelineIsSubmittedWhole(t *testing.T) { synctest.Test(t, testPipelineIsSubmittedWhole) }
+func TestPipelineIsSubmittedWhole(t *testing.T) { onFakeClock(t, testPipelineIsSubmittedWhole) }
 
 func testPipelineIsSubmittedWhole(t *testing.T) {
 	g := newRig(t, 1, nil)

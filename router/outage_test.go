@@ -2,14 +2,13 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
 )
 
 // A command that has waited for a leader in vain begins an outage of its shard alone, and the first answer ends it.
-func TestOutageBeginsAndEnds(t *testing.T) { synctest.Test(t, testOutageBeginsAndEnds) }
+func TestOutageBeginsAndEnds(t *testing.T) { onFakeClock(t, testOutageBeginsAndEnds) }
 
 func testOutageBeginsAndEnds(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -30,7 +29,7 @@ func testOutageBeginsAndEnds(t *testing.T) {
 }
 
 // During an outage, commands are refused long before their patience ends.
-func TestOutageRefusesSoon(t *testing.T) { synctest.Test(t, testOutageRefusesSoon) }
+func TestOutageRefusesSoon(t *testing.T) { onFakeClock(t, testOutageRefusesSoon) }
 
 func testOutageRefusesSoon(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.Patience = time.Hour })
@@ -65,7 +64,7 @@ func testOutageRefusesSoon(t *testing.T) {
 }
 
 // Commands that run alone, such as SCAN, begin an outage too. One that has waited behind a refusal of a busy leader does not.
-func TestOutageNeedsSilence(t *testing.T) { synctest.Test(t, testOutageNeedsSilence) }
+func TestOutageNeedsSilence(t *testing.T) { onFakeClock(t, testOutageNeedsSilence) }
 
 func testOutageNeedsSilence(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/internal/base/account"
@@ -113,7 +112,7 @@ func TestClientSendsFirstBehindReads(t *testing.T) {
 }
 
 // A client that has sent all its commands, and reads nothing, is closed and counted.
-func TestClientNeverReads(t *testing.T) { synctest.Test(t, testClientNeverReads) }
+func TestClientNeverReads(t *testing.T) { onFakeClock(t, testClientNeverReads) }
 
 func testClientNeverReads(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/command"
@@ -13,7 +12,7 @@ import (
 )
 
 // client-output-buffer-limit is read and refused as by Redis 7.0.
-func TestOutputLimitValues(t *testing.T) { synctest.Test(t, testOutputLimitValues) }
+func TestOutputLimitValues(t *testing.T) { onFakeClock(t, testOutputLimitValues) }
 
 func testOutputLimitValues(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -53,7 +52,7 @@ func testOutputLimitValues(t *testing.T) {
 }
 
 // A client is behind for too long if it is above the soft limit all the time.
-func TestSoftOutputLimit(t *testing.T) { synctest.Test(t, testSoftOutputLimit) }
+func TestSoftOutputLimit(t *testing.T) { onFakeClock(t, testSoftOutputLimit) }
 
 func testSoftOutputLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -85,7 +84,7 @@ func testSoftOutputLimit(t *testing.T) {
 
 // The hard limit is the one that is set, but never above the node's, and never below what the reply to
 // a CONFIG SET needs.
-func TestHardOutputLimit(t *testing.T) { synctest.Test(t, testHardOutputLimit) }
+func TestHardOutputLimit(t *testing.T) { onFakeClock(t, testHardOutputLimit) }
 
 func testHardOutputLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -113,7 +112,7 @@ func testHardOutputLimit(t *testing.T) {
 
 // A client that names a command again and again gets an error as soon as the reply is too large, also
 // for the replies in a transaction together.
-func TestOutputLimitOfNames(t *testing.T) { synctest.Test(t, testOutputLimitOfNames) }
+func TestOutputLimitOfNames(t *testing.T) { onFakeClock(t, testOutputLimitOfNames) }
 
 func testOutputLimitOfNames(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -142,7 +141,7 @@ func testOutputLimitOfNames(t *testing.T) {
 }
 
 // The answers that a call over several shards waits for count together, before there is a reply.
-func TestOutputLimitOfAnswers(t *testing.T) { synctest.Test(t, testOutputLimitOfAnswers) }
+func TestOutputLimitOfAnswers(t *testing.T) { onFakeClock(t, testOutputLimitOfAnswers) }
 
 func testOutputLimitOfAnswers(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -167,7 +166,7 @@ func testOutputLimitOfAnswers(t *testing.T) {
 }
 
 // A write whose reply is too large was done, all of it, and the error says so.
-func TestOutputLimitOfWrites(t *testing.T) { synctest.Test(t, testOutputLimitOfWrites) }
+func TestOutputLimitOfWrites(t *testing.T) { onFakeClock(t, testOutputLimitOfWrites) }
 
 func testOutputLimitOfWrites(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
@@ -193,7 +192,7 @@ func testOutputLimitOfWrites(t *testing.T) {
 }
 
 // The router closes a client that stays above the soft limit.
-func TestSoftOutputLimitCloses(t *testing.T) { synctest.Test(t, testSoftOutputLimitCloses) }
+func TestSoftOutputLimitCloses(t *testing.T) { onFakeClock(t, testSoftOutputLimitCloses) }
 
 func testSoftOutputLimitCloses(t *testing.T) {
 	g := newRig(t, 2, nil)

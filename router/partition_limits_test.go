@@ -26,7 +26,7 @@ func (c *client) queue(lines ...string) {
 }
 
 // CLIENT PAUSE holds commands on a partitioned stream and transactions over shards, whether or not the node knows the layout.
-func TestPauseOfPartitions(t *testing.T) { synctest.Test(t, testPauseOfPartitions) }
+func TestPauseOfPartitions(t *testing.T) { onFakeClock(t, testPauseOfPartitions) }
 
 func testPauseOfPartitions(t *testing.T) {
 	writes := []string{
@@ -79,7 +79,7 @@ func testPauseOfPartitions(t *testing.T) {
 }
 
 // A paused write does not hold up the read before it, although that read is redirected.
-func TestRedirectBeforePausedWrite(t *testing.T) { synctest.Test(t, testRedirectBeforePausedWrite) }
+func TestRedirectBeforePausedWrite(t *testing.T) { onFakeClock(t, testRedirectBeforePausedWrite) }
 
 func testRedirectBeforePausedWrite(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -109,7 +109,7 @@ func (g *partRig) asUser(limit string) *client {
 
 // A command counts once, although it is redirected and goes to all partitions.
 func TestUserLimitOfCommandsOnPartitions(t *testing.T) {
-	synctest.Test(t, testUserLimitOfCommandsOnPartitions)
+	onFakeClock(t, testUserLimitOfCommandsOnPartitions)
 }
 
 func testUserLimitOfCommandsOnPartitions(t *testing.T) {
@@ -123,7 +123,7 @@ func testUserLimitOfCommandsOnPartitions(t *testing.T) {
 
 // A transaction over shards does nothing if its EXEC is beyond the limit.
 func TestUserLimitOfCommandsOverShards(t *testing.T) {
-	synctest.Test(t, testUserLimitOfCommandsOverShards)
+	onFakeClock(t, testUserLimitOfCommandsOverShards)
 }
 
 func testUserLimitOfCommandsOverShards(t *testing.T) {
@@ -135,7 +135,7 @@ func testUserLimitOfCommandsOverShards(t *testing.T) {
 
 // The bytes of commands and of merged replies count, also after a redirect.
 func TestUserLimitOfBytesOnPartitions(t *testing.T) {
-	synctest.Test(t, testUserLimitOfBytesOnPartitions)
+	onFakeClock(t, testUserLimitOfBytesOnPartitions)
 }
 
 func testUserLimitOfBytesOnPartitions(t *testing.T) {
@@ -153,7 +153,7 @@ func testUserLimitOfBytesOnPartitions(t *testing.T) {
 	}
 }
 
-func TestUserLimitOfDiskOnPartitions(t *testing.T) { synctest.Test(t, testUserLimitOfDiskOnPartitions) }
+func TestUserLimitOfDiskOnPartitions(t *testing.T) { onFakeClock(t, testUserLimitOfDiskOnPartitions) }
 
 func testUserLimitOfDiskOnPartitions(t *testing.T) {
 	var used atomic.Int64

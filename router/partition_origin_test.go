@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"millrace/internal/base/level"
 )
@@ -50,7 +49,7 @@ func TestWritersAcrossConvert(t *testing.T) {
 	}
 }
 
-func TestBlockedReadersAcrossConvert(t *testing.T) { synctest.Test(t, testBlockedReadersAcrossConvert) }
+func TestBlockedReadersAcrossConvert(t *testing.T) { onFakeClock(t, testBlockedReadersAcrossConvert) }
 
 func testBlockedReadersAcrossConvert(t *testing.T) {
 	g := newOrdinaryRig(t, nil)
@@ -75,7 +74,7 @@ func testBlockedReadersAcrossConvert(t *testing.T) {
 	}
 }
 
-func TestCommandsReachTheOrigin(t *testing.T) { synctest.Test(t, testCommandsReachTheOrigin) }
+func TestCommandsReachTheOrigin(t *testing.T) { onFakeClock(t, testCommandsReachTheOrigin) }
 
 func testCommandsReachTheOrigin(t *testing.T) {
 	g := newOrdinaryRig(t, nil)
@@ -111,7 +110,7 @@ func testCommandsReachTheOrigin(t *testing.T) {
 }
 
 // The stream is converted between two steps of one XDEL.
-func TestStepsAcrossConvert(t *testing.T) { synctest.Test(t, testStepsAcrossConvert) }
+func TestStepsAcrossConvert(t *testing.T) { onFakeClock(t, testStepsAcrossConvert) }
 
 func testStepsAcrossConvert(t *testing.T) {
 	g := newOrdinaryRig(t, func(c *Config) { c.Limits.StepIDs = 2 })

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -162,7 +161,7 @@ func (g *partRig) wantAll(c *client, pairs ...string) {
 	}
 }
 
-func TestXPart(t *testing.T) { synctest.Test(t, testXPart) }
+func TestXPart(t *testing.T) { onFakeClock(t, testXPart) }
 
 func testXPart(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -203,7 +202,7 @@ func testXPart(t *testing.T) {
 }
 
 // A pipeline that meets a new layout is done again as a whole, after one question to the root.
-func TestPipelineAcrossLayouts(t *testing.T) { synctest.Test(t, testPipelineAcrossLayouts) }
+func TestPipelineAcrossLayouts(t *testing.T) { onFakeClock(t, testPipelineAcrossLayouts) }
 
 func testPipelineAcrossLayouts(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -264,7 +263,7 @@ func TestWritersAcrossScales(t *testing.T) {
 	}
 }
 
-func TestIdempotentIDsAfterScale(t *testing.T) { synctest.Test(t, testIdempotentIDsAfterScale) }
+func TestIdempotentIDsAfterScale(t *testing.T) { onFakeClock(t, testIdempotentIDsAfterScale) }
 
 func testIdempotentIDsAfterScale(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -292,7 +291,7 @@ func testIdempotentIDsAfterScale(t *testing.T) {
 }
 
 // Commands by ID answer as on an ordinary stream with the same entries, as one job for each partition and in steps.
-func TestCommandsByID(t *testing.T) { synctest.Test(t, testCommandsByID) }
+func TestCommandsByID(t *testing.T) { onFakeClock(t, testCommandsByID) }
 
 func testCommandsByID(t *testing.T) {
 	for _, stepIDs := range []int{0, 2} {
@@ -329,7 +328,7 @@ func testCommandsByID(t *testing.T) {
 	}
 }
 
-func TestTicketsAndStaleLayouts(t *testing.T) { synctest.Test(t, testTicketsAndStaleLayouts) }
+func TestTicketsAndStaleLayouts(t *testing.T) { onFakeClock(t, testTicketsAndStaleLayouts) }
 
 func testTicketsAndStaleLayouts(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -345,7 +344,7 @@ func testTicketsAndStaleLayouts(t *testing.T) {
 }
 
 // If one partition redirects or fails, the others do not repeat their parts, and the reply does not say "not done".
-func TestPartlyDone(t *testing.T) { synctest.Test(t, testPartlyDone) }
+func TestPartlyDone(t *testing.T) { onFakeClock(t, testPartlyDone) }
 
 func testPartlyDone(t *testing.T) {
 	redirect := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}).Text())
@@ -367,7 +366,7 @@ func testPartlyDone(t *testing.T) {
 	}
 }
 
-func TestTrimGoesOn(t *testing.T) { synctest.Test(t, testTrimGoesOn) }
+func TestTrimGoesOn(t *testing.T) { onFakeClock(t, testTrimGoesOn) }
 
 func testTrimGoesOn(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -404,7 +403,7 @@ func TestOrderAtFirstContact(t *testing.T) {
 }
 
 func TestDeleteInStepsAmongPartitionedStreams(t *testing.T) {
-	synctest.Test(t, testDeleteInStepsAmongPartitionedStreams)
+	onFakeClock(t, testDeleteInStepsAmongPartitionedStreams)
 }
 
 func testDeleteInStepsAmongPartitionedStreams(t *testing.T) {
@@ -414,7 +413,7 @@ func testDeleteInStepsAmongPartitionedStreams(t *testing.T) {
 }
 
 // A read that blocks is redirected too, and the writes before it are done first.
-func TestRedirectOfReads(t *testing.T) { synctest.Test(t, testRedirectOfReads) }
+func TestRedirectOfReads(t *testing.T) { onFakeClock(t, testRedirectOfReads) }
 
 func testRedirectOfReads(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -435,7 +434,7 @@ func testRedirectOfReads(t *testing.T) {
 }
 
 // A client may close its side of the connection behind its last command.
-func TestRedirectAfterEndOfInput(t *testing.T) { synctest.Test(t, testRedirectAfterEndOfInput) }
+func TestRedirectAfterEndOfInput(t *testing.T) { onFakeClock(t, testRedirectAfterEndOfInput) }
 
 func testRedirectAfterEndOfInput(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -451,7 +450,7 @@ func testRedirectAfterEndOfInput(t *testing.T) {
 }
 
 // Replies that pause the connection's other jobs do not keep a redirected request from its end.
-func TestRedirectBeforeLargeReplies(t *testing.T) { synctest.Test(t, testRedirectBeforeLargeReplies) }
+func TestRedirectBeforeLargeReplies(t *testing.T) { onFakeClock(t, testRedirectBeforeLargeReplies) }
 
 func testRedirectBeforeLargeReplies(t *testing.T) {
 	g := newPartRig(t, func(c *Config) { c.Limits.OutputSoftBytes, c.Limits.ReadAhead = 1<<10, 1 })
@@ -481,7 +480,7 @@ func TestClosedStream(t *testing.T) {
 }
 
 // A command that is done again is shown and counted once, with the client's words.
-func TestRedirectIsInvisible(t *testing.T) { synctest.Test(t, testRedirectIsInvisible) }
+func TestRedirectIsInvisible(t *testing.T) { onFakeClock(t, testRedirectIsInvisible) }
 
 func testRedirectIsInvisible(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -561,7 +560,7 @@ func TestLayoutMissIsCheap(t *testing.T) {
 }
 
 // The end of a command that was done again must not disturb the reader, which watches the client of the blocked read behind it.
-func TestRedirectBeforeBlockedRead(t *testing.T) { synctest.Test(t, testRedirectBeforeBlockedRead) }
+func TestRedirectBeforeBlockedRead(t *testing.T) { onFakeClock(t, testRedirectBeforeBlockedRead) }
 
 func testRedirectBeforeBlockedRead(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -599,7 +598,7 @@ func TestIdempotentAddsToClosedStream(t *testing.T) {
 }
 
 // The reader may append a request while another goroutine closes the connection. Nobody answers that request.
-func TestReaderEndsAfterKill(t *testing.T) { synctest.Test(t, testReaderEndsAfterKill) }
+func TestReaderEndsAfterKill(t *testing.T) { onFakeClock(t, testReaderEndsAfterKill) }
 
 func testReaderEndsAfterKill(t *testing.T) {
 	p := &pipeline{dead: true, head: &request{}}
@@ -617,7 +616,7 @@ func testReaderEndsAfterKill(t *testing.T) {
 }
 
 // A group that is placed at an ID has a lag, although most partitions stay idle.
-func TestLagFromAnID(t *testing.T) { synctest.Test(t, testLagFromAnID) }
+func TestLagFromAnID(t *testing.T) { onFakeClock(t, testLagFromAnID) }
 
 func testLagFromAnID(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -638,7 +637,7 @@ func testLagFromAnID(t *testing.T) {
 	}
 }
 
-func TestAddTrimsAllPartitions(t *testing.T) { synctest.Test(t, testAddTrimsAllPartitions) }
+func TestAddTrimsAllPartitions(t *testing.T) { onFakeClock(t, testAddTrimsAllPartitions) }
 
 func testAddTrimsAllPartitions(t *testing.T) {
 	for _, test := range []struct{ lines, reply, length string }{
@@ -668,7 +667,7 @@ func testAddTrimsAllPartitions(t *testing.T) {
 	}
 }
 
-func TestRefusedAddTrimsNothing(t *testing.T) { synctest.Test(t, testRefusedAddTrimsNothing) }
+func TestRefusedAddTrimsNothing(t *testing.T) { onFakeClock(t, testRefusedAddTrimsNothing) }
 
 func testRefusedAddTrimsNothing(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -681,7 +680,7 @@ func testRefusedAddTrimsNothing(t *testing.T) {
 	c.want("XLEN orders", ":32")
 }
 
-func TestApproximateTrimOfAddIsRare(t *testing.T) { synctest.Test(t, testApproximateTrimOfAddIsRare) }
+func TestApproximateTrimOfAddIsRare(t *testing.T) { onFakeClock(t, testApproximateTrimOfAddIsRare) }
 
 func testApproximateTrimOfAddIsRare(t *testing.T) {
 	g := newPartRig(t, nil)
@@ -699,7 +698,7 @@ func testApproximateTrimOfAddIsRare(t *testing.T) {
 }
 
 // The entry of an XADD is added once, whatever becomes of its trims.
-func TestAddOutlivesItsTrims(t *testing.T) { synctest.Test(t, testAddOutlivesItsTrims) }
+func TestAddOutlivesItsTrims(t *testing.T) { onFakeClock(t, testAddOutlivesItsTrims) }
 
 func testAddOutlivesItsTrims(t *testing.T) {
 	redirect := &partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}}
@@ -715,7 +714,7 @@ func testAddOutlivesItsTrims(t *testing.T) {
 
 // An XADD is repeated under the name of the partition that has its key, by a node that may not know the layout.
 func TestIdempotentIDsUnderPartitionNames(t *testing.T) {
-	synctest.Test(t, testIdempotentIDsUnderPartitionNames)
+	onFakeClock(t, testIdempotentIDsUnderPartitionNames)
 }
 
 func testIdempotentIDsUnderPartitionNames(t *testing.T) {

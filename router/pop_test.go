@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -69,7 +68,7 @@ func TestPopReplies(t *testing.T) {
 }
 
 // A pop whose answer is lost between the nodes is repeated, and takes one element.
-func TestPopInDoubt(t *testing.T) { synctest.Test(t, testPopInDoubt) }
+func TestPopInDoubt(t *testing.T) { onFakeClock(t, testPopInDoubt) }
 
 func testPopInDoubt(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -90,7 +89,7 @@ func testPopInDoubt(t *testing.T) {
 }
 
 // An election may outlast the timeout of a pop. The pop then gets its answer from the next leader.
-func TestShortPopOutlastsElection(t *testing.T) { synctest.Test(t, testShortPopOutlastsElection) }
+func TestShortPopOutlastsElection(t *testing.T) { onFakeClock(t, testShortPopOutlastsElection) }
 
 func testShortPopOutlastsElection(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -113,7 +112,7 @@ func testShortPopOutlastsElection(t *testing.T) {
 
 // Symfony Messenger reads with BLOCK 1, and exits if its connection is closed.
 func TestShortReadInDatabaseOutlastsElection(t *testing.T) {
-	synctest.Test(t, testShortReadInDatabaseOutlastsElection)
+	onFakeClock(t, testShortReadInDatabaseOutlastsElection)
 }
 
 func testShortReadInDatabaseOutlastsElection(t *testing.T) {
@@ -130,7 +129,7 @@ func testShortReadInDatabaseOutlastsElection(t *testing.T) {
 	c.want("XREADGROUP GROUP g ann BLOCK 1 STREAMS s >", `[["s", [["1-1", ["k", "v"]]]]]`)
 }
 
-func TestPopWithoutLeaderEnds(t *testing.T) { synctest.Test(t, testPopWithoutLeaderEnds) }
+func TestPopWithoutLeaderEnds(t *testing.T) { onFakeClock(t, testPopWithoutLeaderEnds) }
 
 func testPopWithoutLeaderEnds(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -159,7 +158,7 @@ func TestPopOfClientThatLeaves(t *testing.T) {
 
 // An error reply to _CONFIRM confirms nothing. Otherwise the element would return, and be delivered twice.
 func TestRefusedConfirmationIsRepeated(t *testing.T) {
-	synctest.Test(t, testRefusedConfirmationIsRepeated)
+	onFakeClock(t, testRefusedConfirmationIsRepeated)
 }
 
 func testRefusedConfirmationIsRepeated(t *testing.T) {
@@ -180,7 +179,7 @@ func testRefusedConfirmationIsRepeated(t *testing.T) {
 }
 
 // Confirmations outlast failures and a split, and a router that stops in order waits for them.
-func TestConfirmationsAreRepeated(t *testing.T) { synctest.Test(t, testConfirmationsAreRepeated) }
+func TestConfirmationsAreRepeated(t *testing.T) { onFakeClock(t, testConfirmationsAreRepeated) }
 
 func testConfirmationsAreRepeated(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -213,7 +212,7 @@ func testConfirmationsAreRepeated(t *testing.T) {
 }
 
 func TestPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
-	synctest.Test(t, testPopsAreRefusedWhileConfirmationsPileUp)
+	onFakeClock(t, testPopsAreRefusedWhileConfirmationsPileUp)
 }
 
 func testPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
@@ -226,7 +225,7 @@ func testPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	c.want("BLPOP l 0", `["l", "a"]`)
 }
 
-func TestPopInNumberedDatabase(t *testing.T) { synctest.Test(t, testPopInNumberedDatabase) }
+func TestPopInNumberedDatabase(t *testing.T) { onFakeClock(t, testPopInNumberedDatabase) }
 
 func testPopInNumberedDatabase(t *testing.T) {
 	g := newRig(t, 3, nil)
@@ -251,7 +250,7 @@ func testPopInNumberedDatabase(t *testing.T) {
 }
 
 func TestPopsWithCountsAndCombinedSets(t *testing.T) {
-	synctest.Test(t, testPopsWithCountsAndCombinedSets)
+	onFakeClock(t, testPopsWithCountsAndCombinedSets)
 }
 
 func testPopsWithCountsAndCombinedSets(t *testing.T) {
@@ -281,7 +280,7 @@ func testPopsWithCountsAndCombinedSets(t *testing.T) {
 	refused("-NOPERM")
 }
 
-func TestStoredCombinations(t *testing.T) { synctest.Test(t, testStoredCombinations) }
+func TestStoredCombinations(t *testing.T) { onFakeClock(t, testStoredCombinations) }
 
 func testStoredCombinations(t *testing.T) {
 	g := newRig(t, 3, nil)

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"millrace/acl"
 	"millrace/call"
@@ -114,7 +113,7 @@ func (g *rig) subscribed(channel string) *client {
 
 func message(channel, text string) string { return fmt.Sprintf(`["message", %q, %q]`, channel, text) }
 
-func TestPublishInTransaction(t *testing.T) { synctest.Test(t, testPublishInTransaction) }
+func TestPublishInTransaction(t *testing.T) { onFakeClock(t, testPublishInTransaction) }
 
 func testPublishInTransaction(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
@@ -151,7 +150,7 @@ func testPublishInTransaction(t *testing.T) {
 	sub.hears(message(channel, "last"))
 }
 
-func TestPublishInScript(t *testing.T) { synctest.Test(t, testPublishInScript) }
+func TestPublishInScript(t *testing.T) { onFakeClock(t, testPublishInScript) }
 
 func testPublishInScript(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
@@ -175,7 +174,7 @@ func testPublishInScript(t *testing.T) {
 	sub.hears(message("news", "first"), message("news", "kept"), message("news", "last"))
 }
 
-func TestDatabasesShareChannels(t *testing.T) { synctest.Test(t, testDatabasesShareChannels) }
+func TestDatabasesShareChannels(t *testing.T) { onFakeClock(t, testDatabasesShareChannels) }
 
 func testDatabasesShareChannels(t *testing.T) {
 	g, _ := newFeedRig(t, 3, nil)
@@ -197,7 +196,7 @@ func testDatabasesShareChannels(t *testing.T) {
 }
 
 // Messages that are published while the node has yet to follow another shard come after the reply.
-func TestSubscribeWaitsForAllShards(t *testing.T) { synctest.Test(t, testSubscribeWaitsForAllShards) }
+func TestSubscribeWaitsForAllShards(t *testing.T) { onFakeClock(t, testSubscribeWaitsForAllShards) }
 
 func testSubscribeWaitsForAllShards(t *testing.T) {
 	g, f := newFeedRig(t, 2, nil)
@@ -217,7 +216,7 @@ func testSubscribeWaitsForAllShards(t *testing.T) {
 	sub.hears(fmt.Sprintf(`["subscribe", %q, :1]`, channel), message(channel, "early"))
 }
 
-func TestSubscribeWithoutLeader(t *testing.T) { synctest.Test(t, testSubscribeWithoutLeader) }
+func TestSubscribeWithoutLeader(t *testing.T) { onFakeClock(t, testSubscribeWithoutLeader) }
 
 func testSubscribeWithoutLeader(t *testing.T) {
 	g, f := newFeedRig(t, 2, nil)
@@ -228,7 +227,7 @@ func testSubscribeWithoutLeader(t *testing.T) {
 	g.dial().want("PUBSUB NUMSUB a", `["a", :0]`)
 }
 
-func TestSubscriberOutlivesElection(t *testing.T) { synctest.Test(t, testSubscriberOutlivesElection) }
+func TestSubscriberOutlivesElection(t *testing.T) { onFakeClock(t, testSubscriberOutlivesElection) }
 
 func testSubscriberOutlivesElection(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
@@ -239,7 +238,7 @@ func testSubscriberOutlivesElection(t *testing.T) {
 	sub.hears(message("a", "meanwhile"))
 }
 
-func TestGapClosesSubscribers(t *testing.T) { synctest.Test(t, testGapClosesSubscribers) }
+func TestGapClosesSubscribers(t *testing.T) { onFakeClock(t, testGapClosesSubscribers) }
 
 func testGapClosesSubscribers(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
@@ -258,7 +257,7 @@ func testGapClosesSubscribers(t *testing.T) {
 	sub.hears(message("a", "again"))
 }
 
-func TestMessagesAcrossSplit(t *testing.T) { synctest.Test(t, testMessagesAcrossSplit) }
+func TestMessagesAcrossSplit(t *testing.T) { onFakeClock(t, testMessagesAcrossSplit) }
 
 func testMessagesAcrossSplit(t *testing.T) {
 	g, f := newFeedRig(t, 1, nil)
@@ -276,7 +275,7 @@ func testMessagesAcrossSplit(t *testing.T) {
 	sub.hears(message(channel, "parent"), message(channel, "child"))
 }
 
-func TestPushPassesBlockedCall(t *testing.T) { synctest.Test(t, testPushPassesBlockedCall) }
+func TestPushPassesBlockedCall(t *testing.T) { onFakeClock(t, testPushPassesBlockedCall) }
 
 func testPushPassesBlockedCall(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
@@ -294,7 +293,7 @@ func testPushPassesBlockedCall(t *testing.T) {
 	sub.want("PING", "+PONG")
 }
 
-func TestSlowSubscriberIsClosed(t *testing.T) { synctest.Test(t, testSlowSubscriberIsClosed) }
+func TestSlowSubscriberIsClosed(t *testing.T) { onFakeClock(t, testSlowSubscriberIsClosed) }
 
 func testSlowSubscriberIsClosed(t *testing.T) {
 	g, _ := newFeedRig(t, 1, nil)
@@ -313,7 +312,7 @@ func testSlowSubscriberIsClosed(t *testing.T) {
 	}
 }
 
-func TestSubscriptionsAreBounded(t *testing.T) { synctest.Test(t, testSubscriptionsAreBounded) }
+func TestSubscriptionsAreBounded(t *testing.T) { onFakeClock(t, testSubscriptionsAreBounded) }
 
 func testSubscriptionsAreBounded(t *testing.T) {
 	g, _ := newFeedRig(t, 1, small)
@@ -343,7 +342,7 @@ func testSubscriptionsAreBounded(t *testing.T) {
 }
 
 func TestSubscribersAreShownAndSpared(t *testing.T) {
-	synctest.Test(t, testSubscribersAreShownAndSpared)
+	onFakeClock(t, testSubscribersAreShownAndSpared)
 }
 
 func testSubscribersAreShownAndSpared(t *testing.T) {
@@ -371,7 +370,7 @@ func testSubscribersAreShownAndSpared(t *testing.T) {
 }
 
 func TestRevokedChannelClosesSubscriber(t *testing.T) {
-	synctest.Test(t, testRevokedChannelClosesSubscriber)
+	onFakeClock(t, testRevokedChannelClosesSubscriber)
 }
 
 func testRevokedChannelClosesSubscriber(t *testing.T) {
@@ -404,7 +403,7 @@ func testRevokedChannelClosesSubscriber(t *testing.T) {
 	admin.want("ACL DRYRUN ann SUBSCRIBE b1 c", `"User ann has no permissions to access the 'c' channel"`)
 }
 
-func TestPubSubAddsUpNodes(t *testing.T) { synctest.Test(t, testPubSubAddsUpNodes) }
+func TestPubSubAddsUpNodes(t *testing.T) { onFakeClock(t, testPubSubAddsUpNodes) }
 
 func testPubSubAddsUpNodes(t *testing.T) {
 	other, _ := newFeedRig(t, 1, nil)
@@ -427,7 +426,7 @@ func testPubSubAddsUpNodes(t *testing.T) {
 }
 
 // A release without pub/sub has kept such rules without an effect.
-func TestStoredChannelRules(t *testing.T) { synctest.Test(t, testStoredChannelRules) }
+func TestStoredChannelRules(t *testing.T) { onFakeClock(t, testStoredChannelRules) }
 
 func testStoredChannelRules(t *testing.T) {
 	const rules = "on nopass sanitize-payload ~* resetchannels &a* +@all -psubscribe -pubsub +pubsub|numsub -spublish +spublish|a1"

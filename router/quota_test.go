@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/internal/format/database"
@@ -14,7 +13,7 @@ import (
 
 // In a numbered database, a refusal could fall between the take of a job and its keep.
 func TestRateOfUserDelaysInNumberedDatabase(t *testing.T) {
-	synctest.Test(t, testRateOfUserDelaysInNumberedDatabase)
+	onFakeClock(t, testRateOfUserDelaysInNumberedDatabase)
 }
 
 func testRateOfUserDelaysInNumberedDatabase(t *testing.T) {
@@ -27,7 +26,7 @@ func testRateOfUserDelaysInNumberedDatabase(t *testing.T) {
 	}
 }
 
-func TestStageOfUser(t *testing.T) { synctest.Test(t, testStageOfUser) }
+func TestStageOfUser(t *testing.T) { onFakeClock(t, testStageOfUser) }
 
 func testStageOfUser(t *testing.T) {
 	var used atomic.Int64
@@ -52,7 +51,7 @@ func testStageOfUser(t *testing.T) {
 }
 
 // The router itself refuses these commands, so it must not send the pop before them.
-func TestOwnRefusalDiscardsExec(t *testing.T) { synctest.Test(t, testOwnRefusalDiscardsExec) }
+func TestOwnRefusalDiscardsExec(t *testing.T) { onFakeClock(t, testOwnRefusalDiscardsExec) }
 
 func testOwnRefusalDiscardsExec(t *testing.T) {
 	g := newRig(t, 1, nil)

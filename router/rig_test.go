@@ -31,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // runInBubble is t.Run with a bubble for the subtest. A table needs it, because t.Run is not allowed inside a bubble.
 func runInBubble(t *testing.T, name string, test func(*testing.T)) {
 	t.Helper()
-	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	t.Run(name, func(t *testing.T) { onFakeClock(t, test) })
 }
 
 // inBubble reports whether the caller runs on the fake clock, which begins in the year 2000.

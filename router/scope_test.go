@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/resp"
 )
@@ -89,7 +88,7 @@ func TestShares(t *testing.T) {
 }
 
 // TestKeyspaceScope counts on every node, on connections that have not asked for the topology.
-func TestKeyspaceScope(t *testing.T) { synctest.Test(t, testKeyspaceScope) }
+func TestKeyspaceScope(t *testing.T) { onFakeClock(t, testKeyspaceScope) }
 
 func testKeyspaceScope(t *testing.T) {
 	g := newNodes(t, 0, 1, 0, 2, 1)
@@ -118,7 +117,7 @@ func testKeyspaceScope(t *testing.T) {
 }
 
 // TestShareOfNothing asks a node that leads no shard. The whole cluster is still flushed there.
-func TestShareOfNothing(t *testing.T) { synctest.Test(t, testShareOfNothing) }
+func TestShareOfNothing(t *testing.T) { onFakeClock(t, testShareOfNothing) }
 
 func testShareOfNothing(t *testing.T) {
 	g := newNodes(t, 0, 1)
@@ -148,7 +147,7 @@ func testShareOfNothing(t *testing.T) {
 
 // TestShareWithoutLeader asks while a shard has no leader. No node counts its keys, so each
 // refuses.
-func TestShareWithoutLeader(t *testing.T) { synctest.Test(t, testShareWithoutLeader) }
+func TestShareWithoutLeader(t *testing.T) { onFakeClock(t, testShareWithoutLeader) }
 
 func testShareWithoutLeader(t *testing.T) {
 	g := newNodes(t, 0, -1)
@@ -160,7 +159,7 @@ func testShareWithoutLeader(t *testing.T) {
 }
 
 // TestShareScanAcrossMove moves a shard away in the middle of its scan, which goes on in it.
-func TestShareScanAcrossMove(t *testing.T) { synctest.Test(t, testShareScanAcrossMove) }
+func TestShareScanAcrossMove(t *testing.T) { onFakeClock(t, testShareScanAcrossMove) }
 
 func testShareScanAcrossMove(t *testing.T) {
 	g := newNodes(t, 0, 1)

@@ -2,11 +2,10 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 )
 
 // TestFormsOfAPassword shows that the two forms of a password are valid together, or not at all.
-func TestFormsOfAPassword(t *testing.T) { synctest.Test(t, testFormsOfAPassword) }
+func TestFormsOfAPassword(t *testing.T) { onFakeClock(t, testFormsOfAPassword) }
 
 func testFormsOfAPassword(t *testing.T) {
 	const plain, marked = "old", "\ufeffold"

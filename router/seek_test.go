@@ -2,7 +2,6 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
@@ -17,7 +16,7 @@ func (m movingMap) Shard(id uint32) (ShardInfo, bool) {
 }
 
 // The only replica of a shard is to move from node 0 to node 2, which is cut off. A router that has just started finds the leader all the same.
-func TestLeaderOfAMovingShard(t *testing.T) { synctest.Test(t, testLeaderOfAMovingShard) }
+func TestLeaderOfAMovingShard(t *testing.T) { onFakeClock(t, testLeaderOfAMovingShard) }
 
 func testLeaderOfAMovingShard(t *testing.T) {
 	cl := newCluster(t, 1)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -134,7 +133,7 @@ var serverReplies = []struct{ line, want string }{
 }
 
 // A refusal that redis-server knows too has the same text here.
-func TestServerCommands(t *testing.T) { synctest.Test(t, testServerCommands) }
+func TestServerCommands(t *testing.T) { onFakeClock(t, testServerCommands) }
 
 func testServerCommands(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -164,7 +163,7 @@ func testServerCommands(t *testing.T) {
 
 // When a shard cannot take its part of a CONFIG SET, the reply is an error, and the node's own
 // parameters stay as they were. A transaction may change those, but not the shards' ones.
-func TestConfigSetWithoutALeader(t *testing.T) { synctest.Test(t, testConfigSetWithoutALeader) }
+func TestConfigSetWithoutALeader(t *testing.T) { onFakeClock(t, testConfigSetWithoutALeader) }
 
 func testConfigSetWithoutALeader(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -182,7 +181,7 @@ func testConfigSetWithoutALeader(t *testing.T) {
 
 // A command or a transaction whose reply the client wants to cache is refused.
 // The connection goes on as before.
-func TestCachingIsRefused(t *testing.T) { synctest.Test(t, testCachingIsRefused) }
+func TestCachingIsRefused(t *testing.T) { onFakeClock(t, testCachingIsRefused) }
 
 func testCachingIsRefused(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -203,7 +202,7 @@ func testCachingIsRefused(t *testing.T) {
 	c.want("CLIENT GETREDIR", ":-1")
 }
 
-func TestConfigMaxClients(t *testing.T) { synctest.Test(t, testConfigMaxClients) }
+func TestConfigMaxClients(t *testing.T) { onFakeClock(t, testConfigMaxClients) }
 
 func testConfigMaxClients(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -218,7 +217,7 @@ func testConfigMaxClients(t *testing.T) {
 	g.dial().want("PING", "+PONG")
 }
 
-func TestSlowlog(t *testing.T) { synctest.Test(t, testSlowlog) }
+func TestSlowlog(t *testing.T) { onFakeClock(t, testSlowlog) }
 
 func testSlowlog(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
@@ -272,7 +271,7 @@ func testSlowlog(t *testing.T) {
 }
 
 // The slow log has the time that a command ran in its shards, and not the time that it waited.
-func TestSlowlogCountsOnlyWork(t *testing.T) { synctest.Test(t, testSlowlogCountsOnlyWork) }
+func TestSlowlogCountsOnlyWork(t *testing.T) { onFakeClock(t, testSlowlogCountsOnlyWork) }
 
 func testSlowlogCountsOnlyWork(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -304,7 +303,7 @@ func testSlowlogCountsOnlyWork(t *testing.T) {
 }
 
 // A blocked call waits on purpose, so SLOWLOG and LATENCY do not report it as slow.
-func TestBlockedIsNotSlow(t *testing.T) { synctest.Test(t, testBlockedIsNotSlow) }
+func TestBlockedIsNotSlow(t *testing.T) { onFakeClock(t, testBlockedIsNotSlow) }
 
 func testBlockedIsNotSlow(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -321,7 +320,7 @@ func testBlockedIsNotSlow(t *testing.T) {
 	}
 }
 
-func TestLatency(t *testing.T) { synctest.Test(t, testLatency) }
+func TestLatency(t *testing.T) { onFakeClock(t, testLatency) }
 
 func testLatency(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -358,7 +357,7 @@ func testLatency(t *testing.T) {
 }
 
 // A client is gone from the list when CLIENT KILL answers, although its goroutines end later.
-func TestKilledClientIsNotListed(t *testing.T) { synctest.Test(t, testKilledClientIsNotListed) }
+func TestKilledClientIsNotListed(t *testing.T) { onFakeClock(t, testKilledClientIsNotListed) }
 
 func testKilledClientIsNotListed(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -370,7 +369,7 @@ func testKilledClientIsNotListed(t *testing.T) {
 	}
 }
 
-func TestMonitor(t *testing.T) { synctest.Test(t, testMonitor) }
+func TestMonitor(t *testing.T) { onFakeClock(t, testMonitor) }
 
 func testMonitor(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
@@ -414,7 +413,7 @@ func testMonitor(t *testing.T) {
 }
 
 // A monitor that does not read is closed. The clients that it shows do not notice.
-func TestSlowMonitor(t *testing.T) { synctest.Test(t, testSlowMonitor) }
+func TestSlowMonitor(t *testing.T) { onFakeClock(t, testSlowMonitor) }
 
 func testSlowMonitor(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
@@ -440,7 +439,7 @@ func testSlowMonitor(t *testing.T) {
 	eventually(t, "a monitor that left makes room", func() bool { return c.do("MONITOR") == "+OK" })
 }
 
-func TestPauseWrites(t *testing.T) { synctest.Test(t, testPauseWrites) }
+func TestPauseWrites(t *testing.T) { onFakeClock(t, testPauseWrites) }
 
 func testPauseWrites(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -475,7 +474,7 @@ func testPauseWrites(t *testing.T) {
 
 // CLIENT PAUSE without WRITE holds all commands except CLIENT UNPAUSE. It ends when its time is
 // over, and Drain does not wait for that.
-func TestPauseAll(t *testing.T) { synctest.Test(t, testPauseAll) }
+func TestPauseAll(t *testing.T) { onFakeClock(t, testPauseAll) }
 
 func testPauseAll(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -503,7 +502,7 @@ func testPauseAll(t *testing.T) {
 
 // WAIT answers at once if enough replicas have the writes on disk. Otherwise it asks again,
 // and never answers more than the leader says.
-func TestWait(t *testing.T) { synctest.Test(t, testWait) }
+func TestWait(t *testing.T) { onFakeClock(t, testWait) }
 
 func testWait(t *testing.T) {
 	stored := make(chan map[string]uint64, 1)
@@ -548,7 +547,7 @@ func testWait(t *testing.T) {
 }
 
 // WAIT answers 0 when no replica tells its progress.
-func TestWaitWithoutAnswer(t *testing.T) { synctest.Test(t, testWaitWithoutAnswer) }
+func TestWaitWithoutAnswer(t *testing.T) { onFakeClock(t, testWaitWithoutAnswer) }
 
 func testWaitWithoutAnswer(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) {
@@ -560,7 +559,7 @@ func testWaitWithoutAnswer(t *testing.T) {
 }
 
 // The known progress of a replica counts, even when it no longer answers.
-func TestWaitKeepsWhatItKnows(t *testing.T) { synctest.Test(t, testWaitKeepsWhatItKnows) }
+func TestWaitKeepsWhatItKnows(t *testing.T) { onFakeClock(t, testWaitKeepsWhatItKnows) }
 
 func testWaitKeepsWhatItKnows(t *testing.T) {
 	var asked atomic.Int32
@@ -580,7 +579,7 @@ func testWaitKeepsWhatItKnows(t *testing.T) {
 	}
 }
 
-func TestShutdown(t *testing.T) { synctest.Test(t, testShutdown) }
+func TestShutdown(t *testing.T) { onFakeClock(t, testShutdown) }
 
 func testShutdown(t *testing.T) {
 	asked := make(chan struct{})
@@ -594,7 +593,7 @@ func testShutdown(t *testing.T) {
 	<-asked
 }
 
-func TestClusterReplicas(t *testing.T) { synctest.Test(t, testClusterReplicas) }
+func TestClusterReplicas(t *testing.T) { onFakeClock(t, testClusterReplicas) }
 
 func testClusterReplicas(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -662,7 +661,7 @@ func TestRate(t *testing.T) {
 
 // A shard answers several settings with an array, in which one may be refused, as pop-lease is below level 3.
 func TestConfigSetReportsARefusedSetting(t *testing.T) {
-	synctest.Test(t, testConfigSetReportsARefusedSetting)
+	onFakeClock(t, testConfigSetReportsARefusedSetting)
 }
 
 func testConfigSetReportsARefusedSetting(t *testing.T) {

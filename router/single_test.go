@@ -2,10 +2,9 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 )
 
-func TestSingleCommands(t *testing.T) { synctest.Test(t, testSingleCommands) }
+func TestSingleCommands(t *testing.T) { onFakeClock(t, testSingleCommands) }
 
 func testSingleCommands(t *testing.T) {
 	g := newRig(t, 4, nil)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -51,7 +50,7 @@ func TestSizesFollowLevelAndMemory(t *testing.T) {
 }
 
 // Together, the clients send twice what the account holds. One has stopped within its command, and loses its turn.
-func TestIntakeClosesNobody(t *testing.T) { synctest.Test(t, testIntakeClosesNobody) }
+func TestIntakeClosesNobody(t *testing.T) { onFakeClock(t, testIntakeClosesNobody) }
 
 func testIntakeClosesNobody(t *testing.T) {
 	// The stopped client keeps the turn for half of WriteStall. By default that is longer than a client of a test waits.
@@ -80,7 +79,7 @@ func testIntakeClosesNobody(t *testing.T) {
 }
 
 func TestRedirectedCommandReturnsItsTurn(t *testing.T) {
-	synctest.Test(t, testRedirectedCommandReturnsItsTurn)
+	onFakeClock(t, testRedirectedCommandReturnsItsTurn)
 }
 
 func testRedirectedCommandReturnsItsTurn(t *testing.T) {
@@ -112,7 +111,7 @@ func (s heldShard) Submit(node string, calls ...*call.Call) {
 	}
 }
 
-func TestSlowShardPassesTheTurnOn(t *testing.T) { synctest.Test(t, testSlowShardPassesTheTurnOn) }
+func TestSlowShardPassesTheTurnOn(t *testing.T) { onFakeClock(t, testSlowShardPassesTheTurnOn) }
 
 func testSlowShardPassesTheTurnOn(t *testing.T) {
 	cl := heldShard{newRig(t, 3, nil).cl, make(chan func(), 1)}

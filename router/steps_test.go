@@ -5,14 +5,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
 
 // A command with many IDs is done in steps, and its reply is that of the whole. One that is
 // malformed changes nothing, and an EXEC stays whole.
-func TestManyIDs(t *testing.T) { synctest.Test(t, testManyIDs) }
+func TestManyIDs(t *testing.T) { onFakeClock(t, testManyIDs) }
 
 func testManyIDs(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
@@ -50,7 +49,7 @@ func testManyIDs(t *testing.T) {
 }
 
 // An XTRIM that stops at the bound of one step goes on, and answers the sum.
-func TestTrimToItsEnd(t *testing.T) { synctest.Test(t, testTrimToItsEnd) }
+func TestTrimToItsEnd(t *testing.T) { onFakeClock(t, testTrimToItsEnd) }
 
 func testTrimToItsEnd(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -77,7 +76,7 @@ func testTrimToItsEnd(t *testing.T) {
 }
 
 // If a step fails after others were done, the reply must not say that nothing was done.
-func TestStepFails(t *testing.T) { synctest.Test(t, testStepFails) }
+func TestStepFails(t *testing.T) { onFakeClock(t, testStepFails) }
 
 func testStepFails(t *testing.T) {
 	for _, tc := range []struct {
@@ -110,7 +109,7 @@ func fillSorted(c *client, n int) {
 	}
 }
 
-func TestRemoveRangeInSteps(t *testing.T) { synctest.Test(t, testRemoveRangeInSteps) }
+func TestRemoveRangeInSteps(t *testing.T) { onFakeClock(t, testRemoveRangeInSteps) }
 
 func testRemoveRangeInSteps(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -144,7 +143,7 @@ func testRemoveRangeInSteps(t *testing.T) {
 }
 
 // A replica of release 0.1 would halt at a step.
-func TestRemoveRangeBelowItsLevel(t *testing.T) { synctest.Test(t, testRemoveRangeBelowItsLevel) }
+func TestRemoveRangeBelowItsLevel(t *testing.T) { onFakeClock(t, testRemoveRangeBelowItsLevel) }
 
 func testRemoveRangeBelowItsLevel(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return 2 } })

@@ -10,7 +10,7 @@ import (
 )
 
 // Nothing that a client sends is run as native code, touches a file, or makes the node follow another server.
-func TestNoForeignCode(t *testing.T) { synctest.Test(t, testNoForeignCode) }
+func TestNoForeignCode(t *testing.T) { onFakeClock(t, testNoForeignCode) }
 
 func testNoForeignCode(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -62,7 +62,7 @@ func TestUnreadRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	synctest.Test(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		r, err := New(Config{
 			NodeID: nodeID(0), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 			Logger: slog.New(slog.DiscardHandler), RequirePass: "secret",

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/resp"
 )
 
-func TestLocalLimitsNeedABucket(t *testing.T) { synctest.Test(t, testLocalLimitsNeedABucket) }
+func TestLocalLimitsNeedABucket(t *testing.T) { onFakeClock(t, testLocalLimitsNeedABucket) }
 
 func testLocalLimitsNeedABucket(t *testing.T) {
 	const refusal = "-ERR tiered storage is not configured"
@@ -33,7 +32,7 @@ func testLocalLimitsNeedABucket(t *testing.T) {
 	}
 }
 
-func TestLocalLimitsOfPartitions(t *testing.T) { synctest.Test(t, testLocalLimitsOfPartitions) }
+func TestLocalLimitsOfPartitions(t *testing.T) { onFakeClock(t, testLocalLimitsOfPartitions) }
 
 func testLocalLimitsOfPartitions(t *testing.T) {
 	c := newRig(t, 2, func(c *Config) { c.Tiered = true }).dial()

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/acl"
@@ -14,7 +13,7 @@ import (
 
 // A user that has used up its allowance gets no new one because another user changes.
 func TestUserLimitOutlastsOtherChanges(t *testing.T) {
-	synctest.Test(t, testUserLimitOutlastsOtherChanges)
+	onFakeClock(t, testUserLimitOutlastsOtherChanges)
 }
 
 func testUserLimitOutlastsOtherChanges(t *testing.T) {
@@ -107,7 +106,7 @@ func TestMapComesDuringAdmission(t *testing.T) {
 }
 
 // A blocking command whose permission is revoked while it waits for its turn ends like one that is blocked already.
-func TestRevokedBeforeItBlocks(t *testing.T) { synctest.Test(t, testRevokedBeforeItBlocks) }
+func TestRevokedBeforeItBlocks(t *testing.T) { onFakeClock(t, testRevokedBeforeItBlocks) }
 
 func testRevokedBeforeItBlocks(t *testing.T) {
 	for _, line := range []string{"XREAD BLOCK 0 STREAMS s 0", "BLPOP l 0"} {

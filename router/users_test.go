@@ -4,11 +4,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 )
 
 // What a user lacks is refused, with Redis's texts, and put into the log.
-func TestUsers(t *testing.T) { synctest.Test(t, testUsers) }
+func TestUsers(t *testing.T) { onFakeClock(t, testUsers) }
 
 func testUsers(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -62,7 +61,7 @@ func testUsers(t *testing.T) {
 }
 
 // An EXEC of many log-ins ends soon, and gives no more guesses than a connection has.
-func TestManyLoginsInMulti(t *testing.T) { synctest.Test(t, testManyLoginsInMulti) }
+func TestManyLoginsInMulti(t *testing.T) { onFakeClock(t, testManyLoginsInMulti) }
 
 func testManyLoginsInMulti(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.RequirePass = "secret" })
@@ -81,7 +80,7 @@ func testManyLoginsInMulti(t *testing.T) {
 }
 
 // Who may not use MONITOR any more sees no more commands.
-func TestUsersOfMonitor(t *testing.T) { synctest.Test(t, testUsersOfMonitor) }
+func TestUsersOfMonitor(t *testing.T) { onFakeClock(t, testUsersOfMonitor) }
 
 func testUsersOfMonitor(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -94,7 +93,7 @@ func testUsersOfMonitor(t *testing.T) {
 }
 
 // Every refusal of a rule changes nothing.
-func TestSetUserRefusals(t *testing.T) { synctest.Test(t, testSetUserRefusals) }
+func TestSetUserRefusals(t *testing.T) { onFakeClock(t, testSetUserRefusals) }
 
 func testSetUserRefusals(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -110,7 +109,7 @@ func testSetUserRefusals(t *testing.T) {
 }
 
 // Rules are checked when a command is queued, and again when EXEC runs it.
-func TestUsersInMulti(t *testing.T) { synctest.Test(t, testUsersInMulti) }
+func TestUsersInMulti(t *testing.T) { onFakeClock(t, testUsersInMulti) }
 
 func testUsersInMulti(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -132,7 +131,7 @@ func testUsersInMulti(t *testing.T) {
 
 // The user may change within a transaction. As in Redis 7.0 and 8.6, a command needs the rights of the user that
 // queues it, and of the user that runs it.
-func TestLoginInMulti(t *testing.T) { synctest.Test(t, testLoginInMulti) }
+func TestLoginInMulti(t *testing.T) { onFakeClock(t, testLoginInMulti) }
 
 func testLoginInMulti(t *testing.T) {
 	const later = "-NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
@@ -169,7 +168,7 @@ func testLoginInMulti(t *testing.T) {
 
 // A blocked call ends with its connection when its user may not run it any more. Other
 // blocked calls go on.
-func TestUsersOfBlockedCalls(t *testing.T) { synctest.Test(t, testUsersOfBlockedCalls) }
+func TestUsersOfBlockedCalls(t *testing.T) { onFakeClock(t, testUsersOfBlockedCalls) }
 
 func testUsersOfBlockedCalls(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -192,7 +191,7 @@ func testUsersOfBlockedCalls(t *testing.T) {
 
 // A user that was deleted and one with its name that is made at once are two users, also for a node
 // that has seen neither change when it happened.
-func TestUserIsMadeAgain(t *testing.T) { synctest.Test(t, testUserIsMadeAgain) }
+func TestUserIsMadeAgain(t *testing.T) { onFakeClock(t, testUserIsMadeAgain) }
 
 func testUserIsMadeAgain(t *testing.T) {
 	users := &usersInMemory{}
@@ -214,7 +213,7 @@ func testUserIsMadeAgain(t *testing.T) {
 
 // CONFIG SET requirepass changes the password of the default user on all nodes. Who has
 // logged in stays so.
-func TestRequirePassChanges(t *testing.T) { synctest.Test(t, testRequirePassChanges) }
+func TestRequirePassChanges(t *testing.T) { onFakeClock(t, testRequirePassChanges) }
 
 func testRequirePassChanges(t *testing.T) {
 	users := &usersInMemory{}
@@ -264,7 +263,7 @@ func TestWithoutSecrets(t *testing.T) {
 }
 
 // Beyond the limits of its user a client is refused at once. Others do not notice.
-func TestUserLimits(t *testing.T) { synctest.Test(t, testUserLimits) }
+func TestUserLimits(t *testing.T) { onFakeClock(t, testUserLimits) }
 
 func testUserLimits(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -294,7 +293,7 @@ func testUserLimits(t *testing.T) {
 }
 
 // A user may fill the disks to its limit only. Deliveries go on until half of the room beyond it is gone.
-func TestUserLimitOfDisk(t *testing.T) { synctest.Test(t, testUserLimitOfDisk) }
+func TestUserLimitOfDisk(t *testing.T) { onFakeClock(t, testUserLimitOfDisk) }
 
 func testUserLimitOfDisk(t *testing.T) {
 	var used atomic.Int64
@@ -319,7 +318,7 @@ func testUserLimitOfDisk(t *testing.T) {
 }
 
 // A user who has as many clients as it may have gets no more, and keeps no others out.
-func TestUserLimitOfClients(t *testing.T) { synctest.Test(t, testUserLimitOfClients) }
+func TestUserLimitOfClients(t *testing.T) { onFakeClock(t, testUserLimitOfClients) }
 
 func testUserLimitOfClients(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -349,7 +348,7 @@ func testUserLimitOfClients(t *testing.T) {
 }
 
 // A reply counts as well: it is not known when the command begins.
-func TestReplyLimit(t *testing.T) { synctest.Test(t, testReplyLimit) }
+func TestReplyLimit(t *testing.T) { onFakeClock(t, testReplyLimit) }
 
 func testReplyLimit(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -363,7 +362,7 @@ func testReplyLimit(t *testing.T) {
 }
 
 // A transaction whose EXEC is beyond the limit ends, and does nothing.
-func TestUserLimitOfExec(t *testing.T) { synctest.Test(t, testUserLimitOfExec) }
+func TestUserLimitOfExec(t *testing.T) { onFakeClock(t, testUserLimitOfExec) }
 
 func testUserLimitOfExec(t *testing.T) {
 	g := newRig(t, 1, nil)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"millrace/resp"
 )
@@ -45,7 +44,7 @@ func valuesClient(t *testing.T) *client {
 	return c
 }
 
-func TestSizesInEachDoor(t *testing.T) { synctest.Test(t, testSizesInEachDoor) }
+func TestSizesInEachDoor(t *testing.T) { onFakeClock(t, testSizesInEachDoor) }
 
 func testSizesInEachDoor(t *testing.T) {
 	c := valuesClient(t)
@@ -71,7 +70,7 @@ func testSizesInEachDoor(t *testing.T) {
 	}
 }
 
-func TestDurationsInEachDoor(t *testing.T) { synctest.Test(t, testDurationsInEachDoor) }
+func TestDurationsInEachDoor(t *testing.T) { onFakeClock(t, testDurationsInEachDoor) }
 
 func testDurationsInEachDoor(t *testing.T) {
 	c := valuesClient(t)
@@ -101,7 +100,7 @@ func testDurationsInEachDoor(t *testing.T) {
 	c.want("XCFGSET s IDMP-DURATION 1h", "-ERR value is not an integer or out of range")
 }
 
-func TestTimesAndSwitchesInEachDoor(t *testing.T) { synctest.Test(t, testTimesAndSwitchesInEachDoor) }
+func TestTimesAndSwitchesInEachDoor(t *testing.T) { onFakeClock(t, testTimesAndSwitchesInEachDoor) }
 
 func testTimesAndSwitchesInEachDoor(t *testing.T) {
 	c := valuesClient(t)
@@ -117,7 +116,7 @@ func testTimesAndSwitchesInEachDoor(t *testing.T) {
 	}
 }
 
-func TestValuesInMulti(t *testing.T) { synctest.Test(t, testValuesInMulti) }
+func TestValuesInMulti(t *testing.T) { onFakeClock(t, testValuesInMulti) }
 
 func testValuesInMulti(t *testing.T) {
 	c := valuesClient(t)

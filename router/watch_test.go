@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"millrace/call"
 )
@@ -84,7 +83,7 @@ func replayWatch(t *testing.T, proto int, lines []string) {
 
 // TestWatchPipelined sends everything at once. WATCH sees the commands before it and not
 // those after it, and EXEC compares with that.
-func TestWatchPipelined(t *testing.T) { synctest.Test(t, testWatchPipelined) }
+func TestWatchPipelined(t *testing.T) { onFakeClock(t, testWatchPipelined) }
 
 func testWatchPipelined(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -99,7 +98,7 @@ func testWatchPipelined(t *testing.T) {
 	}
 }
 
-func TestWatchBounds(t *testing.T) { synctest.Test(t, testWatchBounds) }
+func TestWatchBounds(t *testing.T) { onFakeClock(t, testWatchBounds) }
 
 func testWatchBounds(t *testing.T) {
 	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.Watched, cfg.Limits.MultiBytes = 3, 100 })
@@ -114,7 +113,7 @@ func testWatchBounds(t *testing.T) {
 
 // An EXEC with WATCH whose answer is lost is in doubt, and is not tried again. After a change of
 // leader, an EXEC still compares with the WATCH before it.
-func TestWatchWithFailures(t *testing.T) { synctest.Test(t, testWatchWithFailures) }
+func TestWatchWithFailures(t *testing.T) { onFakeClock(t, testWatchWithFailures) }
 
 func testWatchWithFailures(t *testing.T) {
 	g := newRig(t, 1, nil)
@@ -142,7 +141,7 @@ func testWatchWithFailures(t *testing.T) {
 // TestWatchContended counts up one value from several clients while leaderships move. Each
 // client reads the value, and sets it to one more unless another client has set it meanwhile.
 // No step is lost: 6 clients with 30 steps each end at 180.
-func TestWatchContended(t *testing.T) { synctest.Test(t, testWatchContended) }
+func TestWatchContended(t *testing.T) { onFakeClock(t, testWatchContended) }
 
 func testWatchContended(t *testing.T) {
 	g := newRig(t, 2, nil)
@@ -184,7 +183,7 @@ func testWatchContended(t *testing.T) {
 
 // An EXEC that only reads writes no record, with or without WATCH. It compares the watched
 // keys on the same view that its commands read.
-func TestWatchedReadsNeedNoRecord(t *testing.T) { synctest.Test(t, testWatchedReadsNeedNoRecord) }
+func TestWatchedReadsNeedNoRecord(t *testing.T) { onFakeClock(t, testWatchedReadsNeedNoRecord) }
 
 func testWatchedReadsNeedNoRecord(t *testing.T) {
 	g := newRig(t, 1, nil)

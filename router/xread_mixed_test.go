@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"millrace/call"
@@ -125,7 +124,7 @@ func (l leadersOf) Do(calls []fanout.Call) (results []call.Result) {
 }
 
 func TestPartitionedGroupGetsEachEntryOnce(t *testing.T) {
-	synctest.Test(t, testPartitionedGroupGetsEachEntryOnce)
+	onFakeClock(t, testPartitionedGroupGetsEachEntryOnce)
 }
 
 func testPartitionedGroupGetsEachEntryOnce(t *testing.T) {
@@ -156,7 +155,7 @@ func testPartitionedGroupGetsEachEntryOnce(t *testing.T) {
 	}
 }
 
-func TestNoPartitionStarves(t *testing.T) { synctest.Test(t, testNoPartitionStarves) }
+func TestNoPartitionStarves(t *testing.T) { onFakeClock(t, testNoPartitionStarves) }
 
 func testNoPartitionStarves(t *testing.T) {
 	g, c := newGroupRig(t, nil)
@@ -171,7 +170,7 @@ func testNoPartitionStarves(t *testing.T) {
 	}
 }
 
-func TestPartitionedReadRefusals(t *testing.T) { synctest.Test(t, testPartitionedReadRefusals) }
+func TestPartitionedReadRefusals(t *testing.T) { onFakeClock(t, testPartitionedReadRefusals) }
 
 func testPartitionedReadRefusals(t *testing.T) {
 	_, c := newGroupRig(t, nil)
@@ -192,7 +191,7 @@ func testPartitionedReadRefusals(t *testing.T) {
 	}
 }
 
-func TestReadOfMixedNames(t *testing.T) { synctest.Test(t, testReadOfMixedNames) }
+func TestReadOfMixedNames(t *testing.T) { onFakeClock(t, testReadOfMixedNames) }
 
 func testReadOfMixedNames(t *testing.T) {
 	g, c := newGroupRig(t, nil)
@@ -222,7 +221,7 @@ func testReadOfMixedNames(t *testing.T) {
 	}
 }
 
-func TestBlockedOnPartitions(t *testing.T) { synctest.Test(t, testBlockedOnPartitions) }
+func TestBlockedOnPartitions(t *testing.T) { onFakeClock(t, testBlockedOnPartitions) }
 
 func testBlockedOnPartitions(t *testing.T) {
 	const noGroup = "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option"
@@ -272,7 +271,7 @@ func testBlockedOnPartitions(t *testing.T) {
 }
 
 func TestBlockedWhileANameBecomesPartitioned(t *testing.T) {
-	synctest.Test(t, testBlockedWhileANameBecomesPartitioned)
+	onFakeClock(t, testBlockedWhileANameBecomesPartitioned)
 }
 
 func testBlockedWhileANameBecomesPartitioned(t *testing.T) {
@@ -290,7 +289,7 @@ func testBlockedWhileANameBecomesPartitioned(t *testing.T) {
 }
 
 func TestBlockedOnPartitionsOverASplit(t *testing.T) {
-	synctest.Test(t, testBlockedOnPartitionsOverASplit)
+	onFakeClock(t, testBlockedOnPartitionsOverASplit)
 }
 
 func testBlockedOnPartitionsOverASplit(t *testing.T) {
@@ -305,7 +304,7 @@ func testBlockedOnPartitionsOverASplit(t *testing.T) {
 	}
 }
 
-func TestOneEntryWakesOneConsumer(t *testing.T) { synctest.Test(t, testOneEntryWakesOneConsumer) }
+func TestOneEntryWakesOneConsumer(t *testing.T) { onFakeClock(t, testOneEntryWakesOneConsumer) }
 
 func testOneEntryWakesOneConsumer(t *testing.T) {
 	g, w := newGroupRig(t, nil)
@@ -374,7 +373,7 @@ func readAroundADeadShard(t *testing.T, change func(*Config)) {
 	}
 }
 
-func TestDeliveryInDoubt(t *testing.T) { synctest.Test(t, testDeliveryInDoubt) }
+func TestDeliveryInDoubt(t *testing.T) { onFakeClock(t, testDeliveryInDoubt) }
 
 func testDeliveryInDoubt(t *testing.T) {
 	g, c := newGroupRig(t, nil)
@@ -394,7 +393,7 @@ func testDeliveryInDoubt(t *testing.T) {
 }
 
 func TestPartitionedReadTravelsWithAcks(t *testing.T) {
-	synctest.Test(t, testPartitionedReadTravelsWithAcks)
+	onFakeClock(t, testPartitionedReadTravelsWithAcks)
 }
 
 func testPartitionedReadTravelsWithAcks(t *testing.T) {
@@ -419,7 +418,7 @@ func testPartitionedReadTravelsWithAcks(t *testing.T) {
 	}
 }
 
-func TestStayEnds(t *testing.T) { synctest.Test(t, testStayEnds) }
+func TestStayEnds(t *testing.T) { onFakeClock(t, testStayEnds) }
 
 func testStayEnds(t *testing.T) {
 	_, c := newGroupRig(t, nil)
@@ -446,7 +445,7 @@ func (cl *cluster) heldCalls() (n int) {
 	return n
 }
 
-func TestDrainEndsReadsOfPartitions(t *testing.T) { synctest.Test(t, testDrainEndsReadsOfPartitions) }
+func TestDrainEndsReadsOfPartitions(t *testing.T) { onFakeClock(t, testDrainEndsReadsOfPartitions) }
 
 func testDrainEndsReadsOfPartitions(t *testing.T) {
 	g, _ := newGroupRig(t, nil)
