@@ -68,6 +68,12 @@ var raftLevels = map[string]slog.Level{
 	"rejecting vote request since we have a leader":       slog.LevelDebug,
 	"no known peers, aborting election":                   slog.LevelDebug,
 	"not part of stable configuration, aborting election": slog.LevelDebug,
+
+	// The candidate is behind, or it has won and its first record has overtaken its request.
+	"rejecting pre-vote request since our last term is greater":  slog.LevelInfo,
+	"rejecting pre-vote request since our last index is greater": slog.LevelInfo,
+	"rejecting vote request since our last term is greater":      slog.LevelInfo,
+	"rejecting vote request since our last index is greater":     slog.LevelInfo,
 }
 
 // failedToGetLog is the message for a record that Raft cannot read.
