@@ -41,7 +41,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	input := newSpool(c.pipe)
 	c.in = newReader(c.pipe, input, c.large, open)
-	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route}
+	c.routes = &rerouter{pipe: c.pipe, cache: &r.layouts, route: c.route, gate: gate{handover: make(chan struct{}, 1)}}
 	c.out = &writer{pipe: c.pipe, spool: input, large: c.large, routes: c.routes, confirms: r.confirms, observe: r.observe}
 	c.use(r.defaultDB)
 	return c

@@ -18,9 +18,9 @@ func newOrdinaryRig(t *testing.T, change func(*Config)) *partRig {
 }
 
 // Writers that never pause keep the order of their keys, and their repeats add nothing.
-// It runs on the real clock, because the writer may pause while the reader waits for the mutex routes.gate,
-// which would stop a fake clock.
-func TestWritersAcrossConvert(t *testing.T) {
+func TestWritersAcrossConvert(t *testing.T) { onFakeClock(t, testWritersAcrossConvert) }
+
+func testWritersAcrossConvert(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
 		g := newOrdinaryRig(t, nil)
 		g.admin.want("XCFGSET orders IDMP-MAXSIZE 10000", "+OK")

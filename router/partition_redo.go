@@ -2,7 +2,6 @@ package router
 
 import (
 	"errors"
-	"sync"
 
 	"millrace/call"
 	"millrace/internal/format/partition"
@@ -30,7 +29,7 @@ type rerouter struct {
 
 	// gate is held by the reader while it dispatches a command, except during CLIENT PAUSE, and by the writer during the steps above.
 	// It is taken before all other locks, and guards the fields below.
-	gate      sync.Mutex
+	gate      gate
 	view      *beliefs
 	waiting   int  // requests in the list that have yet to be launched
 	deferring bool // an XADD waits for the answer of ancestors, so later ones wait too; see partition_idmp.go

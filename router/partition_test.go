@@ -233,9 +233,9 @@ func testPipelineAcrossLayouts(t *testing.T) {
 }
 
 // Writers that never pause keep the order of their keys, and their repeats add nothing, while the stream grows.
-// It runs on the real clock, because the writer may pause while the reader waits for the mutex routes.gate,
-// which would stop a fake clock.
-func TestWritersAcrossScales(t *testing.T) {
+func TestWritersAcrossScales(t *testing.T) { onFakeClock(t, testWritersAcrossScales) }
+
+func testWritersAcrossScales(t *testing.T) {
 	for _, idempotent := range []bool{false, true} {
 		g := newPartRig(t, nil)
 		g.admin.want("XCFGSET orders IDMP-MAXSIZE 10000", "+OK")
@@ -462,11 +462,10 @@ func testRedirectBeforeLargeReplies(t *testing.T) {
 	g.wantAll(g.dial(), pairs...)
 }
 
-// This test runs on the real clock, because the writer may pause while the reader waits for the mutex routes.gate,
-// which would stop a fake clock.
-func TestClosedStream(t *testing.T) {
-	t.Parallel()
-	g := newPartRig(t, func(c *Config) { c.Limits.Patience = time.Second })
+func TestClosedStream(t *testing.T) { onFakeClock(t, testClosedStream) }
+
+func testClosedStream(t *testing.T) {
+	g := newPartRig(t, nil)
 	c := g.dial()
 	busy := errorReply((&partition.Redirect{Layout: &partition.Layout{Name: []byte("orders")}, Busy: true}).Text())
 	g.tap.answerFor("_XLAYOUT", -1, busy)
@@ -577,10 +576,10 @@ func testRedirectBeforeBlockedRead(t *testing.T) {
 }
 
 // XADDs that wait for ancestors share one wait for a closed stream, as other commands of a pipeline do.
-// It runs on the real clock, because the writer may pause while the reader waits for the mutex routes.gate,
-// which would stop a fake clock.
-func TestIdempotentAddsToClosedStream(t *testing.T) {
-	g := newPartRig(t, func(c *Config) { c.Limits.Patience = 100 * time.Millisecond })
+func TestIdempotentAddsToClosedStream(t *testing.T) { onFakeClock(t, testIdempotentAddsToClosedStream) }
+
+func testIdempotentAddsToClosedStream(t *testing.T) {
+	g := newPartRig(t, nil)
 	g.admin.want("XPART SCALE orders 64", "+OK")
 	c := g.dial()
 	eventually(t, "the router knows the layout", func() bool { return c.do("XLEN orders") == ":0" })
