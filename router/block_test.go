@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -65,13 +66,31 @@ func TestBlockedReadIsParked(t *testing.T) { onFakeClock(t, testBlockedReadIsPar
 func testBlockedReadIsParked(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
-	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " $")
-	g.dial().send("XREAD BLOCK 0 STREAMS " + a + " " + b + " $ $")
-	g.blocked(0, 2)
-	g.blocked(1, 1)
+	const each = 20
+	var clients []*client
+	for range 2 * each {
+		clients = append(clients, g.dial())
+	}
 	synctest.Wait()
-	if strings.Contains(allStacks(), "(*blockedRead)") {
-		t.Error("a goroutine waits in a blocked read")
+	idle := runtime.NumGoroutine()
+	for i := range each {
+		clients[i].send("XREAD BLOCK 0 STREAMS " + a + " $")
+		clients[each+i].send("XREAD BLOCK 0 STREAMS " + a + " " + b + " $ $")
+	}
+	g.blocked(0, 2*each)
+	g.blocked(1, each)
+	synctest.Wait()
+	if more := runtime.NumGoroutine() - idle; more >= each/2 { // a few belong to the shards, or to the runtime
+		t.Errorf("%d blocked reads have started %d goroutines", 2*each, more)
+	}
+	for _, c := range g.r.clients() {
+		c.pipe.wake() // only a writer that has returned from the read parks it again
+		synctest.Wait()
+		c.pipe.mu.Lock()
+		if !c.pipe.head.parked {
+			t.Error("a writer waits in a blocked read")
+		}
+		c.pipe.mu.Unlock()
 	}
 }
 
@@ -522,8 +541,9 @@ func testBlockBounds(t *testing.T) {
 
 // Consumers that block over two shards while leaders come and go get every entry
 // exactly once: nothing is delivered to a call that has returned or moved on.
-// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
-func TestBlockedConsumersUnderMoves(t *testing.T) {
+func TestBlockedConsumersUnderMoves(t *testing.T) { onFakeClock(t, testBlockedConsumersUnderMoves) }
+
+func testBlockedConsumersUnderMoves(t *testing.T) {
 	g := newRig(t, 2, nil)
 	a, b := g.cl.key(0, 0), g.cl.key(1, 0)
 	w := g.dial()

@@ -59,8 +59,9 @@ type groupRun struct {
 // is delivered once. The pending entries of a consumer are those of its replies and, when its
 // connection ended under a call, those of that call. So no entry goes to a call that has
 // returned, and none is lost with a call that has not.
-// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
-func TestGroupOverAllShards(t *testing.T) {
+func TestGroupOverAllShards(t *testing.T) { onFakeClock(t, testGroupOverAllShards) }
+
+func testGroupOverAllShards(t *testing.T) {
 	g := newRig(t, groupShards, nil)
 	r := &groupRun{t: t, g: g, w: g.dial(), control: g.dial(), want: given{}, stop: make(chan struct{})}
 	for i := range groupStreams {
@@ -133,6 +134,7 @@ func (r *groupRun) addEntries() (cuts int) {
 			lines = append(lines, fmt.Sprintf("XADD %s * n %d", key, added))
 			added++
 		}
+		time.Sleep(time.Duration(rng.IntN(3)) * time.Millisecond) // whole milliseconds, so that BLOCK times end during a burst
 		cut, unblocks := r.disturb(rng)
 		if cut {
 			cuts++
@@ -330,7 +332,7 @@ func (c *consumer) consume(stop <-chan struct{}) error {
 			return fmt.Errorf("%s came twice", twice)
 		}
 		if v.Kind == resp.KindNullArray {
-			time.Sleep(time.Millisecond) // otherwise the consumers that do not block would keep the processor busy
+			time.Sleep(time.Millisecond) // otherwise the consumers that do not block would stop the clock
 		}
 	}
 }

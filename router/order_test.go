@@ -31,10 +31,9 @@ type sentCommand struct {
 // connection on one shard are applied in order and at most once. A write that was answered
 // with an ID was applied, and one that was answered "not done" was not. Replies come in the
 // order of the commands.
-// It runs on the real clock and on real sockets, so that timers fire while commands run, also under the race detector.
 func TestOrderUnderFaults(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		checkOrder(t, orderPlan{
+		plan := orderPlan{
 			seed:       rapid.Uint64().Draw(rt, "seed"),
 			shards:     rapid.IntRange(1, 3).Draw(rt, "shards"),
 			conns:      rapid.IntRange(1, 3).Draw(rt, "connections"),
@@ -42,16 +41,13 @@ func TestOrderUnderFaults(t *testing.T) {
 			bad:        rapid.IntRange(0, 30).Draw(rt, "bad"),
 			moves:      rapid.IntRange(0, 10).Draw(rt, "moves"),
 			readsShare: rapid.IntRange(0, 50).Draw(rt, "reads"),
-		})
+		}
+		onFakeClock(t, func(t *testing.T) { checkOrder(t, plan) })
 	})
 }
 
 func checkOrder(t *testing.T, p orderPlan) {
-	g := newRig(t, p.shards, func(c *Config) {
-		c.Limits.Patience = 2 * time.Second
-		c.Limits.Answer = 500 * time.Millisecond
-	})
-	defer g.r.Close()
+	g := newRig(t, p.shards, nil)
 	g.cl.setFault(p.faults(g.cl))
 	commands, replies := p.pipelines(t, g)
 	if t.Failed() {

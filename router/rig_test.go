@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +71,9 @@ func startRig(t testing.TB, cl *cluster, node int, change func(*Config)) *rig {
 	cfg := Config{
 		NodeID: nodeID(node), Listener: l, Backend: cl, Topology: cl.topology, Leaders: cl.hints,
 		Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+	}
+	if !inBubble() { // no test on the real clock is about these timeouts, and a busy machine must not make them run out
+		cfg.Limits.Patience, cfg.Limits.Answer = time.Hour, time.Hour
 	}
 	if change != nil {
 		change(&cfg)
@@ -196,12 +198,6 @@ func (c *client) sendWhole(lines ...string) {
 	c.want("PING", "+PONG") // its own writer has begun
 	synctest.Wait()
 	c.send(lines...)
-}
-
-// allStacks returns the stacks of all goroutines. To wait until goroutines are blocked, use synctest.Wait instead.
-func allStacks() string {
-	buf := make([]byte, 1<<20)
-	return string(buf[:runtime.Stack(buf, true)])
 }
 
 // underWay waits until a client has n commands under way.

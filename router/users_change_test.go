@@ -1,11 +1,12 @@
 package router
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/acl"
@@ -62,46 +63,74 @@ func TestNewUserHasOneQuota(t *testing.T) {
 	}
 }
 
+// hookedUsers let a test act just after the router has read their version.
+type hookedUsers struct {
+	usersInMemory
+	hook atomic.Pointer[func()]
+}
+
+func (u *hookedUsers) Version() uint64 {
+	version := u.usersInMemory.Version()
+	if hook := u.hook.Swap(nil); hook != nil {
+		(*hook)()
+	}
+	return version
+}
+
+// afterNextRead waits until the router is at rest, and then makes the next call of Version run hook before it returns.
+func (u *hookedUsers) afterNextRead(hook func()) {
+	synctest.Wait()
+	u.hook.Store(&hook)
+}
+
 // A review of the connections does not take a user that was made after its start for a deleted one.
-// It runs on the real clock, because a bubble cannot wait for a goroutine that is blocked on a mutex.
-func TestUserMadeDuringReview(t *testing.T) {
-	g := newRig(t, 1, nil)
+func TestUserMadeDuringReview(t *testing.T) { onFakeClock(t, testUserMadeDuringReview) }
+
+func testUserMadeDuringReview(t *testing.T) {
+	users := new(hookedUsers)
+	g := newRig(t, 1, func(c *Config) { c.Users = users })
 	c := g.dial()
 	c.want("PING", "+PONG")
-	var review sync.WaitGroup
-	func() {
-		g.r.mu.Lock()
-		defer g.r.mu.Unlock()
-		review.Go(g.r.review)
-		awaitCalls(t, "(*Router).review(", "(*Router).clients(")
-		if err := g.r.access.source.Change(t.Context(), 0, map[string]string{"joe": "on nopass +@all"}); err != nil {
-			t.Fatal(err)
+	session, made := g.r.clients()[0].session, uint64(0)
+	var logIn func()
+	logIn = func() { // as a new user, each time that the review has read the users without the session's lock
+		if !session.mu.TryLock() {
+			return
 		}
-		c.want("AUTH joe x", "+OK")
-	}()
-	review.Wait()
+		session.mu.Unlock()
+		name := fmt.Sprint("joe", made)
+		if err := users.Change(t.Context(), made, map[string]string{name: "on nopass +@all"}); err != nil {
+			t.Error(err)
+		}
+		made++
+		c.want("AUTH "+name+" x", "+OK")
+		users.afterNextRead(logIn)
+	}
+	users.afterNextRead(logIn)
+	g.r.review()
+	users.afterNextRead(func() {})
+	if made == 0 {
+		t.Error("no user was made during the review")
+	}
 	c.want("PING", "+PONG")
 }
 
 // A client gets no free entry because the cluster's password reaches its node while it is being admitted.
-// It runs on the real clock, because a bubble cannot wait for a goroutine that is blocked on a mutex.
-func TestMapComesDuringAdmission(t *testing.T) {
-	users, here, cl := &usersInMemory{}, &atomic.Bool{}, newCluster(t, 1)
+func TestMapComesDuringAdmission(t *testing.T) { onFakeClock(t, testMapComesDuringAdmission) }
+
+func testMapComesDuringAdmission(t *testing.T) {
+	users, here, cl := &hookedUsers{}, &atomic.Bool{}, newCluster(t, 1)
 	g := startRig(t, cl, 0, func(c *Config) {
 		c.Users, c.Topology = users, func() Topology { return mapComesLater{cl.topology(), here} }
 	})
 	g.dial().want("PING", "+PONG")
-	var c *client
-	func() {
-		g.r.mu.Lock()
-		defer g.r.mu.Unlock()
-		c = g.dial()
-		awaitCalls(t, "(*Router).admit(", "(*Router).register(")
+	users.afterNextRead(func() { // Router.admit has found that there is no password
 		if err := users.Change(t.Context(), 0, map[string]string{"default": "on >secret ~* +@all"}); err != nil {
-			t.Fatal(err)
+			t.Error(err)
 		}
 		here.Store(true)
-	}()
+	})
+	c := g.dial()
 	c.wantAll("GET k => -"+textNoAuth, "AUTH secret => +OK", "GET k => nil")
 }
 
@@ -123,14 +152,4 @@ func testRevokedBeforeItBlocks(t *testing.T) {
 		joe.endedAfter(":1")
 		admin.want("LLEN l", ":1")
 	}
-}
-
-// awaitCalls waits until the stack of one goroutine has both an outer and an inner function.
-func awaitCalls(t *testing.T, outer, inner string) {
-	t.Helper()
-	eventually(t, "a goroutine is in "+inner, func() bool {
-		return slices.ContainsFunc(strings.Split(allStacks(), "\n\n"), func(stack string) bool {
-			return strings.Contains(stack, outer) && strings.Contains(stack, inner)
-		})
-	})
 }
