@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"strings"
 	"time"
@@ -19,13 +17,12 @@ import (
 // raftLogger turns all of them into warnings. What Raft says in the course of a healthy
 // election, or of the start of a shard, has the level Info or Debug.
 type raftLogger struct {
-	out  *slog.Logger
-	name string
-	args []any
+	hclog.Logger // discards the lower levels
+	out          *slog.Logger
 }
 
 func newRaftLogger(out *slog.Logger, shard uint32) hclog.Logger {
-	return &raftLogger{out: out.With("shard", shard), name: "raft"}
+	return &raftLogger{hclog.NewNullLogger(), out.With("shard", shard)}
 }
 
 // Log implements hclog.Logger, like all methods below.
@@ -53,7 +50,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		}
 		out = append(out, a)
 	}
-	l.out.Log(context.Background(), to, l.name+": "+msg, out...)
+	l.out.Log(context.Background(), to, "raft: "+msg, out...)
 }
 
 // raftLevels are the levels of messages that a healthy cluster logs.
@@ -124,26 +121,8 @@ func hclogText(f hclog.Format) string {
 	return fmt.Sprintf(format, f[1:]...)
 }
 
-func (l *raftLogger) Trace(string, ...any)                {}
-func (l *raftLogger) Debug(string, ...any)                {}
-func (l *raftLogger) Info(string, ...any)                 {}
-func (l *raftLogger) Warn(msg string, args ...any)        { l.Log(hclog.Warn, msg, args...) }
-func (l *raftLogger) Error(msg string, args ...any)       { l.Log(hclog.Error, msg, args...) }
-func (l *raftLogger) IsTrace() bool                       { return false }
-func (l *raftLogger) IsDebug() bool                       { return false }
-func (l *raftLogger) IsInfo() bool                        { return false }
-func (l *raftLogger) IsWarn() bool                        { return true }
-func (l *raftLogger) IsError() bool                       { return true }
-func (l *raftLogger) ImpliedArgs() []any                  { return l.args }
-func (l *raftLogger) Name() string                        { return l.name }
-func (l *raftLogger) SetLevel(hclog.Level)                {}
-func (l *raftLogger) GetLevel() hclog.Level               { return hclog.Warn }
-func (l *raftLogger) ResetNamed(name string) hclog.Logger { return &raftLogger{l.out, name, l.args} }
-func (l *raftLogger) Named(name string) hclog.Logger      { return l.ResetNamed(l.name + "." + name) }
+func (l *raftLogger) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args...) }
+func (l *raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 func (l *raftLogger) With(args ...any) hclog.Logger {
-	return &raftLogger{l.out.With(args...), l.name, append(append([]any(nil), l.args...), args...)}
+	return &raftLogger{l.Logger, l.out.With(args...)}
 }
-func (l *raftLogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(io.Discard, "", 0)
-}
-func (l *raftLogger) StandardWriter(*hclog.StandardLoggerOptions) io.Writer { return io.Discard }
