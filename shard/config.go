@@ -139,8 +139,8 @@ type Config struct {
 	// Transport returns a new endpoint for each Raft instance. The endpoint must
 	// implement raft.WithPreVote; if it implements raft.WithClose it is closed when its
 	// instance ends. If an InstallSnapshot has an index of at most Shard.Applied and a
-	// current term, the endpoint must answer it by itself, with success, because Raft
-	// would go back in time.
+	// current term, the endpoint must answer it by itself, with success. Otherwise the
+	// shard refuses it with ErrStaleSnapshot, and the leader sends it again and again.
 	Transport func() raft.Transport
 	Prober    Prober
 	// AskLog returns Shard.LogView of another node's replica, made after the call. If it is nil, the replica

@@ -65,7 +65,7 @@
 //
 //  1. Raft gives the record to the log, which returns before it is on disk (raft_logstore.go, raft_unsynced.go).
 //  2. Raft reads it for the follower. A large record that is applied already comes as a stub (raft_stub.go).
-//  3. The endpoint loads the stubs, lowers the commit index, and waits until the follower's node can be reached (raft_transport.go).
+//  3. The endpoint cuts the message, loads the stubs, lowers the commit index, and waits until the follower's node can be reached (raft_transport.go).
 //  4. On the follower, the inbox checks a new leader before Raft hears from it (raft_inbox.go). Raft stores the record and answers.
 //  5. If the leader has its majority already, the endpoint holds that answer back for a moment (raft_rest.go).
 //  6. The leader applies the record (raft_fsm.go). If no record follows, it announces the commit index (raft_announce.go).
@@ -77,7 +77,6 @@
 //	raft_ping.go       sends an idle shard's message again when a record waits behind it
 //	raft_found.go      calls the first election of a shard
 //	raft_takeover.go   elects at once when there is evidence that the leader is dead
-//	raft_prevote.go    repeats a pre-vote that was refused only for the sake of a leader
 //	raft_doubt.go      decides for whom a replica may vote, and whom it may follow, if its disk may have forgotten
 //	raft_conflict.go   halts a replica whose leader lacks committed records; raft_epochs.go knows where the terms of a log begin
 //	raft_snapshot.go   Raft's snapshots: each only notes an index, until one is sent; raft_sending.go follows that one on its way

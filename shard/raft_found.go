@@ -25,16 +25,9 @@ func (c *Config) callsElection() bool { return c.Founders[0] == c.NodeID }
 // replicas. Without it, each founder would wait one to two heartbeat time-outs for a leader
 // that nobody has elected yet. The election itself is an ordinary one, with pre-votes. If a
 // founder does not open its replica in time, elect does nothing, and Raft's own timer decides.
-func (s *supervisor) elect(inst *instance) {
-	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Timing.Heartbeat)
+func (s *supervisor) elect(ctx context.Context, inst *instance) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timing.Heartbeat)
 	defer cancel()
-	inst.bg.Go(func() { // ends with elect, or ends it with the instance
-		select {
-		case <-inst.stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 	for _, id := range s.cfg.Founders {
 		if id != s.cfg.NodeID && !s.opened(ctx, id) {
 			return

@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft reads up to maxAppendEntries records for each message to a follower, whatever their size, and the transport sends
-// only mostWindow bytes of them. With records of 4 MiB, the leader would read 256 MiB to send 4 MiB. So Raft gets a stub
+// Raft reads up to maxAppendEntries records for each message to a follower, whatever their size. The endpoint sends
+// only mostWindow bytes of them, so that one shard does not keep the others on the connection waiting.
+// With records of 4 MiB, the leader would read 256 MiB to send 4 MiB. So Raft gets a stub
 // in place of a large record, and the endpoint loads only the records that fit into the message.
 //
 // That is safe for a record that Raft has handed to the state machine. From then on, Raft only compares its term or sends it.
@@ -43,21 +44,29 @@ func (w *watchedLog) segmentEndingAt(index uint64) segment {
 	return w.segments[i]
 }
 
-// load replaces the stubs in m with their records. It cuts m before a stub that would take it beyond mostWindow, and Raft
-// continues there. It fails if the log was truncated meanwhile; Raft then tries again, and sends a snapshot.
+// recordFraming is more than a transport adds to the data of a record.
+const recordFraming = 128
+
+// load cuts m before the record that would take it beyond mostWindow, but never before its first, and replaces the stubs with
+// their records. Raft continues after the last record that is left in m. load fails if the log was truncated meanwhile;
+// Raft then tries again, and sends a snapshot.
 func (w *watchedLog) load(m *raft.AppendEntriesRequest) error {
 	var bytes int64
 	for i, l := range m.Entries {
+		size := int64(len(l.Data))
 		if l.Type == logStub {
-			if i > 0 && bytes+w.segmentEndingAt(l.Index).bytes > mostWindow {
-				m.Entries = m.Entries[:i]
-				return nil
-			}
-			if err := w.LogStore.GetLog(l.Index, l); err != nil {
-				return fmt.Errorf("load record %d: %w", l.Index, err)
-			}
+			size = w.segmentEndingAt(l.Index).bytes
 		}
-		bytes += int64(len(l.Data))
+		if bytes += size + recordFraming; i > 0 && bytes > mostWindow {
+			m.Entries = m.Entries[:i]
+			break
+		}
+		if l.Type != logStub {
+			continue
+		}
+		if err := w.LogStore.GetLog(l.Index, l); err != nil {
+			return fmt.Errorf("load record %d: %w", l.Index, err)
+		}
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (e weighingEndpoint) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	for _, l := range m.Entries {
 		bytes += len(l.Data)
 	}
-	if bytes > 2*mostWindow { // the newest records may be loaded before Raft has applied them
+	if bytes > mostWindow && len(m.Entries) > 1 {
 		e.t.Errorf("%d records with %d bytes were loaded for one message", len(m.Entries), bytes)
 	}
 	return e.testEndpoint.AppendEntries(id, to, m, resp)
@@ -47,5 +47,26 @@ func testCatchUpLoadsOneMessage(t *testing.T) {
 	c.converge()
 	if got := s.Status().SnapshotsStaged; got != 0 {
 		t.Errorf("the follower got %d snapshots in place of the records", got)
+	}
+}
+
+func TestAppendIsCut(t *testing.T) {
+	const mib = 1 << 20
+	for _, tc := range []struct {
+		name  string
+		sizes []int
+		want  int
+	}{
+		{"all fit", []int{mib, mib, mib}, 3},
+		{"the fourth does not", []int{mib, mib, mib, mib, 10}, 3},
+		{"one larger than the bound goes alone", []int{6 * mib, 10}, 1},
+	} {
+		var m raft.AppendEntriesRequest
+		for _, size := range tc.sizes {
+			m.Entries = append(m.Entries, &raft.Log{Data: make([]byte, size)})
+		}
+		if err := new(watchedLog).load(&m); err != nil || len(m.Entries) != tc.want {
+			t.Errorf("%s: %d records are left, want %d; %v", tc.name, len(m.Entries), tc.want, err)
+		}
 	}
 }

@@ -148,7 +148,7 @@ func (s *supervisor) start() (*instance, error) {
 		return nil, err
 	}
 	inst.trans.logEnd, inst.trans.load = &inst.log.end, inst.log.load
-	inst.trans.onDisk, inst.trans.rest, inst.trans.askAgain = inst.log.unsynced.bound, s.rest, s.askAgain
+	inst.trans.onDisk, inst.trans.rest = inst.log.unsynced.bound, s.rest
 	return inst, s.launch(inst, needs, (founded || begotten) && s.cfg.callsElection())
 }
 
@@ -184,7 +184,7 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
 	switch {
 	case calls:
-		inst.bg.Go(func() { s.elect(inst) })
+		inst.bg.Go(func() { s.elect(ctx, inst) })
 	case doubts: // it waits for the other voters anyway, so it need not wait for a time-out too
 		s.hurry(inst)
 	}

@@ -19,7 +19,7 @@ import (
 var errEnded = errors.New("shard: the raft instance has ended")
 
 // endpoint is the transport of one Raft instance. It adds these rules to the transport
-// that it wraps, and those of raft_rest.go, raft_ping.go, raft_prevote.go and raft_inbox.go.
+// that it wraps, and those of raft_rest.go, raft_ping.go, raft_stub.go and raft_inbox.go.
 //
 // Heartbeats go through Raft's main loop. On a fast path beside the loop, a heartbeat
 // could raise the term just between the loop's check that it leads and its stamping of
@@ -52,17 +52,15 @@ type endpoint struct {
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
 	// commits nothing beyond it: see unsynced.
 	onDisk func() uint64
-	// load replaces the stubs in m with their records, and may shorten m; see raft_stub.go.
+	// load cuts m to size, and replaces its stubs with their records; see raft_stub.go.
 	load func(m *raft.AppendEntriesRequest) error
 	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see raft_rest.go.
-	rest func(m *raft.AppendEntriesRequest, took time.Duration)
-	// askAgain may wait, and reports whether a voter that has refused a pre-vote may grant it now.
-	askAgain func(node string, m *raft.RequestPreVoteRequest) bool
-	stand    *candidacy    // nil: the replica always may stand
-	checked  chan raft.RPC // the requests that the inbox has passed
-	closed   atomic.Bool
-	once     sync.Once
-	err      error
+	rest    func(m *raft.AppendEntriesRequest, took time.Duration)
+	stand   *candidacy    // nil: the replica always may stand
+	checked chan raft.RPC // the requests that the inbox has passed
+	closed  atomic.Bool
+	once    sync.Once
+	err     error
 }
 
 // reacher is a transport that knows which nodes it can reach.
@@ -114,11 +112,10 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 	r, _ := t.(reacher)
 	return &endpoint{
 		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted, checked: make(chan raft.RPC),
-		logEnd:   new(logEnd),
-		onDisk:   func() uint64 { return math.MaxUint64 },
-		load:     func(*raft.AppendEntriesRequest) error { return nil },
-		rest:     func(*raft.AppendEntriesRequest, time.Duration) {},
-		askAgain: func(string, *raft.RequestPreVoteRequest) bool { return false },
+		logEnd: new(logEnd),
+		onDisk: func() uint64 { return math.MaxUint64 },
+		load:   func(*raft.AppendEntriesRequest) error { return nil },
+		rest:   func(*raft.AppendEntriesRequest, time.Duration) {},
 	}, nil
 }
 
@@ -235,6 +232,7 @@ func (e *endpoint) announce(id raft.ServerID, self string, at format.Position) b
 }
 
 // AppendEntriesPipeline implements raft.Transport by declining, because every message must pass AppendEntries.
+// Raft's pipeline can also deadlock after a follower has refused a message.
 func (e *endpoint) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
@@ -256,14 +254,11 @@ func (e *endpoint) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 	if e.closed.Load() {
 		return errEnded
 	}
-	if e.stand != nil && binds(e.stand.doubt()) {
-		return e.stand.preVote(args, resp, func() error { return e.preVote.RequestPreVote(id, target, args, resp) })
+	send := func() error { return e.preVote.RequestPreVote(id, target, args, resp) }
+	if e.stand == nil || !binds(e.stand.doubt()) {
+		return send()
 	}
-	err := e.preVote.RequestPreVote(id, target, args, resp)
-	if err == nil && !resp.Granted && e.askAgain(string(id), args) && !e.closed.Load() {
-		err = e.preVote.RequestPreVote(id, target, args, resp)
-	}
-	return err
+	return e.stand.preVote(args, resp, send)
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -178,3 +178,28 @@ func testSnapshotWaitsForNode(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// eagerTransport offers Raft a fast path for heartbeats, and a pipeline.
+type eagerTransport struct {
+	testEndpoint
+	used []string
+}
+
+func (e *eagerTransport) SetHeartbeatHandler(func(raft.RPC)) { e.used = append(e.used, "fast path") }
+
+func (e *eagerTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	e.used = append(e.used, "pipeline")
+	return nil, nil
+}
+
+func TestNoFastPathAndNoPipeline(t *testing.T) {
+	eager := new(eagerTransport)
+	e, err := newEndpoint(eager, nil, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.SetHeartbeatHandler(func(raft.RPC) {})
+	if _, err := e.AppendEntriesPipeline("b", "b"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) || len(eager.used) > 0 {
+		t.Errorf("got %v; the endpoint has used %q", err, eager.used)
+	}
+}

@@ -11,7 +11,7 @@ const (
 	// shortTrip is the longest round trip at which a window keeps its least size. A record of 512 KiB in that time is 128 MiB/s,
 	// and longer links get a window for the same rate.
 	shortTrip = 4 * time.Millisecond
-	// mostWindow bounds a window. The transport cuts messages at this size, and Linux gives a socket no larger send buffer by default.
+	// mostWindow bounds a window. The endpoint cuts messages at this size, and Linux gives a socket no larger send buffer by default.
 	mostWindow = 4 << 20
 	// windowTime is the time that a full record may take. It is below briskRecord, so that the calls in the queue go on waiting.
 	windowTime = 250 * time.Millisecond

@@ -167,8 +167,8 @@ const (
 	// maxRPCsWaiting is the number of RPCs that may wait for a shard's Raft. One more is
 	// refused.
 	maxRPCsWaiting = 64
-	// maxAppendBytes is the size at which an AppendEntries is cut, so that one shard does
-	// not keep the others waiting. Its first record is always sent whole.
+	// maxAppendBytes is the size for which buffers are made. A shard sends a larger
+	// AppendEntries only with a single record.
 	maxAppendBytes = 4 << 20
 )
 

@@ -67,7 +67,6 @@ const (
 // maxAppendBytes, memory is allocated only as the bytes arrive.
 const (
 	// maxAppendPayload has room for the largest record, limit.CallBytes.
-	// Several records are cut at maxAppendBytes by their sender.
 	maxAppendPayload = 64 << 20
 	maxCallPayload   = 64 << 20
 	oldCallPayload   = 32 << 20 // of a node that does not serve level 4

@@ -458,41 +458,9 @@ func TestHeartbeatsWaitForCompany(t *testing.T) {
 	})
 }
 
-func TestAppendIsCut(t *testing.T) {
-	from, to, id, n := pairOfTransports(t, nil)
-	received := make(chan int, 1)
-	go func() {
-		for rpc := range to.Consumer() {
-			received <- len(rpc.Command.(*raft.AppendEntriesRequest).Entries)
-			rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
-		}
-	}()
-	t.Cleanup(func() { close(to.requests) })
-	record := func(size int) *raft.Log { return &raft.Log{Index: 1, Data: bytes.Repeat([]byte("x"), size)} }
-	for _, tc := range []struct {
-		name  string
-		sizes []int
-		want  int
-	}{
-		{"all fit", []int{1 << 20, 1 << 20, 1 << 20}, 3},
-		{"the fourth does not", []int{1 << 20, 1 << 20, 1 << 20, 1 << 20, 10}, 3},
-		{"one larger than the bound goes alone", []int{6 << 20, 10}, 1},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			args := &raft.AppendEntriesRequest{RPCHeader: headOf(n.nodes[0])}
-			for _, s := range tc.sizes {
-				args.Entries = append(args.Entries, record(s))
-			}
-			var resp raft.AppendEntriesResponse
-			if err := from.AppendEntries(id, "", args, &resp); err != nil {
-				t.Fatal(err)
-			}
-			if got := <-received; got != tc.want || len(args.Entries) != tc.want {
-				t.Errorf("%d records arrived, raft is told of %d, want %d", got, len(args.Entries), tc.want)
-			}
-		})
-	}
-	err := from.AppendEntries(id, "", &raft.AppendEntriesRequest{Entries: []*raft.Log{record(maxAppendPayload)}}, &raft.AppendEntriesResponse{})
+func TestAppendTooLarge(t *testing.T) {
+	from, _, id, _ := pairOfTransports(t, nil)
+	err := from.AppendEntries(id, "", &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, maxAppendPayload)}}}, &raft.AppendEntriesResponse{})
 	if !errors.Is(err, ErrFrameTooLarge) {
 		t.Errorf("a record over the frame's limit: %v", err)
 	}

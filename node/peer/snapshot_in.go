@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"millrace/internal/base/mutant"
 )
 
 // ErrStaleSnapshot means that the replica has already applied the snapshot's last record.
@@ -68,18 +66,14 @@ type snapshotReceiver struct {
 	frames *frameReader
 	chunk  []byte // the part of the last chunk that Raft has yet to read
 	left   int64  // bytes of the snapshot that Raft has yet to read
-	fresh  bool   // the snapshot was newer than the applied state before the transfer
-	begun  bool   // Raft has begun to read
 	err    error  // the failure of an earlier Read, which every later one repeats
 }
 
 // install receives the snapshot and has Raft install it, if the replica needs it.
 //
-// Raft by itself installs every snapshot that its leader sends, even one that the
-// replica is long past. If a replica has applied 200 and a late duplicate of a snapshot
-// at 150 arrives, Raft throws the state machine back to 150, and acknowledged records
-// may be lost. A replica whose state machine has applied the snapshot's last record
-// therefore must not install it. But neither may it always answer success:
+// A replica that has applied 200 does not need a late duplicate of a snapshot at 150. But
+// its leader sends snapshots until one succeeds, so install answers without a transfer.
+// It must not always answer success:
 //
 //   - A snapshot of a term older than the replica's must be refused. Otherwise a
 //     deposed leader would count the success as support.
@@ -106,8 +100,8 @@ type snapshotReceiver struct {
 // term then costs no transfer.
 //
 // Between that answer and the moment when Raft installs, the replica can pass the
-// snapshot if a leader sends records. So fill checks once more when Raft begins to
-// read. Raft then reads on its main loop, where no record can be applied meanwhile.
+// snapshot if a leader sends records. So the rule that protects the state is in the shard,
+// which refuses a stale snapshot on Raft's main loop.
 func (in *snapshotReceiver) install() raft.RPCResponse {
 	if err := checkSender(in.args, in.from.node); err != nil {
 		return raft.RPCResponse{Error: err}
@@ -140,15 +134,14 @@ func (in *snapshotReceiver) install() raft.RPCResponse {
 	switch {
 	case now.Term > args.Term:
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: now.RPCHeader, Term: now.Term}}
-	case applied < args.LastLogIndex, mutant.StaleSnapshots:
-		in.fresh = true
+	case applied < args.LastLogIndex: // the replica needs it
 	case now.Success:
 		return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: now.RPCHeader, Term: now.Term, Success: true}}
 	case now.LastLog >= args.LastLogIndex:
 		if t.opts.StaleSnapshot != nil {
 			t.opts.StaleSnapshot(args.LastLogIndex, args.LastLogTerm)
 		}
-		return raft.RPCResponse{Error: in.stale(applied)}
+		return raft.RPCResponse{Error: fmt.Errorf("%w: it ends at %d, applied is %d", ErrStaleSnapshot, args.LastLogIndex, applied)}
 	}
 	if t.opts.Room != nil {
 		if err := t.opts.Room(in.from.node, args.Size, true); err != nil {
@@ -159,11 +152,6 @@ func (in *snapshotReceiver) install() raft.RPCResponse {
 		return raft.RPCResponse{Error: err}
 	}
 	return in.ask(raft.RPC{Command: args, Reader: in})
-}
-
-// stale returns the refusal of a snapshot that the replica is past.
-func (in *snapshotReceiver) stale(applied uint64) error {
-	return fmt.Errorf("%w: it ends at %d, applied is %d", ErrStaleSnapshot, in.args.LastLogIndex, applied)
 }
 
 // turn waits for one of the maxSnapshots places for snapshots that are received. The
@@ -246,12 +234,6 @@ func (in *snapshotReceiver) Read(b []byte) (int, error) {
 // fill receives the next chunk if the last one is used up. It returns io.EOF at the end
 // of the snapshot.
 func (in *snapshotReceiver) fill() error {
-	if !in.begun {
-		in.begun = true
-		if applied := in.t.opts.Applied(); in.fresh && applied >= in.args.LastLogIndex && !mutant.StaleSnapshots {
-			return in.stale(applied)
-		}
-	}
 	if len(in.chunk) > 0 {
 		return nil
 	}

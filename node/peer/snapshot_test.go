@@ -268,23 +268,6 @@ func TestSnapshotDecision(t *testing.T) {
 	}
 }
 
-// A replica that passes the snapshot while it waits for Raft is not thrown back.
-func TestSnapshotGoesStale(t *testing.T) {
-	n := newNet(t, 2, nil)
-	a, b := n.nodes[0], n.nodes[1]
-	var applied atomic.Uint64
-	to := b.Transport(1, TransportOptions{Applied: applied.Load})
-	fakeRaft(t, to, raft.AppendEntriesResponse{Term: 5}, func(rpc raft.RPC) {
-		applied.Store(100)
-		_, err := io.Copy(io.Discard, rpc.Reader)
-		rpc.Respond(&raft.InstallSnapshotResponse{Term: 5}, err)
-	})
-	err := a.Transport(1, TransportOptions{}).InstallSnapshot(raft.ServerID(b.id), "", installArgs(a, 100, 10), &raft.InstallSnapshotResponse{}, bytes.NewReader(make([]byte, 10)))
-	if err == nil || !strings.Contains(err.Error(), ErrStaleSnapshot.Error()) {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestSnapshotContent(t *testing.T) {
 	n := newNet(t, 2, nil)
 	a, b := n.nodes[0], n.nodes[1]
@@ -457,7 +440,7 @@ func FuzzSnapshotStream(f *testing.F) {
 			return
 		}
 		p := &Peers{}
-		in := &snapshotReceiver{p: p, shard: 1, left: size, begun: true, args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
+		in := &snapshotReceiver{p: p, shard: 1, left: size, args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
 			t: &Transport{ctx: context.Background()}}
 		got, err := io.ReadAll(in)
 		if err == nil && int64(len(got)) != size || int64(len(got)) > size {

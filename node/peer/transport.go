@@ -6,32 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"millrace/internal/base/mutant"
 )
 
 // Transport is the raft.Transport of one shard, over the connections that the node
 // shares among its shards. Server IDs and addresses are node IDs. It implements
 // raft.WithPreVote and raft.WithClose.
 //
-// It differs from the transport that comes with hashicorp/raft:
+// It carries Raft's messages unchanged, one at a time, and all of them through Consumer. The rules
+// that correct Raft are in package shard. It differs from the transport that comes with hashicorp/raft:
 //
-//   - SetHeartbeatHandler is ignored, so heartbeats go through Consumer like every
-//     other request. The handler would run beside Raft's main loop: a heartbeat of
-//     term 8 could then change the term after the loop had checked that it leads in
-//     term 7 and before its append, and a record would be written with term 8 by a
-//     node that never led in it.
-//   - AppendEntriesPipeline is not supported, because its two sides hand over without
-//     a buffer, and one rejection can block both until the leader restarts.
 //   - While Config.Stalled reports that log syncs hang, AppendEntries and snapshots
 //     are not sent. Raft sends heartbeats beside its main loop, and they would keep a
 //     leader that cannot write in office.
-//   - An AppendEntries is cut to maxAppendBytes. Raft bounds it by count alone.
-//   - A snapshot that the replica does not need is not installed (snapshot_in.go).
+//   - A snapshot that the replica does not need is not transferred (snapshot_in.go).
 //   - A request whose header names another node than the connection's is refused.
 //
 // Raft's Shutdown waits for the RPCs under way. Close ends them, so call it first.
@@ -43,7 +33,6 @@ type Transport struct {
 	// requests holds requests for Raft, at most maxRPCsWaiting; one more is refused. It
 	// is never closed, because Raft would read zero requests from it without end.
 	requests chan raft.RPC
-	fastPath atomic.Pointer[func(raft.RPC)] // nil, except in the mutant
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -124,38 +113,24 @@ func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte 
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
 // SetHeartbeatHandler ignores its argument, as raft.Transport allows.
-func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) {
-	if mutant.HeartbeatFastPath {
-		t.fastPath.Store(&f)
-	}
-}
+func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntriesPipeline implements raft.Transport by declining.
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// AppendEntries implements raft.Transport. It may shorten args.Entries to the records
-// that it sends. That is safe because Raft continues after the last record left in
-// args, not after the last one it had passed.
+// AppendEntries implements raft.Transport. It fails with ErrFrameTooLarge for more than 64 MiB.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.p.cfg.Stalled() {
 		return ErrStalled
 	}
 	size := appendEntriesFixed(args)
-	for i, l := range args.Entries {
-		n := logSize(l)
-		if i > 0 && size+n > maxAppendBytes {
-			args.Entries = args.Entries[:i]
-			// Without this a follower would commit old records of its own at the indexes
-			// that were cut off.
-			args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.Entries[i-1].Index)
-			break
-		}
-		size += n
+	for _, l := range args.Entries {
+		size += logSize(l)
 	}
 	if size > maxAppendPayload {
-		return fmt.Errorf("%w: record %d of shard %d has %d bytes", ErrFrameTooLarge, args.Entries[0].Index, t.shard, size)
+		return fmt.Errorf("%w: the records from %d of shard %d have %d bytes", ErrFrameTooLarge, args.Entries[0].Index, t.shard, size)
 	}
 	return t.ask(id, outFrame{typ: typeAppend, lazy: len(args.Entries) == 0, size: size,
 		payload: func(b []byte) []byte { return appendEntries(b, args) }}, resp)
@@ -404,28 +379,12 @@ func (t *Transport) push(rpc raft.RPC) error {
 	if t.ctx.Err() != nil {
 		return ErrTransportClosed
 	}
-	if mutant.HeartbeatFastPath && t.handledBeside(rpc) {
-		return nil
-	}
 	select {
 	case t.requests <- rpc:
 		return nil
 	default:
 		return fmt.Errorf("%w: shard %d", ErrRaftBusy, t.shard)
 	}
-}
-
-// handledBeside hands a heartbeat to the handler that Raft has set, which runs beside
-// Raft's main loop, and reports whether rpc was a heartbeat: see
-// mutant.HeartbeatFastPath.
-func (t *Transport) handledBeside(rpc raft.RPC) bool {
-	f := t.fastPath.Load()
-	a, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if f == nil || !ok || len(a.Entries) > 0 || a.PrevLogEntry > 0 {
-		return false
-	}
-	(*f)(rpc)
-	return true
 }
 
 // answerRPC sends or queues Raft's answer to the request f.

@@ -35,7 +35,7 @@ var catchers = []catcher{
 	{"a", "writes answered before a majority has them", "shard", "^TestPartition$", time.Minute},
 	{"b", "the Raft log is not synced", "raftlog", "^TestPowerCut$/^segments$", time.Minute},
 	{"c", "reads behind VerifyLeader", "shard", "^TestReadsCountVotersOnly$", time.Minute},
-	{"d", "heartbeats beside Raft's main loop", "node/peer", "^TestHeartbeatsGoThroughConsumer$", time.Minute},
+	{"d", "heartbeats beside Raft's main loop", "shard", "^TestNoFastPathAndNoPipeline$", time.Minute},
 	{"e", "pending entries missing in snapshots", "shard", "^TestGroupsOnAllReplicas$", time.Minute},
 	{"f", "the replica's own clock in apply", "shard", "^TestGroupsOnAllReplicas$", time.Minute},
 	{"g", "the router repeats a write whose outcome is unknown", "router", "^TestErrorClasses$", time.Minute},
