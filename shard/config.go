@@ -138,8 +138,8 @@ type Config struct {
 
 	// Transport returns a new endpoint for each Raft instance. The endpoint must
 	// implement raft.WithPreVote; if it implements raft.WithClose it is closed when its
-	// instance ends. If an InstallSnapshot has an index of at most Shard.Applied and a
-	// current term, the endpoint must answer it by itself, with success. Otherwise the
+	// instance ends. If an InstallSnapshot has a current term, and both the log and Shard.Applied
+	// have reached its index, the endpoint must answer it by itself, with success. Otherwise the
 	// shard refuses it with ErrStaleSnapshot, and the leader sends it again and again.
 	Transport func() raft.Transport
 	Prober    Prober

@@ -114,7 +114,7 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 			return false
 		}
 	case *raft.RequestVoteRequest:
-		if in.takeover.leaderIsGone(in.raft.CurrentTerm()) {
+		if in.missesLeader() {
 			disloyal := *m
 			// Without this flag Raft refuses its vote while it names a leader.
 			disloyal.LeadershipTransfer = true //nolint:forbidigo // a field of the request, not the call that can block
@@ -138,12 +138,19 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 	return err == nil
 }
 
-// favours reports whether to grant a pre-vote that Raft would refuse only for the sake of a leader that is gone. The candidate's
-// own timer has run out before the evidence came, and a candidate ignores TimeoutNow.
+// favours reports whether to grant a pre-vote that Raft would refuse only for the sake of a leader that this replica misses too.
+// If the candidate has the longer log, nobody else can win, and Raft would try again only a second or two later.
 func (in *inbox) favours(b ballot) bool {
-	term := in.raft.CurrentTerm()
 	own, _ := in.epochs.end()
-	return in.takeover.leaderIsGone(term) && b.term > term && b.end.Compare(own) >= 0
+	return in.missesLeader() && b.term > in.raft.CurrentTerm() && b.end.Compare(own) >= 0
+}
+
+// missesLeader reports whether the leader was found gone, or has sent this follower nothing for most of a heartbeat timeout.
+// A leader whose disk hangs, or whose replica has halted, gives no other sign.
+func (in *inbox) missesLeader() bool {
+	now := readRole(in.raft)
+	silent := now.leader != "" && !now.leads && time.Since(in.raft.LastContact()) > in.cfg.Timing.Heartbeat*3/4
+	return silent || in.takeover.leaderIsGone(now.term)
 }
 
 func preBallot(m *raft.RequestPreVoteRequest) ballot {

@@ -141,16 +141,10 @@ func (t *takeover) examine(ctx context.Context, was role) (gone, alive bool) {
 
 // canvass asks all voters but the leader, at once. A probe lacks the term of the last record, so it also asks for their logs.
 func (t *takeover) canvass(ctx context.Context, was role) (c canvass) {
-	f := t.inst.raft.GetConfiguration()
-	if f.Error() != nil {
-		return c
-	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timing.Heartbeat/4)
 	defer cancel()
-	for _, s := range f.Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			c = append(c, voterState{node: string(s.ID)})
-		}
+	for _, node := range votersOf(t.inst.raft) {
+		c = append(c, voterState{node: node})
 	}
 	var wg sync.WaitGroup
 	for i := range c {

@@ -269,6 +269,28 @@ func testVoterDropsLoyalty(t *testing.T) {
 	}
 }
 
+// Without evidence, the follower that misses the leader first is elected at its first attempt, if its log is the longer one.
+func TestSilentLeaderIsReplacedAtFirstAttempt(t *testing.T) {
+	for round := range 12 { // Raft's timers are random
+		runOnFakeClock(t, fmt.Sprint(round), func(t *testing.T) {
+			c := newTestCluster(t, "a", "b", "c")
+			c.startAll()
+			old := c.leader()
+			rest := c.others(old.id)
+			c.converge()
+			c.net.setCut(old.id, rest[0], true)
+			old.mustDo(t, call.Write, "APPEND", "k", "v")
+			c.net.isolate(old.id, c.ids, true, true)
+			r := c.nodes[rest[1]].shard.current.Load().raft
+			c.eventually("the longer log stands", func() bool { return r.State() != raft.Follower })
+			time.Sleep(old.shard.cfg.Timing.Heartbeat / 10)
+			if r.State() != raft.Leader {
+				t.Errorf("the voter with the longer log is a %v", r.State())
+			}
+		})
+	}
+}
+
 // A candidate reports the term of its election while that is still being written, so that the next voter does not stand too.
 func TestStandingShowsAtOnce(t *testing.T) { onFakeClock(t, testStandingShowsAtOnce) }
 

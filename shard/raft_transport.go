@@ -56,7 +56,7 @@ type endpoint struct {
 	load func(m *raft.AppendEntriesRequest) error
 	// rest is called when a follower has stored m, before Raft hears of it. It may wait; see raft_rest.go.
 	rest    func(m *raft.AppendEntriesRequest, took time.Duration)
-	stand   *candidacy    // nil: the replica always may stand
+	stand   *candidacy    // set before Raft starts
 	checked chan raft.RPC // the requests that the inbox has passed
 	closed  atomic.Bool
 	once    sync.Once
@@ -218,17 +218,12 @@ func (e *endpoint) announce(id raft.ServerID, self string, at format.Position) b
 	if mutant.AnnounceUnproved {
 		args.PrevLogEntry, args.PrevLogTerm = 0, 0
 	}
-	if e.closed.Load() {
-		return false
-	}
 	var resp raft.AppendEntriesResponse
-	var err error
+	send := func() error { return e.Transport.AppendEntries(id, raft.ServerAddress(id), args, &resp) }
 	if t, ok := e.Transport.(prompt); ok {
-		err = t.Announce(id, args, &resp)
-	} else {
-		err = e.Transport.AppendEntries(id, raft.ServerAddress(id), args, &resp)
+		send = func() error { return t.Announce(id, args, &resp) }
 	}
-	return err == nil && resp.Success
+	return !e.closed.Load() && send() == nil && resp.Success
 }
 
 // AppendEntriesPipeline implements raft.Transport by declining, because every message must pass AppendEntries.
@@ -242,11 +237,7 @@ func (e *endpoint) RequestVote(id raft.ServerID, target raft.ServerAddress, args
 	if e.closed.Load() {
 		return errEnded
 	}
-	send := func() error { return e.Transport.RequestVote(id, target, args, resp) }
-	if e.stand == nil {
-		return send()
-	}
-	return e.stand.vote(args, resp, send)
+	return e.stand.vote(args, resp, func() error { return e.Transport.RequestVote(id, target, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -255,7 +246,7 @@ func (e *endpoint) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 		return errEnded
 	}
 	send := func() error { return e.preVote.RequestPreVote(id, target, args, resp) }
-	if e.stand == nil || !binds(e.stand.doubt()) {
+	if !binds(e.stand.doubt()) {
 		return send()
 	}
 	return e.stand.preVote(args, resp, send)

@@ -15,8 +15,8 @@ import (
 // shares among its shards. Server IDs and addresses are node IDs. It implements
 // raft.WithPreVote and raft.WithClose.
 //
-// It carries Raft's messages unchanged, one at a time, and all of them through Consumer. The rules
-// that correct Raft are in package shard. It differs from the transport that comes with hashicorp/raft:
+// It carries Raft's messages unchanged, one at a time, and all of them through Consumer. Package shard
+// cuts and corrects them. It differs from the transport that comes with hashicorp/raft:
 //
 //   - While Config.Stalled reports that log syncs hang, AppendEntries and snapshots
 //     are not sent. Raft sends heartbeats beside its main loop, and they would keep a

@@ -11,7 +11,7 @@ const (
 	// VerifyLeaderReads (c): reads go by Raft's VerifyLeader, which counts replies to
 	// heartbeats that were sent before the read.
 	VerifyLeaderReads = false
-	// HeartbeatFastPath (d): heartbeats are handled beside Raft's main loop.
+	// HeartbeatFastPath (d): a shard offers its transport Raft's fast path for heartbeats.
 	HeartbeatFastPath = false
 	// SnapshotWithoutPending (e): pending entries are left out of snapshots.
 	SnapshotWithoutPending = false
