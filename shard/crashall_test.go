@@ -63,10 +63,20 @@ func (w *counting) load(t *testing.T, c *testCluster, more int64) {
 			return
 		}
 		w.wg.Wait()
-		n := c.leader()
-		n.mustDo(t, call.Write, "APPEND", "barrier", "x") // writes in doubt come before it, or never
-		w.settle(t, n, w.now())
+		c.insist(call.Write, "APPEND", "barrier", "x") // writes in doubt come before it, or never
+		w.settle(t, c, w.now())
 	}
+}
+
+// insist repeats a call until a leader answers it. On the real clock, a busy machine can end any term.
+func (c *testCluster) insist(kind call.Kind, argv ...string) (out string) {
+	c.t.Helper()
+	c.eventually(fmt.Sprint("an answer to ", argv), func() bool {
+		var err error
+		out, err = c.leader().do(c.t, kind, argv...)
+		return err == nil
+	})
+	return out
 }
 
 // now returns the last acknowledged number of each key.
@@ -81,10 +91,10 @@ func (w *counting) now() []int64 {
 // settle compares a leader's values with the numbers acknowledged when the power went,
 // and takes the values as the new start. The writes under way at the cut may have been
 // done or not.
-func (w *counting) settle(t *testing.T, n *testNode, must []int64) {
+func (w *counting) settle(t *testing.T, c *testCluster, must []int64) {
 	t.Helper()
 	for k := range w.acked {
-		list := values(n.mustDo(t, call.Read, "RANGE", w.key(k)))
+		list := values(c.insist(call.Read, "RANGE", w.key(k)))
 		for i, v := range list {
 			if v != strconv.Itoa(i+1) {
 				t.Fatalf("%s: value %d is %s", w.key(k), i+1, v)
@@ -137,7 +147,7 @@ func TestCrashAll(t *testing.T) {
 			c.net.isolate(id, c.ids, false, true)
 		}
 		c.startAll()
-		w.settle(t, c.leader(), must)
+		w.settle(t, c, must)
 		c.converge()
 	}
 	if snapshots == 0 {
