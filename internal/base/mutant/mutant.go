@@ -108,4 +108,8 @@ const (
 	OriginSkipped = false
 	// RateForgotten (R): a new leader reads its groups again, without the deliveries that RATE has counted.
 	RateForgotten = false
+	// UnfitLeads (U): a node that is unfit to lead keeps its leaderships.
+	UnfitLeads = false
+	// StatusBlind (S): the status ignores broken links and slow disks.
+	StatusBlind = false
 )

@@ -56,4 +56,6 @@ var (
 	DeferredSkipped         = active == "J"
 	OriginSkipped           = active == "O"
 	RateForgotten           = active == "R"
+	UnfitLeads              = active == "U"
+	StatusBlind             = active == "S"
 )
