@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"millrace/internal/base/hangup"
 	"millrace/internal/base/version"
 	"millrace/raftlog/disk"
 )
@@ -147,6 +148,14 @@ func (n *Node) fatal(class disk.Class, err error) {
 	if class == disk.Full {
 		hint = n.space.hint()
 	}
+	exit := func() {
+		hangup.All()
+		os.Exit(class.ExitCode())
+	}
+	time.AfterFunc(lastLineTimeout, exit)
 	n.log.Error("the process ends: "+class.String(), "error", err, "exit_code", class.ExitCode(), "hint", hint)
-	os.Exit(class.ExitCode())
+	exit()
 }
+
+// lastLineTimeout bounds the wait for the last line of the log, which may be a file on the disk that hangs.
+const lastLineTimeout = time.Second

@@ -142,7 +142,7 @@ func (l *link) attach(c *conn) {
 // seeks another.
 func (l *link) detach(c *conn, why error) {
 	l.mu.Lock()
-	mine := l.conn.CompareAndSwap(c, nil)
+	mine, connects := l.conn.CompareAndSwap(c, nil), l.connects.Load()
 	l.stats.BytesIn += c.bytesIn.Load()
 	l.stats.BytesOut += c.bytesOut.Load()
 	l.stats.Writes += c.writes.Load()
@@ -154,6 +154,7 @@ func (l *link) detach(c *conn, why error) {
 	if mine && !errors.Is(why, ErrClosed) {
 		l.want()
 		l.suspect()
+		l.p.goFunc(func() { l.awaitReturn(c, connects) })
 	}
 }
 

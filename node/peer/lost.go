@@ -6,13 +6,16 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"millrace/internal/base/tick"
 )
 
 // A node is lost when there is evidence that it has died. Shards then elect a new leader without waiting for Raft's timers.
 // There are two kinds of evidence:
 //
 //   - Its connection has broken, and its address refuses a new one. That follows the end of its process within milliseconds.
-//   - It has sent no byte for Limits.Silence, although it got a ping after two thirds of that time.
+//   - It has sent no byte for Limits.Silence, although it got a ping after two thirds of that time, or was
+//     dialled again. A proxy in front of a dead node refuses no connection, and neither does an address that has vanished.
 //
 // The first byte from the node ends its loss.
 
@@ -48,6 +51,19 @@ func (l *link) suspect() {
 func (l *link) noteAttempt(err error) {
 	if errors.Is(err, syscall.ECONNREFUSED) && l.connects.Load() > 0 && l.conn.Load() == nil {
 		l.lose()
+	}
+}
+
+// awaitReturn goes on counting the silence of a node after its connection c has broken, and loses the node unless it has
+// been connected more than so many times by then. A new connection gets at least as long as the answer to a ping.
+func (l *link) awaitReturn(c *conn, connects uint64) {
+	answerWithin := l.p.cfg.Limits.Silence / 3
+	wait := max(l.p.cfg.Limits.Silence-c.silentFor(), answerWithin)
+	for began := time.Now(); tick.Sleep(l.p.ctx, wait) && l.connects.Load() == connects; began, wait = time.Now(), answerWithin {
+		if suspended := time.Since(began) > wait+answerWithin/3; !suspended {
+			l.lose() // if the node has connected just now, its next byte ends the loss
+			return
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"net"
 	"os/exec"
 	"sync/atomic"
 	"testing"
@@ -45,6 +46,38 @@ func TestEndedNodeIsLost(t *testing.T) {
 		connect(t, own, n.add(t, 1-index, nil))
 		if own.Lost(other.id) {
 			t.Error("the node is still lost after its start")
+		}
+	}
+}
+
+// The address of a dead node may accept connections and close them, or answer nothing.
+func TestNodeBehindProxyIsLost(t *testing.T) {
+	for name, closes := range map[string]bool{"accepts and closes": true, "answers nothing": false} {
+		for index := range 2 {
+			n, w := watched(t, index, 300*time.Millisecond)
+			own, other := n.nodes[index], n.nodes[1-index]
+			connect(t, own, other)
+			l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { l.Close() })
+			go func() {
+				for closes {
+					c, err := l.Accept()
+					if err != nil {
+						return
+					}
+					c.Close()
+				}
+			}()
+			n.setAddr(other.id, l.Addr().String())
+			link := own.link(other.id)
+			link.mu.Lock()
+			link.hint = "" // the node's own address would refuse
+			link.mu.Unlock()
+			other.Close()
+			eventually(t, "the loss of a node whose address "+name, func() bool { return own.Lost(other.id) && w.suspected.Load() > 1 })
 		}
 	}
 }
