@@ -102,6 +102,7 @@ nav:
           - design/replication.md
           - design/raft.md
           - design/failover.md
+          - design/fitness.md
           - design/batching.md
           - design/reads.md
           - design/pops.md

@@ -59,6 +59,8 @@ type NodeStatus struct {
 	MetaVoter bool `json:"meta_voter"`
 	// DiskLow says that gossip reports a nearly full disk. It is false for the node that answers.
 	DiskLow bool `json:"disk_low,omitempty"`
+	// Unfit says why the node should not lead, such as slow-disk or drained. It is empty if the node is fit or does not answer.
+	Unfit string `json:"unfit,omitempty"`
 }
 
 // ShardStatus is one shard in the view of its leader.

@@ -198,7 +198,7 @@ type Leaders interface {
 // transfers.
 type Probe struct {
 	Hosted    bool   // whether the node has a replica of the shard; else all is zero
-	Draining  bool   // whether the node takes no leadership: it hands over its own, or its disk hangs
+	Draining  bool   // whether the node takes no leadership: it is unfit, and no better off than the leader
 	Halted    bool   // whether the replica does nothing any more
 	Working   bool   // whether it runs a record or a large read just now, or works off a queue of writes; other nodes hear it from feature level 4 on
 	Term      uint64 // Raft's current term, read when the probe was answered

@@ -24,6 +24,8 @@ type delivery struct {
 	local *replicas
 	peers *peer.Peers
 	trips *roundTrips
+
+	fitness *fitnessWatch
 }
 
 // Submit implements router.Backend.
@@ -47,7 +49,9 @@ func (d *delivery) Cancel(node string, c *call.Call) {
 // Probe implements shard.Prober: it asks a node how far its replica of a shard is.
 func (d *delivery) Probe(ctx context.Context, node string, shard uint32) (call.Probe, error) {
 	if d.isLocal(node) {
-		return d.local.Probe(shard), nil
+		p := d.local.Probe(shard)
+		p.Draining = p.Hosted && !d.fitness.takesFrom(p.Leader)
+		return p, nil
 	}
 	return d.peers.Probe(ctx, node, shard)
 }
@@ -61,15 +65,14 @@ func (d *delivery) isLocal(node string) bool { return node == d.self }
 // peerHandler answers the requests of other nodes with this node's replicas.
 type peerHandler struct {
 	*replicas
-	expect  int         // Config.BootstrapExpect
-	stalled func() bool // whether the disk hangs
+	expect  int // Config.BootstrapExpect
+	fitness *fitnessWatch
 }
 
 // Probe implements peer.Handler.
 func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.replicas.Probe(id)
-	// While its disk hangs, this node sends nothing as a leader. A shard that was handed to it would wait for an election.
-	p.Draining = p.Hosted && (h.members.leadsNothing() || h.stalled())
+	p.Draining = p.Hosted && !h.fitness.takesFrom(p.Leader)
 	p.Working = p.Working && h.members.level() >= level.Four
 	return p
 }

@@ -12,6 +12,7 @@
 //	limits, space, disks  file descriptors, memory, free room, the two databases
 //	members               this node and the others, from the map and from gossip
 //	replicas, delivery    the running replicas, and the way of a call to one
+//	fitnessWatch          whether this node should lead, and why not
 //	shardClient           the node's own requests to shards
 //	hosting, metaGroup    open and remove replicas; join a cluster and run its controller
 //	leaderships           hands leaderships over

@@ -41,6 +41,8 @@ type health struct {
 	tier     *tierOperator
 	listings *listings
 	reaches  *reaches
+	fitness  *fitnessWatch
+	cutOff   cutOff
 	catchUp  catchUp
 }
 
@@ -74,7 +76,7 @@ func (h *health) ready() error {
 	if h.members.drained() {
 		return errDrained
 	}
-	return nil
+	return h.cutOff.err()
 }
 
 // unledShard returns the first shard of which this node knows no leader.

@@ -7,8 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"millrace/internal/base/mutant"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/locality"
+	"millrace/internal/service/fitness"
 	"millrace/placement"
 	"millrace/shard"
 )
@@ -31,16 +33,18 @@ type leaderships struct {
 	leaders  *placement.Leaders
 	caller   *leaderCaller
 	delivery *delivery
+	fitness  *fitnessWatch
 }
 
 // watch hands over the leaderships that this node has but should not have, until ctx
-// ends. Some may come later, because a drained node can still win an election.
+// ends. Some may come later, because an unfit node can still win an election.
 func (l *leaderships) watch(ctx context.Context) error {
 	var tried time.Time
 	for tick.Sleep(ctx, tick.Until(leadershipsInterval)) {
-		switch {
-		case !l.members.leadsNothing() || l.members.draining.Load(): // a node that stops hands them over itself
+		switch reason := l.fitness.reason(); {
+		case reason == fitness.Fit, reason == fitness.Stopping, !l.leadsAny(): // a node that stops hands them over itself
 			tried = time.Time{}
+		case mutant.UnfitLeads && reason.Grade() < fitness.Barred:
 		case time.Since(tried) > handOverInterval:
 			tried = time.Now()
 			hctx, cancel := context.WithTimeout(ctx, transferTimeout)
@@ -49,6 +53,11 @@ func (l *leaderships) watch(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// leadsAny reports whether this node leads a shard or the meta group.
+func (l *leaderships) leadsAny() bool {
+	return len(l.replicas.ledShards()) > 0 || l.replicas.Probe(placement.MetaShard).Leader == l.members.id
 }
 
 // findLeaders looks for the unknown leaders of shards that this node has no working replica of, until ctx ends. The
@@ -87,7 +96,7 @@ func (l *leaderships) handOver(ctx context.Context) {
 	wg.Wait()
 }
 
-// handOverShard transfers the leadership of a shard, if this node has it and another voter
+// handOverShard transfers the leadership of a shard, if this node has it and a better voter
 // answers.
 func (l *leaderships) handOverShard(ctx context.Context, id uint32, s *shard.Shard) error {
 	st := s.Status()
@@ -96,7 +105,14 @@ func (l *leaderships) handOverShard(ctx context.Context, id uint32, s *shard.Sha
 	}
 	heir := l.heir(ctx, id, st.Voters)
 	if heir == "" {
-		l.log.Warn("no other voter can take over a leadership", "shard", id)
+		// No voter is fit. An unfit one accepts the leadership once it knows that this node is worse off.
+		l.fitness.exchange(ctx, slices.DeleteFunc(slices.Clone(st.Voters), func(v string) bool { return !l.fitness.running(v) }))
+		heir = l.heir(ctx, id, st.Voters)
+	}
+	if heir == "" {
+		if l.fitness.reason().Grade() == fitness.Barred {
+			l.log.Warn("no other voter can take over a leadership", "shard", id)
+		}
 		return nil
 	}
 	err := s.Transfer(ctx, heir)
@@ -107,7 +123,7 @@ func (l *leaderships) handOverShard(ctx context.Context, id uint32, s *shard.Sha
 }
 
 // heir returns the voter that should lead a shard after this node: of those that answer
-// and may lead, the preferred one if it has caught up, then such a one in the leader-locality, and otherwise the one with the longest log.
+// and accept it, the fittest. Of several, it is the preferred one if it has caught up, then such a one in the leader-locality, and otherwise the one with the longest log.
 // It returns "" if there is none.
 func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) string {
 	preferred := ""
@@ -116,9 +132,17 @@ func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) stri
 	}
 	cluster := l.members.maps.Table().Map()
 	hasHome := locality.OfLeaders(cluster.Settings) != ""
-	best, last := "", uint64(0)
+	own := l.fitness.report()
+	best, last, grade := "", uint64(0), fitness.Barred
 	for _, v := range slices.Sorted(slices.Values(voters)) {
 		if m, ok := l.members.gossip.Lookup(v); v == l.members.id || ok && m.Meta.Draining {
+			continue
+		}
+		its := l.fitness.reasonOf(v).Grade()
+		if own.Faults[v] != fitness.Fit {
+			its = max(its, fitness.Impaired) // it may not know yet
+		}
+		if slices.Contains(own.Down, v) || its >= own.Reason.Grade() {
 			continue
 		}
 		pctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -130,8 +154,9 @@ func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) stri
 		case hasHome && atHome(cluster, v):
 			p.LastIndex += placement.TransferWithin / 2
 		}
-		if err == nil && p.Hosted && !p.Halted && !p.Draining && (best == "" || p.LastIndex > last) {
-			best, last = v, p.LastIndex
+		better := its < grade || its == grade && p.LastIndex > last
+		if err == nil && p.Hosted && !p.Halted && !p.Draining && better {
+			best, last, grade = v, p.LastIndex, its
 		}
 	}
 	return best

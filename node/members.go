@@ -138,10 +138,6 @@ func (ms *members) drained() bool {
 	return self != nil && self.Drained
 }
 
-// leadsNothing reports whether other nodes should have the leaderships of this one. Its answers
-// to probes say so.
-func (ms *members) leadsNothing() bool { return ms.leaving() || ms.drained() }
-
 // hello greets the node at addr and returns its answer.
 func (ms *members) hello(ctx context.Context, addr string) (peer.HelloInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)

@@ -49,6 +49,7 @@ type Node struct {
 	listeners listeners
 	peers     *peer.Peers
 	members   *members
+	fitness   *fitnessWatch
 
 	replicas    *replicas
 	shards      *shardClient
@@ -112,6 +113,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now()}
 	n.members.lowest.Store(id)
 	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
+	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() })
 	n.replicas = newReplicas(n.members, n.space)
 	n.logs = &logWitness{members: n.members, replicas: n.replicas}
 	n.shards = &shardClient{log: n.log, members: n.members, replicas: n.replicas, leaders: placement.NewLeaders()}
@@ -145,13 +147,12 @@ func (n *Node) listen() (err error) {
 	if err != nil {
 		return err
 	}
-	stalled := func() bool { return n.disks != nil && n.disks.stalled() }
 	n.peers, err = peer.Listen(peer.Config{
 		TLS:    between,
 		NodeID: n.members.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
-		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, stalled}, Stalled: stalled, Logger: n.log,
+		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, n.fitness}, Stalled: n.fitness.stalled, Logger: n.log,
 		Account: n.limits.queued, Clock: n.clock.nowMS, Witness: n.logs,
-		Watcher: failover{n.shards},
+		Watcher: failover{n.shards, n.fitness},
 		Limits: peer.Limits{
 			Handshakes: n.limits.files.handshakes,
 			// A follower must find its leader lost before Raft's timer makes it a candidate.
@@ -162,7 +163,7 @@ func (n *Node) listen() (err error) {
 		return fmt.Errorf("peer-addr: %w", err)
 	}
 	n.members.peers = n.peers
-	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers, trips: &roundTrips{links: n.peers.Stats}}
+	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers, trips: &roundTrips{links: n.peers.Stats}, fitness: n.fitness}
 	n.shards.caller = newLeaderCaller(n.shards.delivery, routerLeaders{n.shards.leaders}, n.shards.nodesToAsk)
 	if err := checkFree(n.cfg.GossipAddr); err != nil {
 		return fmt.Errorf("gossip-addr: %w", err)
@@ -292,7 +293,7 @@ func (n *Node) startReplicas() error {
 	}
 	n.meta.controller = placement.NewController(world{shards, n.meta}, n.log)
 	n.meta.controller.DeadAfter = n.cfg.DeadAfter
-	n.leaderships = &leaderships{log: n.log, members: ms, replicas: n.replicas, leaders: shards.leaders, caller: shards.caller, delivery: shards.delivery}
+	n.leaderships = &leaderships{log: n.log, members: ms, replicas: n.replicas, leaders: shards.leaders, caller: shards.caller, delivery: shards.delivery, fitness: n.fitness}
 	if err := n.hosting.finishRetiring(); err != nil {
 		return err
 	}
@@ -433,7 +434,7 @@ func (n *Node) close() error {
 }
 
 // Ready returns nil when clients should use this node: it has the cluster's map, has once known a
-// leader of every shard, has no halted replica, and is not drained. Otherwise the error says which of these is missing.
+// leader of every shard, has no halted replica, is not cut off from a leader, and is not drained. Otherwise the error says which of these is missing.
 //
 // A shard that loses its leader later leaves the node ready. All nodes would report that loss together, and a
 // load balancer would then keep clients from the other shards too.

@@ -269,7 +269,7 @@ func TestUnknownMetaCommand(t *testing.T) {
 	}
 	leader, term := r.shards.leaders.Get(placement.MetaShard)
 	answer := make(chan call.Result, 1)
-	peerHandler{replicas: r.replicas, stalled: r.disks.stalled}.Submit(&call.Call{
+	peerHandler{replicas: r.replicas, fitness: r.fitness}.Submit(&call.Call{
 		Shard: placement.MetaShard, Term: term, Kind: call.Write, Cmds: [][][]byte{words([]string{"SHARDS.FLY"})}, Proto: 2, TimeoutMS: 1000,
 		Done: func(res call.Result) { answer <- res },
 	})

@@ -127,6 +127,7 @@ func (s *services) parts() subcommands {
 		"dropped":      {min: 1, max: 1, run: s.tier.droppedPart},
 		"clients":      {max: limit.ClientListWords, run: clientsPart(s.exporter.router)},
 		"reach":        {run: s.health.reaches.part},
+		"fitness":      {min: 2, max: 2, run: s.health.fitness.part},
 		"review":       {min: 2, max: 1 + placement.MaxUsers, run: reviewPart(s.exporter.router)},
 		"pubsub":       {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 

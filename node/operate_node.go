@@ -58,12 +58,13 @@ func (o *operator) nodeCanStop(ctx context.Context, argv []string) resp.Value {
 
 // needs returns an error if a shard would have no majority without node id.
 func (o *operator) needs(ctx context.Context, id string) error {
-	for _, s := range o.shards.shardStatuses(ctx, o.members.maps.Table()) {
+	shards := o.shards.shardStatuses(ctx, o.members.maps.Table())
+	for _, s := range shards {
 		if !s.Survives(id) {
 			return fmt.Errorf("%w: without node %.8s, %s has no majority of healthy replicas; millrace status says what is wrong", ErrUnsafe, id, s.Name())
 		}
 	}
-	return nil
+	return o.health.fitness.linksNeed(ctx, id, shards)
 }
 
 // nodeUndrain makes a node that is drained or leaves an ordinary one again.

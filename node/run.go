@@ -37,6 +37,9 @@ func (n *Node) tasks() []func(context.Context) error {
 		n.members.watchSpace,      // refuses commands that need room while there is little
 		n.disks.watchStalls,       // ends the process if the log's disk hangs
 		n.logs.run,                // ends the doubt about the log; saves the marks of peers
+		n.fitness.watch,           // finds out whether this node should lead
+		n.fitness.probeDisk,       // measures a disk that seems slow
+		s.health.cutOff.watch,     // this node is not ready while it alone cannot reach a leader
 		n.leaderships.watch,       // hands leaderships over while this node should have none
 		n.leaderships.findLeaders, // this node is not ready before it knows them
 		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness

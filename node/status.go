@@ -12,6 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/locality"
+	"millrace/internal/service/fitness"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -26,6 +27,8 @@ func (h *health) status(ctx context.Context) admin.Status {
 	var oldFigures, shared admin.Problems
 	asking.Go(func() { shared = h.reaches.problems(ctx) })
 	asking.Go(func() { oldFigures = h.listings.otherProblems(ctx) })
+	var reports fitness.Reports
+	asking.Go(func() { reports = h.fitness.survey(ctx) })
 	st.Shards = h.shards.shardStatuses(ctx, t)
 	asking.Wait()
 	st.Nodes = h.nodeStatuses(t, st.Shards)
@@ -54,6 +57,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	}
 	awayProblems(st.Shards, t.Map(), &problems)
 	h.mapProblems(t, st.Nodes, &problems)
+	fitnessProblems(reports, st.Nodes, &problems)
 	h.mirrors.problems(ctx, &problems)
 	h.tier.otherProblems(ctx, &problems)
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {

@@ -27,8 +27,8 @@ type Server struct {
 	// Applied, the last index in its state, after Commit was read.
 	Answered           bool
 	LastIndex, Applied uint64
-	// Draining says that the replica's node takes no leadership: it stops, its disk hangs or is nearly
-	// full, or it is drained. It is part of the answer because gossip is seconds late.
+	// Draining says that the replica's node takes no leadership: it is unfit (see package
+	// fitness), and no better off than the leader. It is part of the answer because gossip is seconds late.
 	Draining bool
 	// Halted says that the replica does nothing any more. It then has not Answered.
 	Halted bool

@@ -49,6 +49,9 @@ const (
 
 var formatKey = []byte{leadFormat, 'f', 'o', 'r', 'm', 'a', 't'}
 
+// probeKey is never stored. ProbeSync deletes it, to have something to sync.
+var probeKey = []byte{leadFormat, 'p'}
+
 // appendPrefix appends the first bytes of every key of one kind of a shard.
 func appendPrefix(dst []byte, shard uint32, kind byte) []byte {
 	dst = append(dst, leadShard)

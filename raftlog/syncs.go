@@ -4,6 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"millrace/internal/base/latency"
 )
 
@@ -14,6 +16,8 @@ type syncs struct {
 	oldest *inflight // guarded by mu, as is newest
 	newest *inflight
 	took   latency.Histogram
+
+	fastest time.Duration // since the last TakeFastestSync, or 0; guarded by mu
 }
 
 // inflight is one synced commit under way.
@@ -50,6 +54,9 @@ func (s *syncs) end(f *inflight, now time.Time) time.Duration {
 		s.newest = f.prev
 	}
 	s.took.Add(took.Nanoseconds())
+	if s.fastest == 0 || took < s.fastest {
+		s.fastest = max(took, 1)
+	}
 	return took
 }
 
@@ -66,3 +73,26 @@ func (s *syncs) pending(now time.Time) time.Duration {
 
 // Syncs returns the durations of all synced commits. It costs less than Metrics.
 func (db *DB) Syncs() *latency.Histogram { return &db.syncs.took }
+
+// TakeFastestSync returns the duration of the shortest synced commit that has ended since its last call, or 0 if none has.
+func (db *DB) TakeFastestSync() (took time.Duration) {
+	db.syncs.mu.Lock()
+	defer db.syncs.mu.Unlock()
+	took, db.syncs.fastest = db.syncs.fastest, 0
+	return took
+}
+
+// ProbeSync makes a tiny synced commit that changes nothing, and is measured like any other. It does not wait
+// for the records in the segments, so its duration depends on the disk more than on the load.
+func (db *DB) ProbeSync() {
+	if db.enter() != nil {
+		return
+	}
+	defer db.leave()
+	b := db.pebble.NewBatch()
+	defer b.Close()
+	_ = b.Delete(probeKey, nil) // fails only for an indexed batch
+	f := db.syncs.begin(time.Now())
+	db.pebble.Commit(b, pebble.Sync)
+	db.synced(f)
+}

@@ -383,15 +383,18 @@ func (a *admin) transfer(ctx context.Context, term uint64, id string) error {
 }
 
 // level waits until the replica on node id has the whole log. Writes are held back
-// meanwhile, so it gives up after Timing.Hold. A replica with a shorter log could lose the
+// meanwhile, so it gives up Timing.Hold after the last of them has ended. A replica with a shorter log could lose the
 // election, and leave the shard without a leader until the next one.
 func (a *admin) level(ctx context.Context, term uint64, id string) (*instance, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.cfg.Timing.Hold)
+	// A leader with a slow disk needs longer for the writes under way, and has the best reason to hand over.
+	drain, cancel := context.WithTimeout(ctx, a.cfg.Timing.LogStall)
 	defer cancel()
-	inst, err := a.wait(ctx, term, func() bool { return a.inflight.len() == 0 })
+	inst, err := a.wait(drain, term, func() bool { return a.inflight.len() == 0 })
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel = context.WithTimeout(ctx, a.cfg.Timing.Hold)
+	defer cancel()
 	// The target's log is complete a moment after the last record was applied here.
 	for {
 		err := a.hasLog(ctx, term, id, inst.raft.LastIndex())

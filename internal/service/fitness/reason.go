@@ -1,0 +1,52 @@
+// Package fitness decides whether a node should lead shards, and says why not.
+//
+// A node judges only itself. Its [Tracker] takes the times of its syncs, the states of its links, and the [Report]s of
+// other nodes. The package has no clock, no goroutine and no I/O. docs/design/fitness.md explains the rules.
+package fitness
+
+// A Reason says why a node should not lead. Its text is part of the status, and does not change.
+type Reason string
+
+// The reasons, from the mildest to the gravest.
+const (
+	Fit        Reason = ""
+	Recovering Reason = "recovering" // a fault of its disk or of a link has ended, and the pause after it has not
+
+	SlowDisk     Reason = "slow-disk"
+	BrokenLink   Reason = "broken-link"
+	FlappingLink Reason = "flapping-link"
+
+	Drained  Reason = "drained"
+	DiskFull Reason = "disk-full"
+	HungDisk Reason = "hung-disk"
+	Stopping Reason = "stopping"
+)
+
+// A Grade orders reasons. A lower one is better.
+type Grade int
+
+// The grades.
+const (
+	Good     Grade = iota
+	Doubtful       // the node works, but was impaired a short while ago
+	Impaired       // the node can lead, but some clients would suffer
+	Barred         // the node takes no leadership at all
+)
+
+// Grade returns the grade of r. An unknown reason, from a later release, is Impaired.
+func (r Reason) Grade() Grade {
+	switch r {
+	case Fit:
+		return Good
+	case Recovering:
+		return Doubtful
+	case Drained, DiskFull, HungDisk, Stopping:
+		return Barred
+	default:
+		return Impaired
+	}
+}
+
+// TakesFrom reports whether a node with reason r accepts a leadership from a node with the reason leader. An unfit node
+// accepts it only from a worse one, so nothing moves between equally bad nodes.
+func (r Reason) TakesFrom(leader Reason) bool { return r == Fit || r.Grade() < leader.Grade() }

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/internal/base/tick"
+	"millrace/internal/service/fitness"
+)
+
+// cutOffAfter is the time for which a node must be cut off before it is not ready. Leaderships move sooner, if they can.
+const cutOffAfter = 3 * time.Second
+
+// cutOff finds out whether this node cannot reach a leader that other nodes reach. Its clients should then go elsewhere.
+// That needs evidence that the others are well, because an outage of the whole cluster must leave the nodes ready.
+type cutOff struct {
+	fitness *fitnessWatch
+	shards  *shardClient
+	why     atomic.Pointer[string] // nil unless the node is cut off
+}
+
+// err returns the error of Ready for a node that is cut off, or nil.
+func (c *cutOff) err() error {
+	if why := c.why.Load(); why != nil {
+		return fmt.Errorf("%w: %s", errNotReady, *why)
+	}
+	return nil
+}
+
+// watch looks for the evidence until ctx ends.
+func (c *cutOff) watch(ctx context.Context) error {
+	for servedAt := time.Now(); tick.Sleep(ctx, tick.Until(fitness.Interval)); {
+		switch why := c.examine(ctx); {
+		case why == "":
+			servedAt = time.Now()
+			c.why.Store(nil)
+		case time.Since(servedAt) >= cutOffAfter:
+			c.why.Store(&why)
+		}
+	}
+	return nil
+}
+
+// examine returns how this node is cut off now, or "".
+func (c *cutOff) examine(ctx context.Context) string {
+	var own fitness.Report
+	var isolated, othersAreWell bool
+	c.fitness.track(func(t *fitness.Tracker) {
+		now := time.Now()
+		own, isolated, othersAreWell = t.Report(now), t.Isolated(now), t.OthersAreWell()
+	})
+	if isolated && c.severalAnswer(atMost(own.Suspects, maxAsked)) {
+		return "the other nodes run, but this node has no good link to any of them"
+	}
+	if len(own.Faults) == 0 || !othersAreWell {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for _, s := range c.shards.members.maps.Table().Shards() {
+		if leader := c.leaderOf(ctx, s.ID, own); own.Faults[leader] != fitness.Fit {
+			return fmt.Sprintf("this node has no good link to node %.8s, which leads shard %d", leader, s.ID)
+		}
+	}
+	return ""
+}
+
+// severalAnswer reports whether gossip gets an answer from more than one of nodes.
+func (c *cutOff) severalAnswer(nodes []string) bool {
+	var answers atomic.Int32
+	var wg sync.WaitGroup
+	for _, node := range nodes {
+		wg.Go(func() {
+			if c.shards.members.gossip.Answers(node) {
+				answers.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	return answers.Load() > 1
+}
+
+// leaderOf returns the leader of a shard, or "". It checks a hint that names a suspect, because that node cannot correct it.
+// If all replicas are on suspects, one of them stands for the leader.
+func (c *cutOff) leaderOf(ctx context.Context, shard uint32, own fitness.Report) string {
+	suspected := func(node string) bool { return slices.Contains(own.Suspects, node) }
+	if hint, _ := c.shards.leaders.Get(shard); hint != "" && !suspected(hint) {
+		return hint
+	}
+	replicas := c.shards.members.maps.Table().Replicas(shard)
+	reachable := slices.DeleteFunc(slices.Clone(replicas), suspected)
+	if len(reachable) == 0 && len(replicas) > 0 {
+		return replicas[0]
+	}
+	for _, node := range reachable {
+		if p, err := c.shards.delivery.Probe(ctx, node, shard); err == nil && p.Leader != "" {
+			return p.Leader
+		}
+	}
+	return ""
+}

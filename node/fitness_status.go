@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/tick"
+	"millrace/internal/service/fitness"
+)
+
+// fitnessProblems gives each node its reason not to lead, and adds the problems that the reports show.
+func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admin.Problems) {
+	if mutant.StatusBlind {
+		return
+	}
+	for i := range nodes {
+		id := nodes[i].ID
+		r := reports[id]
+		nodes[i].Unfit = string(r.Reason)
+		switch {
+		case r.Reason == fitness.Recovering:
+			to.Add(admin.NodeRecovering, admin.OfNode(id), "node %.8s was unfit to lead, and waits for its leaderships", id)
+		case r.Reason == fitness.SlowDisk:
+			to.Add(admin.NodeUnfit, admin.OfNode(id), "node %.8s is unfit to lead: %s, a sync takes %v", id, r.Reason, r.Sync.Round(time.Millisecond))
+		case r.Reason == fitness.HungDisk, r.Reason.Grade() == fitness.Impaired:
+			to.Add(admin.NodeUnfit, admin.OfNode(id), "node %.8s is unfit to lead: %s", id, r.Reason)
+		}
+		for _, other := range slices.Sorted(maps.Keys(r.Faults)) {
+			if other < id && reports[other].Faults[id] != fitness.Fit {
+				continue // the other end names it
+			}
+			state := "is broken"
+			if r.Faults[other] == fitness.FlappingLink {
+				state = "flaps"
+			}
+			to.Add(admin.LinkBroken, admin.OfNode(id), "the link between the nodes %.8s and %.8s %s", id, other, state)
+		}
+	}
+}
+
+// reconnectWithin is the time that a check of the links leaves a node that has just started to make its connections.
+const reconnectWithin = 2 * time.Second
+
+// linksNeed returns an error if the healthy voters of a shard, without node id, lack the links to form a majority.
+func (f *fitnessWatch) linksNeed(ctx context.Context, id string, shards []admin.ShardStatus) error {
+	for deadline := time.Now().Add(reconnectWithin); ; {
+		reports := f.survey(ctx)
+		i := slices.IndexFunc(shards, func(s admin.ShardStatus) bool { return !reports.CanElect(votersWithout(&s, id)) })
+		if i < 0 {
+			return nil
+		}
+		if time.Now().After(deadline) || !tick.Sleep(ctx, leaderCallPause) {
+			return fmt.Errorf("%w: without node %.8s, the other voters of %s do not reach each other; millrace status names the link", ErrUnsafe, id, shards[i].Name())
+		}
+	}
+}
+
+// votersWithout returns the healthy voters of a shard other than node id, and the number of all its voters.
+func votersWithout(s *admin.ShardStatus, id string) (healthy []string, all int) {
+	for _, r := range s.Replicas {
+		if r.Voter {
+			all++
+		}
+		if r.Voter && r.Node != id && r.Healthy() {
+			healthy = append(healthy, r.Node)
+		}
+	}
+	return healthy, all
+}

@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/admin"
+	"millrace/test/chaos/netlab"
+)
+
+// showsUnfit reports whether the status of node by has a problem of a kind, and shows each of unfit with the reason and without any leadership.
+func showsUnfit(c *Cluster, by *Node, kind admin.Kind, reason string, unfit ...*Node) bool {
+	st, _ := c.Status(by)
+	for _, n := range unfit {
+		named := slices.ContainsFunc(st.Nodes, func(ns admin.NodeStatus) bool { return ns.ID == n.ID() && ns.Unfit == reason })
+		if !named || slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.Leader == n.ID() || s.Leader == "" }) {
+			return false
+		}
+	}
+	return !st.Healthy && slices.ContainsFunc(st.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
+}
+
+// TestSlowDiskLeadsNothing slows the disk of a leader under load. When the cluster is idle, the node finds out that the disk has recovered.
+func TestSlowDiskLeadsNothing(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 3, Faults: true})
+	waitReplicas(t, c, 3)
+	slow := c.Leader(c.Nodes[0], 1)
+	l := startLoad("slow", 8, slices.Repeat(c.Addrs(), 2)...)
+	fault(t, slow, "delay 400ms ops=sync files=log")
+	for _, by := range c.Nodes {
+		eventually(t, "the slow node is unfit", func() bool { return showsUnfit(c, by, admin.NodeUnfit, "slow-disk", slow) })
+	}
+	l.stop()
+	fault(t, slow, "clear")
+	eventually(t, "the node leads again", func() bool { return leads(t, c, slow, slow) > 0 })
+	c.WaitHealthy()
+}
+
+// runInLab reports whether the test is in a lab. Otherwise it runs the test there, in a process of its own.
+func runInLab(t *testing.T) (inside bool) {
+	if *inLab {
+		return true
+	}
+	skipIfShort(t)
+	t.Parallel()
+	bin, err := binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-lab")
+	cmd.Env = append(os.Environ(), serverEnv+"="+bin)
+	switch out, err := cmd.CombinedOutput(); {
+	case err != nil && strings.Contains(string(out), netlab.ErrUnavailable.Error()):
+		t.Skipf("%s", out)
+	case err != nil:
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return false
+}
+
+// TestBrokenLink cuts the link between a and c, both of which still reach b.
+func TestBrokenLink(t *testing.T) {
+	if !runInLab(t) {
+		return
+	}
+	lab := openLab(t, 3)
+	cl := lab.start(Options{Shards: 3})
+	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	lab.cut([]*Node{a}, []*Node{c})
+	for _, by := range cl.Nodes {
+		eventually(t, "b leads everything", func() bool { return showsUnfit(cl, by, admin.LinkBroken, "broken-link", a, c) })
+	}
+	if got := operate(b, "NODE CANSTOP self"); !strings.Contains(got, "do not reach each other") {
+		t.Errorf("can-stop of b: %.200s", got)
+	}
+	if got := operate(b, "NODE CANSTOP "+a.ID()); strings.HasPrefix(got, "ERR") {
+		t.Errorf("can-stop of a: %s", got)
+	}
+	l := startLoad("link", 8, cl.Addrs()...)
+	l.acked(t, 300)
+	if errs := l.errors(); len(errs) > 0 {
+		t.Errorf("%d writes failed, the first with: %v", len(errs), errs[0])
+	}
+	for _, n := range cl.Nodes {
+		eventually(t, "the node is ready", func() bool { return answersOK(cl, n, "/readyz") })
+	}
+	lab.Heal()
+	l.end(t, cl)
+}
+
+// TestCutOffNodeIsNotReady breaks the link to the only replica of a shard, whose leadership cannot move.
+func TestCutOffNodeIsNotReady(t *testing.T) {
+	if !runInLab(t) {
+		return
+	}
+	lab := openLab(t, 3)
+	cl := lab.start(Options{Shards: 3})
+	mustOperate(t, cl.Nodes[0], "CLUSTER SET replicas 1 fewer")
+	eventually(t, "each shard has one replica", func() bool {
+		st, _ := cl.Status(cl.Nodes[0])
+		return st.Healthy && !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return len(s.Replicas) != 1 })
+	})
+	a := cl.Leader(cl.Nodes[0], 1)
+	b, c := others(cl, a)[0], others(cl, a)[1]
+	lab.cut([]*Node{a}, []*Node{c})
+	eventually(t, "c is not ready", func() bool { return !answersOK(cl, c, "/readyz") })
+	if !answersOK(cl, b, "/readyz") {
+		t.Error("b is not ready, although it reaches all nodes")
+	}
+	lab.Heal()
+	eventually(t, "c is ready again", func() bool { return answersOK(cl, c, "/readyz") })
+}
