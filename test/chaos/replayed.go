@@ -127,13 +127,13 @@ func (c *chaos) keepWhole() error {
 }
 
 // unreplayed lists the faults that are left out of the replayed era, because they remove
-// logs, wait for snapshots, or would fill the disks with logs.
+// logs, wait for snapshots, or would fill the disks with logs. The long faults are left out too.
 var unreplayed = []string{"split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload", "intact copy away"}
 
 // replayKinds returns the kinds of faults that are dealt in the replayed era.
 func (c *chaos) replayKinds() []string {
 	return slices.DeleteFunc(fault.Names(), func(name string) bool {
-		return slices.Contains(unreplayed, name) || len(c.only) > 0 && !slices.Contains(c.only, name)
+		return slices.Contains(unreplayed, name) || fault.IsLong(name) || len(c.only) > 0 && !slices.Contains(c.only, name)
 	})
 }
 

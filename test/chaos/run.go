@@ -108,6 +108,7 @@ func (c *chaos) run(ctx context.Context) error {
 	if err == nil {
 		watchers.Go(func() { c.world.WatchProcesses(stop) })
 		watchers.Go(func() { c.world.WatchDigests(stop) })
+		watchers.Go(func() { c.world.WatchStatus(stop) })
 		watchers.Go(func() { c.lines(stop) })
 		watchers.Go(func() { c.watchMemory(stop) })
 		err = c.allEras(ctx)
@@ -161,7 +162,7 @@ func (c *chaos) conclude(err error) error {
 	return err
 }
 
-// longRun is the duration from which on each check of package keyed must have seen something.
+// longRun is the duration from which on the long faults are dealt, and each check of package keyed must have seen something.
 const longRun = 10 * time.Minute
 
 // mustSeeAll reports whether the run is long, and has all kinds of faults and backups.

@@ -26,7 +26,7 @@ func (c *chaos) start() error {
 	c.world = &fault.World{
 		Problems: c.problems, Shards: c.shardWrit, Disturbed: fault.NewDisturbed(c.problems.Now),
 		SmallDisk: -1, FaultyDisks: true, LogRecords: c.logRecords, Logf: c.logf, Lag: c.lag.take, NextVersion: c.nextBin(),
-		CopyDir: filepath.Join(c.scratch, "copy"),
+		CopyDir: filepath.Join(c.scratch, "copy"), LongRun: c.duration >= longRun,
 	}
 	c.world.Acked = func() int { return c.timeline.Total().Acked }
 	c.world.Prepare()
@@ -109,6 +109,7 @@ func (c *chaos) describe(password string) {
 		Book: check.NewBook(c.problems), Timeline: c.timeline, Shards: c.shardWrit, Faults: c.world.Disturbed,
 		Password: password, Seed: c.seed,
 	}
+	c.world.Clients = &c.env.Clients
 }
 
 // locate notes the slots of each shard. A shard may have been split since the last time.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"millrace/test/chaos/fault"
 )
 
 const (
@@ -49,11 +51,14 @@ func (c *chaos) summary() {
 		t.Acked, t.Unknown, t.Refused, n["faults"], n["kills"], n["pauses"], n["partitions"], w.Linearizable, w.NotChecked, c.replayed.Replies, c.replayed.Reads, violations)
 }
 
-// logSights logs how much each check of package keyed, and those of blocking pops, have seen.
+// logSights logs how much the checks of package keyed, of L7 and L8, and of blocking pops have seen.
 func (c *chaos) logSights() {
 	counts := c.verdicts.Keyed.Counts()
 	for _, s := range slices.Sorted(maps.Keys(counts)) {
 		c.logf("%8d %s", counts[s], s)
+	}
+	for _, counter := range []string{fault.ServiceChecked, fault.StatusChecked} {
+		c.logf("%8d %s", c.world.Counts()[counter], counter)
 	}
 	q := c.verdicts.Queues
 	c.logf("%8d blocking pops of %d acknowledged pushes: %d far from any fault, %d duplicates, %d elements lost by %d clients that gave up",

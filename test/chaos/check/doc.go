@@ -14,5 +14,7 @@
 // A [Window] is a short history of one stream. Porcupine decides whether some order of its
 // operations explains all replies (S6).
 //
+// [Service] and [JudgeStatus] judge how a half-broken cluster serves, and what it says (L7, L8).
+//
 // docs/explanation/testing.md lists the invariants by these names.
 package check

@@ -17,7 +17,7 @@ type dirCopy struct {
 	node    int
 	id      string // of the node at that time
 	at      time.Time
-	how     string // "stopped", "killed" or "paused"
+	how     string // for the report, such as "stopped", "killed" or "paused"
 	orderly bool   // the node was stopped in order
 }
 

@@ -45,7 +45,9 @@ type card struct {
 	member bool
 	// bucket marks a fault that needs a bucket. A round has at most one such fault, because healing one heals all.
 	bucket bool
-	nodes  int // the smallest number of nodes that it needs
+	// long marks a fault that takes 20 s or more. A short run deals it only if it asks for the fault by its name.
+	long  bool
+	nodes int // the smallest number of nodes that it needs
 }
 
 // cards are all kinds of faults.
@@ -56,16 +58,16 @@ var cards = []card{
 	{name: "kill all", copies: 2, inject: killed(everyone)},
 	{name: "power cut", copies: 1, inject: powerCut(oneLeader), single: true, faulty: true},
 	{name: "power cut of all", copies: 2, inject: powerCut(everyone), faulty: true},
-	{name: "pause leader", copies: 9, inject: paused(oneLeader, 100*time.Millisecond, 6*time.Second), single: true},
+	{name: "pause leader", copies: 10, inject: paused(oneLeader, 100*time.Millisecond, 6*time.Second), single: true},
 	{name: "pause leader long", copies: 1, inject: paused(oneLeader, 5*time.Second, 30*time.Second), single: true},
 	{name: "pause follower", copies: 3, inject: paused(oneFollower, 100*time.Millisecond, 6*time.Second), single: true},
-	{name: "pause majority", copies: 5, inject: paused(majority, 100*time.Millisecond, 5*time.Second)},
-	{name: "pause all", copies: 3, inject: paused(everyone, 100*time.Millisecond, 3*time.Second)},
-	{name: "halves", copies: 10, inject: partition("halves", halves), single: true, network: true},
-	{name: "alone", copies: 7, inject: partition("one node", alone), single: true, network: true},
-	{name: "bridge", copies: 10, inject: partition("bridge", bridge), network: true},
-	{name: "one way", copies: 10, inject: partition("one way", oneWay), single: true, network: true},
-	{name: "clients from leader", copies: 10, inject: clientCut, network: true},
+	{name: "pause majority", copies: 8, inject: paused(majority, 100*time.Millisecond, 5*time.Second)},
+	{name: "pause all", copies: 6, inject: paused(everyone, 100*time.Millisecond, 3*time.Second)},
+	{name: "halves", copies: 17, inject: partition("halves", halves), single: true, network: true},
+	{name: "alone", copies: 14, inject: partition("one node", alone), single: true, network: true},
+	{name: "bridge", copies: 17, inject: partition("bridge", bridge), network: true},
+	{name: "one way", copies: 17, inject: partition("one way", oneWay), single: true, network: true},
+	{name: "clients from leader", copies: 17, inject: clientCut, network: true},
 	{name: "ring", copies: 3, inject: partition("ring", ring), network: true, nodes: 4},
 	{name: "link", copies: 1, inject: partition("one link", oneLink), network: true},
 	{name: "vanished", copies: 1, inject: vanished, single: true, network: true},
@@ -95,7 +97,7 @@ var cards = []card{
 	{name: "slow bucket", copies: 1, inject: inBucket("takes 400 ms for a request", s3test.Faults{Delay: 400 * time.Millisecond}, 5*time.Second), bucket: true},
 	{name: "cut bodies", copies: 1, inject: inBucket("cuts every third reply", s3test.Faults{CutEvery: 3}, 5*time.Second), bucket: true},
 	{name: "bucket refuses", copies: 1, inject: inBucket("answers every second request with 503", s3test.Faults{RefuseEvery: 2}, 5*time.Second), bucket: true},
-	{name: "replace", copies: 1, inject: replace, member: true, nodes: 4},
+	{name: "replace", copies: 2, inject: replace, member: true, nodes: 4},
 	{name: "drain", copies: 1, inject: drain, alone: true},
 	{name: "replicas", copies: 1, inject: moreReplicas, member: true, nodes: 5},
 	{name: "wiped", copies: 1, inject: wiped, member: true, nodes: 4},
@@ -106,6 +108,14 @@ var cards = []card{
 	{name: "lost tail", copies: 2, plan: lostTail(false), member: true},
 	{name: "lost tail and kill all", copies: 3, plan: lostTail(true), member: true},
 	{name: "earlier copy", copies: 4, plan: earlierCopy, member: true},
+	{name: "copy of a lone voter", copies: 1, plan: otherVoters(1), member: true, alone: true, long: true},
+	{name: "copy with other voters", copies: 1, plan: otherVoters(2, 5), member: true, alone: true, long: true},
+	{name: "lasting slow disk", copies: 1, plan: lasting(slowDisk), alone: true, long: true, faulty: true},
+	{name: "broken link", copies: 1, plan: lasting(brokenLink), alone: true, long: true, network: true},
+	{name: "only copy cut off", copies: 1, plan: onlyCopyCutOff, alone: true, long: true, network: true},
+	{name: "flapping link", copies: 1, plan: lasting(flapping(false)), alone: true, long: true, network: true},
+	{name: "flapping node", copies: 1, plan: lasting(flapping(true)), alone: true, long: true, network: true},
+	{name: "closing port", copies: 1, plan: lasting(closingPort), single: true, alone: true, long: true, network: true},
 	{name: "intact copy away", plan: intactAway, member: true, alone: true}, // it ends the cluster, and the checks of its era
 }
 
@@ -126,7 +136,7 @@ func newDeck(rng *rand.Rand, w *World, only []string) *deck {
 			c.name == "overload" && w.Overload == nil || c.name == "giants" && w.Giants == nil || c.name == "disk full" && w.SmallDisk < 0 {
 			continue
 		}
-		if len(only) > 0 && !slices.Contains(only, c.name) {
+		if len(only) > 0 && !slices.Contains(only, c.name) || len(only) == 0 && c.long && !w.LongRun {
 			continue
 		}
 		copies := c.copies

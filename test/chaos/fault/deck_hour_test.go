@@ -81,6 +81,14 @@ var yields = map[string]yield{
 	"divergent snapshot":     {took: 140 * tenth, shape: "one node"},
 	"late snapshot":          {took: 140 * tenth, shape: "one node"},
 	"without one":            {took: 195 * tenth},
+	"copy of a lone voter":   {took: 300 * tenth, kills: 2},
+	"copy with other voters": {took: 250 * tenth, kills: 2},
+	"lasting slow disk":      {took: 195 * tenth},
+	"broken link":            {took: 195 * tenth},
+	"only copy cut off":      {took: 400 * tenth},
+	"flapping link":          {took: 195 * tenth},
+	"flapping node":          {took: 195 * tenth},
+	"closing port":           {took: 195 * tenth, kills: 1},
 }
 
 // TestHour checks that an hour of `make chaos` injects as many faults as
@@ -88,6 +96,7 @@ var yields = map[string]yield{
 func TestHour(t *testing.T) {
 	w := newWorld(5)
 	w.Lab, w.SmallDisk, w.FaultyDisks, w.Bucket = &netlab.Lab{}, 4, true, &s3test.Server{}
+	w.LongRun = true
 	w.Overload = func(*rand.Rand, time.Duration) {}
 	w.Giants = func(*rand.Rand, time.Duration) int { return 0 }
 	n, err := New(w, 3, nil)

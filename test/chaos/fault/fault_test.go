@@ -34,6 +34,7 @@ func deal(d *deck, n int) (names []string) {
 func TestDeck(t *testing.T) {
 	w := newWorld(5)
 	w.Lab, w.SmallDisk, w.FaultyDisks, w.Bucket = &netlab.Lab{}, 0, true, &s3test.Server{}
+	w.LongRun = true
 	w.Overload = func(*rand.Rand, time.Duration) {}
 	w.Giants = func(*rand.Rand, time.Duration) int { return 0 }
 	d := newDeck(rand.New(rand.NewPCG(1, 1)), w, nil)
@@ -66,7 +67,7 @@ func TestDeck(t *testing.T) {
 func TestDeckWithout(t *testing.T) {
 	d := newDeck(rand.New(rand.NewPCG(1, 1)), newWorld(3), nil)
 	for _, c := range d.all {
-		if c.network || c.faulty || c.bucket || c.name == "disk full" || c.name == "overload" || c.name == "ring" {
+		if c.network || c.faulty || c.bucket || c.long || c.name == "disk full" || c.name == "overload" || c.name == "ring" {
 			t.Errorf("the deck has %s", c.name)
 		}
 	}

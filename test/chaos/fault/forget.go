@@ -82,6 +82,36 @@ func earlierCopy(w *World, rng *rand.Rand) (inject, error) {
 			return nil, err
 		}
 	}
+	return w.rollBack(rng), nil
+}
+
+// otherVoters returns the plan of a start from a copy that was taken while each shard had one of these numbers of replicas.
+// With 1, the node was the only voter of its shards.
+func otherVoters(numbers ...int) plan {
+	return func(w *World, rng *rand.Rand) (inject, error) {
+		possible := slices.DeleteFunc(slices.Clone(numbers), func(n int) bool { return n > w.nodes() })
+		replicas := possible[rng.IntN(len(possible))]
+		if err := w.setReplicas(replicas, true); err != nil {
+			return nil, err
+		}
+		node, _ := w.dataLeader(rng)
+		if err := w.takeCopy(node, rng); err != nil {
+			return nil, err
+		}
+		w.copied.how += fmt.Sprintf(", with the setting replicas at %d", replicas)
+		if err := w.setReplicas(usualReplicas, true); err != nil {
+			return nil, err
+		}
+		if err := w.awaitHealthy(w.Problems.Now()+healthyWithin, "a change of voters"); err != nil {
+			return nil, err
+		}
+		w.Count("copies from before a change of voters", 1)
+		return w.rollBack(rng), nil
+	}
+}
+
+// rollBack lets the node of the last copy run on for a while, and returns the fault that starts it from this copy.
+func (w *World) rollBack(rng *rand.Rand) inject {
 	runOn := between(rng, runOnMin, runOnMax)
 	time.Sleep(runOn)
 	c := w.copied
@@ -107,7 +137,7 @@ func earlierCopy(w *World, rng *rand.Rand) (inject, error) {
 		w.Count("starts from an earlier copy", 1)
 		f.what = fmt.Sprintf("%s: node %d goes back by %v, to a copy of it while %s", how, c.node+1, time.Since(c.at).Round(time.Millisecond), c.how)
 		return w.startForgetful(f, others, rng), nil
-	}, nil
+	}
 }
 
 // intactAway plans to reach the limit at which a cluster may lose writes:

@@ -153,6 +153,11 @@ func Names() (out []string) {
 	return out
 }
 
+// IsLong reports whether a kind of fault takes too long for a short run.
+func IsLong(name string) bool {
+	return slices.ContainsFunc(cards, func(c card) bool { return c.name == name && c.long })
+}
+
 // Events returns the faults of all rounds that have ended.
 func (n *Nemesis) Events() []Event {
 	n.mu.Lock()

@@ -34,17 +34,22 @@ func drain(w *World, rng *rand.Rand) (*injury, error) {
 // moreReplicas gives each shard five replicas, and then three again. In half of the cases the cluster
 // has to turn back on its way.
 func moreReplicas(w *World, rng *rand.Rand) (*injury, error) {
-	set := func(replicas int, wait bool) error {
-		if err := w.operate(-1, "MILLRACE", "CLUSTER", "SET", "replicas", fmt.Sprint(replicas), "FEWER"); err != nil || !wait {
-			return err
-		}
-		return w.await(-1, movedWithin, fmt.Sprintf("all shards have %d replicas", replicas), func(st admin.Status, _ members) bool {
-			return !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return s.Unsettled != "" || len(s.Replicas) != replicas })
-		})
-	}
-	if err := set(5, rng.IntN(2) == 0); err != nil {
+	if err := w.setReplicas(5, rng.IntN(2) == 0); err != nil {
 		return nil, err
 	}
 	w.Count("changes of the number of replicas", 2)
-	return &injury{what: "five replicas, then three", hold: between(rng, 200*time.Millisecond, 3*time.Second), heal: func() error { return set(3, true) }}, nil
+	return &injury{what: "five replicas, then three", hold: between(rng, 200*time.Millisecond, 3*time.Second), heal: func() error { return w.setReplicas(usualReplicas, true) }}, nil
+}
+
+// usualReplicas is the number of replicas of each shard between rounds.
+const usualReplicas = 3
+
+// setReplicas sets the number of replicas. With wait, it returns when each shard has them.
+func (w *World) setReplicas(replicas int, wait bool) error {
+	if err := w.operate(-1, "MILLRACE", "CLUSTER", "SET", "replicas", fmt.Sprint(replicas), "FEWER"); err != nil || !wait {
+		return err
+	}
+	return w.await(-1, movedWithin, fmt.Sprintf("all shards have %d replicas", replicas), func(st admin.Status, _ members) bool {
+		return !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return s.Unsettled != "" || len(s.Replicas) != replicas })
+	})
 }

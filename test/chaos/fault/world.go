@@ -27,9 +27,11 @@ type World struct {
 	Lab         *netlab.Lab // nil: there are no network faults
 	Problems    *check.Problems
 	Shards      *measure.Shards
+	Clients     *measure.Clients
 	Disturbed   *Disturbed
 	Password    string // for clients; empty: none
 	FaultyDisks bool   // the servers were built with the tag faults
+	LongRun     bool   // the run has the time for faults that take half a minute
 	// NextVersion is a server that serves the next feature level too; empty: there is none.
 	NextVersion string
 	// HourJumps allows clock jumps of an hour. A run allows them only at its end, because

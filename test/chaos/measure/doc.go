@@ -1,3 +1,4 @@
 // Package measure records how a chaos run's clients were served: throughput and latency
-// for each second, and for each shard the longest time without an acknowledged write.
+// for each second, for each shard the longest time without an acknowledged write, and for
+// each node the calls that it served or failed.
 package measure

@@ -36,6 +36,7 @@ type consumer struct {
 
 func (e *Era) consumer(id uint64, streams []*check.Stream) *consumer {
 	k := &consumer{session: e.env.session(id, int(id)), e: e, name: fmt.Sprintf("c%d", id), streams: streams, byName: map[string]*check.Stream{}}
+	k.watched = true
 	for _, st := range streams {
 		k.byName[st.Name] = st
 	}

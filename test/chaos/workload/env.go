@@ -17,6 +17,7 @@ type Env struct {
 	Book     *check.Book
 	Timeline *measure.Timeline
 	Shards   *measure.Shards
+	Clients  measure.Clients
 	Faults   Faults
 	Addrs    []string // the nodes' client addresses
 	Password string   // empty: the nodes need none
@@ -61,6 +62,9 @@ type session struct {
 	opt  client.Options
 	conn *client.Conn // nil: not connected
 	rng  *rand.Rand   // the client's random choices, which follow from the seed and its id
+
+	watched bool   // its calls count in Env.Clients. A healthy cluster never refuses them
+	shard   uint32 // of a probe; 0 for other clients
 }
 
 // session returns a session of the client id that begins at a node, modulo their number.
@@ -76,11 +80,13 @@ func (s *session) get(ctx context.Context) *client.Conn {
 			return s.conn
 		}
 		s.drop()
+		began := s.env.Book.Now()
 		c, err := client.Dial(s.at, s.env.Addrs[s.at], s.opt)
 		if err == nil {
 			s.conn = c
 			return c
 		}
+		s.note(began, err)
 		s.fail(ctx)
 	}
 	return nil
@@ -118,10 +124,18 @@ func sleep(ctx context.Context, d time.Duration) {
 
 // do sends one command, and counts its outcome and latency.
 func (s *session) do(c *client.Conn, words ...string) (reply, client.Outcome, error) {
-	began := time.Now()
+	began := s.env.Book.Now()
 	v, outcome, err := c.Do(words...)
-	s.count(outcome, time.Since(began), 0)
+	s.count(outcome, s.env.Book.Now()-began, 0)
+	s.note(began, err)
 	return reply{v}, outcome, err
+}
+
+// note records the result of a call for the session's node, if the session is watched.
+func (s *session) note(began time.Duration, err error) {
+	if s.watched {
+		s.env.Clients.Note(measure.Client{Node: s.at, Shard: s.shard}, began, err)
+	}
 }
 
 // count counts a command in the timeline, with the XADDs that it acknowledged.

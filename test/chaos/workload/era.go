@@ -300,6 +300,9 @@ func (e *Era) runOptional(writer, reader func(func(context.Context, uint64))) {
 func (e *Era) Stop() {
 	e.stopWriting()
 	e.writers.Wait()
+	for node := range e.env.Addrs {
+		e.env.Clients.Excuse(node) // no probe is left that could end an outage
+	}
 	e.stopReading()
 	e.readers.Wait()
 }

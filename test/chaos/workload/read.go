@@ -51,7 +51,7 @@ func (e *Era) tail(ctx context.Context, id uint64, streams []*check.Stream) {
 // its group. A deposed leader that does not know of its successor would return old ones.
 func (e *Era) look(ctx context.Context, id uint64, node int, streams []*check.Stream) {
 	s := e.env.session(id, node)
-	s.only = true
+	s.only, s.watched = true, true
 	defer s.drop()
 	for ctx.Err() == nil {
 		c := s.get(ctx)

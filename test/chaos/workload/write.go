@@ -45,7 +45,7 @@ func (s *session) added(st *check.Stream, t check.Ticket, r reply, o client.Outc
 // each node, so that the time without writes can be measured whichever node is down.
 func (e *Era) probe(ctx context.Context, id uint64, node int, st *check.Stream) {
 	s := e.env.session(id, node)
-	s.only = true
+	s.only, s.watched, s.shard = true, true, st.Shard
 	s.opt.Reply = time.Second
 	defer s.drop()
 	// The probes of a shard take turns.
@@ -57,9 +57,10 @@ func (e *Era) probe(ctx context.Context, id uint64, node int, st *check.Stream) 
 		}
 		t := st.Begin()
 		began, at := e.env.Book.Now(), time.Now()
-		v, o, _ := c.Do(xadd(st, t)...)
+		v, o, err := c.Do(xadd(st, t)...)
 		s.added(st, t, reply{v}, o, nil, began)
 		s.count(o, time.Since(at), one(o))
+		s.note(began, err)
 		if o != client.Replied {
 			s.fail(ctx)
 			continue
