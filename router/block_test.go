@@ -224,6 +224,17 @@ func testBlockRemembersDoubt(t *testing.T) {
 	}
 }
 
+// A leader that has not come to a blocked read in time is slow, and not missing.
+func TestSlowLeaderIsNotMissing(t *testing.T) { onFakeClock(t, testSlowLeaderIsNotMissing) }
+
+func testSlowLeaderIsNotMissing(t *testing.T) {
+	g := newRig(t, 1, nil)
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		return fault{silent: c.Kind == call.Block, canceled: call.ErrCanceled}
+	})
+	g.dial().want("XREAD BLOCK 100 STREAMS "+g.cl.key(0, 0)+" 0", "-"+textTimeout)
+}
+
 // The leader of a blocked XREADGROUP may lose its term after the call was canceled, with the
 // command in its log. An entry may be delivered by it, so the reply is INDOUBT, whether the
 // call ended by its time or by CLIENT UNBLOCK.

@@ -124,7 +124,7 @@ func (w *watchedLog) write(logs []*raft.Log, soon bool) error {
 	if soon {
 		last := logs[len(logs)-1].Index
 		w.unsynced.begin(logs[0].Index, last, now)
-		err := w.LogStore.StoreLogsSoon(logs, func() { w.unsynced.end(last) })
+		err := w.LogStore.StoreLogsSoon(logs, func() { w.unsynced.end(last, w.watch.now()) })
 		if err != nil { // nothing was written
 			w.unsynced.withdraw()
 		}

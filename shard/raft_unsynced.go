@@ -3,6 +3,8 @@ package shard
 import (
 	"math"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"millrace/internal/base/mutant"
 )
@@ -29,7 +31,19 @@ type unsynced struct {
 	mu     sync.Mutex
 	writes []soonWrite   // guarded by mu; under way, oldest first
 	waits  chan struct{} // guarded by mu; closed when a write ends; nil while nobody waits
+
+	slowUntilNS atomic.Int64 // on the stopwatch; see crawls
 }
+
+// A write is slow from slowWrite on. One that takes longer than slowestWrite promises no next one.
+const (
+	slowWrite    = 200 * time.Millisecond
+	slowestWrite = 2 * time.Second
+)
+
+// crawls reports whether the disk is slow, but gets on: a slow write has ended, and the next one is not overdue yet.
+// Calls then wait for their turn, as they do behind a long record. A disk that hangs ends no write.
+func (u *unsynced) crawls(nowNS int64) bool { return nowNS < u.slowUntilNS.Load() }
 
 // soonWrite is a write of the records first to last, which began at sinceNS on the stopwatch.
 type soonWrite struct {
@@ -52,12 +66,17 @@ func (u *unsynced) withdraw() {
 
 // end notes that the records up to last are on disk. The log is written in order, so earlier
 // writes are too, even if their own ends come later.
-func (u *unsynced) end(last uint64) {
+func (u *unsynced) end(last uint64, nowNS int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	n := 0
 	for n < len(u.writes) && u.writes[n].last <= last {
 		n++
+	}
+	if n > 0 {
+		if took := time.Duration(nowNS - u.writes[0].sinceNS); took >= slowWrite && took <= slowestWrite {
+			u.slowUntilNS.Store(nowNS + int64(min(took, slowestWrite/2)))
+		}
 	}
 	u.writes = append(u.writes[:0], u.writes[n:]...)
 	if u.waits != nil {

@@ -136,10 +136,45 @@ func TestUnsynced(t *testing.T) {
 	if u.bound() != 4 || u.since() != 100 {
 		t.Errorf("5 to 9 are under way: bound %d, since %d", u.bound(), u.since())
 	}
-	u.end(9) // the end of a later write comes first
-	u.end(6)
+	u.end(9, 0) // the end of a later write comes first
+	u.end(6, 0)
 	if u.bound() != math.MaxUint64 {
 		t.Errorf("all are on disk: bound %d", u.bound())
 	}
 	u.await(9)
+}
+
+// A leader whose disk is slow says that it works, so that blocked reads wait for their turn. One whose disk hangs does not.
+func TestSlowDiskCountsAsWork(t *testing.T) { onFakeClock(t, testSlowDiskCountsAsWork) }
+
+func testSlowDiskCountsAsWork(t *testing.T) {
+	c := newTestCluster(t, "a")
+	var log *lateLog
+	c.wrapLog = func(_ string, l LogStore) LogStore {
+		log = &lateLog{LogStore: l}
+		return log
+	}
+	c.tune = func(_ string, cfg *Config) { cfg.Timing.LogStall = time.Hour }
+	c.startAll()
+	n := c.leader()
+	for _, tc := range []struct {
+		sync  time.Duration
+		works bool
+	}{{50 * time.Millisecond, false}, {300 * time.Millisecond, true}, {3 * time.Second, false}} {
+		log.hold(true)
+		write, written := newCall(call.Write, n.shard.lead.leads(), "APPEND", "k", "v")
+		n.shard.Submit(write)
+		time.Sleep(tc.sync)
+		if n.shard.Probe().Working {
+			t.Errorf("the leader works during a sync of %v, although none has ended", tc.sync)
+		}
+		log.hold(false)
+		if _, err := await(t, written); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(tc.sync / 10)
+		if got := n.shard.Probe().Working; got != tc.works {
+			t.Errorf("after a sync of %v, Working is %v", tc.sync, got)
+		}
+	}
 }

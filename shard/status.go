@@ -176,6 +176,7 @@ func (s *Shard) Probe() call.Probe {
 	p := call.Probe{Hosted: true, Halted: s.Halted() != nil, Applied: s.gate.index.Load()}
 	p.Working = s.progress.works() || s.reads.awaitTurns() || s.writes.backlog.drains(s.watch.now())
 	if inst := s.current.Load(); inst != nil {
+		p.Working = p.Working || inst.log.unsynced.crawls(s.watch.now())
 		now := readRole(inst.raft)
 		p.Leader, p.LastIndex = now.leader, inst.raft.LastIndex()
 		if inst.takeover.leaderIsGone(now.term) {

@@ -331,6 +331,8 @@ func (l *lane) answered(j *Job, res call.Result) {
 			}
 		}
 		j.Owner.Complete(res)
+	case l.canceled && errors.Is(res.Err, call.ErrCanceled): // a leader had the call, and was too slow for it
+		j.Owner.Complete(call.Result{Err: cmp.Or(j.err, call.ErrTimeout)})
 	case l.canceled:
 		j.Owner.Complete(call.Result{Err: cmp.Or(j.err, errNoLeader)})
 	case errors.Is(res.Err, errDeferred):
