@@ -73,6 +73,25 @@ func (s *ShardStatus) caughtUp(v *Server, within uint64) bool {
 	return v != nil && v.Answered && v.Applied > 0 && v.LastIndex+within >= s.Commit && v.Applied+within >= s.Commit
 }
 
+// answered reports whether node id is a member and has answered.
+func (s *ShardStatus) answered(id string) bool {
+	o := s.Server(id)
+	return o != nil && o.Answered
+}
+
+// silentFirst returns ids with those in front that have not answered.
+func (s *ShardStatus) silentFirst(ids []string) []string {
+	var silent, others []string
+	for _, id := range ids {
+		if s.answered(id) {
+			others = append(others, id)
+		} else {
+			silent = append(silent, id)
+		}
+	}
+	return append(silent, others...)
+}
+
 // CanTakeOver reports whether node id has a vote, and has caught up so far that it can lead now.
 func (s *ShardStatus) CanTakeOver(id string) bool {
 	o := s.Server(id)
@@ -173,8 +192,8 @@ type Step struct {
 //
 //   - A replica becomes a voter only once it has caught up, and only if a majority of the
 //     voters, itself included, is then healthy.
-//   - A voter is removed only when all replicas of the map are voters and a majority of
-//     the remaining voters is healthy.
+//   - A voter is removed only if a majority of the remaining voters is healthy, and only when all
+//     replicas of the map are voters. A silent one goes a step earlier; see removeSilent.
 //   - Both are valid only for the configuration that was observed.
 //   - A replica is never removed because it does not answer. Its node can be declared dead after a
 //     long silence; then the replica is replaced first.
@@ -285,6 +304,21 @@ func (p *planner) removeVoter(shard uint32, v *ShardView, id string, heirs []str
 			return
 		}
 	}
+}
+
+// removeSilent plans to remove one of the unwanted voters that does not answer, and reports whether it has. It is
+// called when another replica is ready to vote.
+//
+// Suppose that D replaces the dead C beside A and B. If D got its vote first, a write would need three of
+// four voters, and the death of D would stop the shard. Without C, a write needs A and B, as before.
+// The number of voters must be odd, because otherwise the removal would make the majority smaller.
+func (p *planner) removeSilent(shard uint32, v *ShardView, unwanted []string) bool {
+	st, before := &v.Status, len(p.steps)
+	i := slices.IndexFunc(unwanted, func(id string) bool { return id != st.Leader && !st.answered(id) })
+	if all, _ := st.voters(""); i >= 0 && all%2 == 1 {
+		p.removeVoter(shard, v, unwanted[i], nil, "the voter does not answer, and another replica is ready to take its vote")
+	}
+	return len(p.steps) > before
 }
 
 // addVoter plans to make id a voter, if id has caught up and a majority of the voters

@@ -159,6 +159,7 @@ func (p *planner) adjustVoters(v *ShardView) {
 			bad = append(bad, s.ID)
 		}
 	}
+	bad = st.silentFirst(bad)
 	target := p.m.metaVoters()
 	all, healthy := st.voters("")
 	switch {
@@ -175,7 +176,12 @@ func (p *planner) adjustVoters(v *ShardView) {
 				ready = append(ready, id)
 			}
 		}
-		slices.SortStableFunc(ready, func(a, b string) int { return p.closeness(a, good) - p.closeness(b, good) })
+		if len(ready) > 0 && p.removeSilent(MetaShard, v, bad) {
+			return
+		}
+		if healthy == all { // otherwise the majority may need the next voter, so the newest node comes last
+			slices.SortStableFunc(ready, func(a, b string) int { return p.closeness(a, good) - p.closeness(b, good) })
+		}
 		// The number may become even only if the next step makes it odd again: another
 		// node is ready to become a voter, or a voter will be removed.
 		if len(ready) >= 2 || len(ready) == 1 && (len(bad) > 0 || len(good)%2 == 0) {

@@ -132,11 +132,11 @@ func (p *planner) lacksCopies(s *Shard) bool {
 
 // vacate replaces one replica on a node that is leaving or dead, or that went away before the replica had
 // a vote. A second one has to wait until the first has been replaced, so that a shard has at most one new
-// replica at a time.
+// replica at a time. A silent one comes first, because until it has gone the majority needs every other voter.
 func (p *planner) vacate(s *Shard, st *ShardStatus) bool {
 	settled := p.m.isSettled(s, st)
-	for i, id := range s.Replicas {
-		old := st.Server(id)
+	for _, id := range st.silentFirst(s.Replicas) {
+		i, old := slices.Index(s.Replicas, id), st.Server(id)
 		voter := old != nil && old.Voter
 		stranded := !voter && p.w.Away[id]
 		if p.active(id) && !stranded || voter && !settled {
@@ -216,7 +216,7 @@ func (p *planner) mayVote(s *Shard, st *ShardStatus) bool {
 
 // settle takes one step from the present Raft configuration towards the replicas of the
 // map. A new replica is first a non-voter, then a voter; once all replicas of the map are
-// voters, the other voters are removed one at a time.
+// voters, the other voters are removed one at a time. One that is silent goes just before the new one votes.
 func (p *planner) settle(s *Shard, v *ShardView) bool {
 	st := &v.Status
 	before := len(p.steps)
@@ -232,25 +232,25 @@ func (p *planner) settle(s *Shard, v *ShardView) bool {
 			return true
 		}
 	}
-	all := true
-	for _, id := range s.Replicas {
-		if o := st.Server(id); o == nil || !o.Voter {
-			all = false
-			if p.mayVote(s, st) && p.addVoter(s.ID, v, id, "the replica has caught up") {
-				return true
-			}
-		}
-	}
-	if !all {
-		return false
-	}
 	var surplus []string
 	for i := range st.Servers {
 		if o := &st.Servers[i]; !s.HasReplica(o.ID) {
 			surplus = append(surplus, o.ID)
 		}
 	}
-	if len(surplus) == 0 {
+	all := true
+	for _, id := range s.Replicas {
+		if o := st.Server(id); o == nil || !o.Voter {
+			all = false
+			if st.caughtUp(o, PromoteWithin) && p.removeSilent(s.ID, v, surplus) {
+				return true
+			}
+			if p.mayVote(s, st) && p.addVoter(s.ID, v, id, "the replica has caught up") {
+				return true
+			}
+		}
+	}
+	if !all || len(surplus) == 0 {
 		return false
 	}
 	heirs := s.Replicas

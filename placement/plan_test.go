@@ -134,7 +134,10 @@ var planShardCases = []planShardCase{
 
 	// A node is dead: it is replaced like one that leaves, but never without another node.
 	{name: "c is dead", replicas: "a b c", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?"), want: "SHARD.REPLICAS 1 V a b d"},
-	{name: "c is dead, and d has caught up", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "dn"), want: "1: add voter d"},
+	{name: "c is dead, and d has caught up", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "dn"), want: "1: remove c"},
+	{name: "c is dead, and d has not caught up", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "dn900"), want: ""},
+	{name: "c was dead, and d takes its vote", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "dn"), want: "1: add voter d"},
+	{name: "c is dead, and a write needs three of four", replicas: "a b d e", wanted: 4, prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "e", "dn"), want: "1: add voter d"},
 	{name: "c is dead, and d votes", replicas: "a b d", prefer: "a", states: "c dead", dead: "c", status: status("a", "a", "b", "c?", "d"), want: "1: remove c"},
 	{name: "c is dead, and no other node is there", replicas: "a b c", prefer: "a", states: "c dead, d removed, e removed", dead: "c", status: status("a", "a", "b", "c?"), want: ""},
 

@@ -306,8 +306,11 @@ func (w *world) Remove(_ context.Context, shard uint32, node string, config uint
 			if m.HasReplica(node) {
 				w.wrongf("shard %d: %s is removed, but the map wants it", shard, name(node))
 			}
+			// A dead voter may go first if a complete copy waits for its vote, and a write needs as many voters as before.
+			first := !w.alive[node] && majority(len(s.voters)-1) == majority(len(s.voters)) &&
+				slices.ContainsFunc(s.nonvoters, func(v string) bool { return w.alive[v] && s.behind[v] <= PromoteWithin })
 			for _, r := range m.Replicas {
-				if !slices.Contains(s.voters, r) {
+				if !first && !slices.Contains(s.voters, r) {
 					w.wrongf("shard %d: %s is removed before %s is a voter", shard, name(node), name(r))
 				}
 			}
