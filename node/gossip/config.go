@@ -70,7 +70,7 @@ type Timing struct {
 	Gossip         time.Duration // from one round of queued messages to the next; 500 ms
 	PushPull       time.Duration // from one full exchange with a random member to the next; 30 s
 	DeadFor        time.Duration // how long a dead member is remembered and sent messages; 30 s
-	Reclaim        time.Duration // until the name of a dead member may have a new address; 30 s
+	Reclaim        time.Duration // until the name of a dead member may have a new address; 1 ns, because 0 is never for memberlist
 	TCP            time.Duration // for a TCP stream, to connect and to finish; 3 s
 	Rejoin         time.Duration // between attempts to reach lost peers, plus up to half of it; 10 s
 	ConflictWindow time.Duration // two answers of a namesake this far apart prove it alive; 3 s
@@ -86,7 +86,7 @@ func (t *Timing) setDefaults() {
 		{&t.Gossip, 500 * time.Millisecond},
 		{&t.PushPull, 30 * time.Second},
 		{&t.DeadFor, 30 * time.Second},
-		{&t.Reclaim, 30 * time.Second},
+		{&t.Reclaim, time.Nanosecond},
 		{&t.TCP, 3 * time.Second},
 		{&t.Rejoin, 10 * time.Second},
 		{&t.ConflictWindow, 3 * time.Second},

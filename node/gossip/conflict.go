@@ -33,14 +33,16 @@ type conflicts struct {
 
 // conflictDelegate receives name conflicts from memberlist, which holds its lock.
 type conflictDelegate struct {
-	self string
-	c    *conflicts
+	self    string
+	c       *conflicts
+	members *members
 }
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d conflictDelegate) NotifyConflict(existing, other *memberlist.Node) {
 	if existing.Name != d.self {
-		return // the conflict concerns another node, and memberlist has logged it
+		d.members.claim(other)
+		return
 	}
 	a, err := decodeAnnouncement(other.Meta)
 	if err != nil {

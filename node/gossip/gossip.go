@@ -112,7 +112,7 @@ func (g *Gossip) open(ctx context.Context) (err error) {
 	c.Events = g.members
 	c.Delegate = delegate{g}
 	c.Alive = delegate{g}
-	c.Conflict = conflictDelegate{g.cfg.NodeID, g.conflicts}
+	c.Conflict = conflictDelegate{g.cfg.NodeID, g.conflicts, g.members}
 	// RequireNodeNames stays off, because the name of a seed is unknown at first.
 	// Compression is off, because packets are small and an attacker would aim at the
 	// decompression.

@@ -22,8 +22,8 @@ import (
 var quick = Timing{
 	Probe: 100 * time.Millisecond, ProbeTimeout: 60 * time.Millisecond,
 	Gossip: 20 * time.Millisecond, PushPull: 400 * time.Millisecond,
-	DeadFor: 300 * time.Millisecond, Reclaim: 400 * time.Millisecond,
-	TCP: time.Second, Rejoin: 150 * time.Millisecond, ConflictWindow: 200 * time.Millisecond,
+	DeadFor: 300 * time.Millisecond,
+	TCP:     time.Second, Rejoin: 150 * time.Millisecond, ConflictWindow: 200 * time.Millisecond,
 }
 
 var testKey = bytes.Repeat([]byte{7}, 32)
@@ -318,6 +318,30 @@ func TestNewAddress(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A node that is back under another address before the others have missed it is a member as soon as they have.
+// No periodic exchange is needed for that.
+func TestNewAddressIsTakenAtOnce(t *testing.T) {
+	noLeak(t)
+	rare := func(c Config) Config {
+		c.Timing.PushPull, c.Timing.Rejoin, c.Timing.DeadFor = time.Hour, time.Hour, time.Hour
+		return c
+	}
+	a := start(t, rare(config(1)))
+	b := start(t, rare(config(2, a.LocalAddr())))
+	sees(t, a, 1, 2)
+	back := start(t, rare(config(2))) // it knows nobody, so it makes no attempt beyond the one that a refuses here
+	conflictDelegate{id(1), a.conflicts, a.members}.NotifyConflict(b.list.LocalNode(), back.list.LocalNode())
+	if err := b.Close(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if m, _ := a.Lookup(id(2)); !m.Alive || m.GossipAddr() != back.LocalAddr() {
+			return fmt.Errorf("%+v, want it at %s", m, back.LocalAddr())
+		}
+		return nil
+	})
 }
 
 // Of two processes with one ID, the later one must not serve and the earlier one goes on.

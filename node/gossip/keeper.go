@@ -30,6 +30,9 @@ func (g *Gossip) keep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-g.members.news:
+			if addrs := g.members.moved(); len(addrs) > 0 {
+				_, _ = g.list.Join(addrs) // after a failure, the member's own rejoin brings it back
+			}
 			k.save(false)
 		case <-next.C:
 			k.save(false)

@@ -62,13 +62,14 @@ type roster struct {
 type members struct {
 	mu      sync.Mutex
 	all     map[string]Member // guarded by mu
+	claims  map[string]string // by ID, another ip:port under which a member has announced itself; guarded by mu
 	current atomic.Pointer[roster]
 	changed wake.Signal // signalled after each change
 	news    wake.Signal // the same, for keep
 }
 
 func newMembers() *members {
-	m := &members{all: make(map[string]Member), changed: wake.NewSignal(), news: wake.NewSignal()}
+	m := &members{all: make(map[string]Member), claims: make(map[string]string), changed: wake.NewSignal(), news: wake.NewSignal()}
 	m.current.Store(&roster{})
 	return m
 }
@@ -107,6 +108,29 @@ func (m *members) heard(n *memberlist.Node, alive bool) {
 	m.current.Store(s)
 	m.changed.Send()
 	m.news.Send()
+}
+
+// claim notes that a member has announced itself at another address. memberlist refuses that address
+// until the member is gone from the old one, because it may be that of a namesake.
+func (m *members) claim(n *memberlist.Node) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.all[n.Name].Alive {
+		m.claims[n.Name] = n.Address()
+	}
+}
+
+// moved returns the claimed addresses of the members that are gone, each only once.
+func (m *members) moved() (addrs []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, at := range m.claims {
+		if !m.all[id].Alive {
+			addrs = append(addrs, at)
+			delete(m.claims, id)
+		}
+	}
+	return addrs
 }
 
 // forgetLocked drops one gone member if there are more than maxGone. The caller holds

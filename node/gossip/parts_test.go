@@ -78,7 +78,7 @@ func TestBadMeta(t *testing.T) {
 func FuzzGossipMeta(f *testing.F) {
 	f.Add(announcement{host: "node-1", Meta: Meta{PeerPort: 1, Draining: true}}.encode())
 	f.Add(announcement{host: "::1", Meta: Meta{Cluster: 7}}.encode())
-	d, conflict := delegate{&Gossip{strangers: newStrangers()}}, conflictDelegate{id(1), &conflicts{seen: make(chan struct{}, 1)}}
+	d, conflict := delegate{&Gossip{strangers: newStrangers()}}, conflictDelegate{id(1), &conflicts{seen: make(chan struct{}, 1)}, newMembers()}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n := &memberlist.Node{Name: id(1), Addr: net.IPv4(192, 0, 2, 1), Port: 7946, Meta: b}
 		members, refused := newMembers(), d.NotifyAlive(n)
