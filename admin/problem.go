@@ -93,14 +93,14 @@ var (
 		"millrace tier status shows why uploads fail; otherwise add room, trim these streams, or give them more partitions, which upload side by side")
 	TierLifecycleRule = kind("tier-lifecycle-rule", Warning, "A lifecycle rule of the bucket deletes or archives objects of tiered storage. They are the only copy of cold entries, also for backups.",
 		"remove the rule, or limit it to another prefix; nodes read the rules again within a minute. Let retention delete old entries")
-	ReplicaSilent = kind("replica-silent", Warning, "A replica does not answer its leader.",
-		"start its node, or take the node out with millrace node decommission")
+	ReplicaSilent = kind("replica-silent", Warning, "Replicas of a node do not answer, although the node is not known to be down.",
+		"start the node if it has just ended; otherwise read its log, and check the network to its peer address")
 	ReplicaBehind = kind("replica-behind", Warning, "A voter is too far behind to stand in for another one, or its node has not caught up since a crash.",
 		"wait until it has caught up, and stop no other node before")
 	ReplicaMissing = kind("replica-missing", Warning, "A shard or the cluster map has fewer complete copies or fewer voters than it should. If the cluster lacks nodes for them, see few-replicas.",
 		"wait until it has its copy, and stop no other node before")
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
-		"start it, or take it out with millrace node decommission")
+		"start it. If it is lost for good, millrace status names the command that takes it out")
 	IntentOld = kind("intent-old", Warning, "A transaction over several shards, or a change of a partitioned stream, was committed half a minute ago and is not complete.",
 		"it is finished by itself when all its shards have leaders; below feature level 4, also look for clocks that are more than four seconds apart")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
@@ -137,11 +137,11 @@ var (
 		"millrace hotkeys names the busiest keys; use several streams or a partitioned one, or move queues to other databases")
 	DatabaseShared = kind("database-shared", Notice, "Some clients write to a database by its number, and others through --default-db, as those with the URL /0 do. They share their keys, so one application's FLUSHDB deletes the jobs of the other.",
 		"give --default-db a number that no application selects, such as 15, once the queues have drained; restarting the nodes ends this report")
-	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas.",
-		"start it, or remove it with millrace node forget")
+	NodeIsDead = kind("node-dead", Notice, "A node was silent for so long that others get its replicas. This is a warning until they have them.",
+		"wait for the copies; then start it, or remove it with millrace node forget")
 	NodeDrained = kind("node-drained", Notice, "An operator has drained a node.",
 		"millrace node undrain ends that")
-	NodeLeaves = kind("node-leaving", Notice, "An operator has decommissioned or replaced a node.",
+	NodeLeaves = kind("node-leaving", Notice, "An operator has decommissioned or replaced a node. This is a warning while that node is down.",
 		"stop it when it can be stopped; millrace node undrain keeps it")
 	CertificateEnding = kind("certificate-expires", Notice, "A certificate expires soon.",
 		"replace the files; the node reads them again by itself")

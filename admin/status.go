@@ -53,7 +53,7 @@ type NodeStatus struct {
 	// while gossip does not reach the node.
 	DiskBytes     uint64 `json:"disk_bytes"`
 	DiskUsedBytes uint64 `json:"disk_used_bytes"`
-	// WaitsFor names the shard that keeps a leaving node, and what it lacks.
+	// WaitsFor names the shard that keeps a leaving or dead node, and what it lacks.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// MetaVoter says that the node has a vote in the meta group, or may have one: no leader answers there.
 	MetaVoter bool `json:"meta_voter"`

@@ -43,11 +43,14 @@ func (h *health) status(ctx context.Context) admin.Status {
 		slices.Concat(logs, h.logs.own()).unconfirmed(&problems)
 	}
 	problems = append(append(problems, oldFigures...), shared...)
+	advice := newAdvisor(&st, t)
+	advice.problems(&problems)
 	for i := range st.Shards {
 		s := &st.Shards[i]
-		wanted := slices.DeleteFunc(slices.Clone(t.Replicas(s.ID)), func(id string) bool { return t.Node(id).State == placement.Dead })
-		shardProblems(s, wanted, h.members.id, logs, &problems)
-		copyProblems(s, len(wanted), t.Map(), &problems)
+		shardProblems(s, t, h.members.id, logs, &problems)
+		if !advice.missesNode(s) { // otherwise that is the cause
+			copyProblems(s, len(wantedNodes(t, s.ID)), t.Map(), &problems)
+		}
 		if s.Cut > 0 {
 			problems.Add(admin.ShardWaits, admin.OfShard(s.ID), "shard %d is to be split at slot %d", s.ID, s.Cut)
 		}
@@ -197,35 +200,26 @@ func (h *health) nodeStatuses(t *placement.Table, shards []admin.ShardStatus) []
 		out = append(out, ns)
 	}
 	for i := range out {
-		if out[i].State == placement.Leaving.String() {
+		if out[i].State != placement.Active.String() {
 			out[i].WaitsFor = waitsFor(out[i].ID, out, shards)
 		}
 	}
 	return out
 }
 
-// nodeProblems adds the problems of a node.
+// nodeProblems adds the problems of a node, apart from those of the advisor.
 func nodeProblems(ns *admin.NodeStatus, to *admin.Problems) {
-	switch {
-	case ns.State == placement.Dead.String():
-		to.Add(admin.NodeIsDead, admin.OfNode(ns.ID), "node %.8s is dead: other nodes get its replicas", ns.ID)
-	case !ns.Alive:
-		to.Add(admin.NodeUnreachable, admin.OfNode(ns.ID), "node %.8s: gossip does not reach it", ns.ID)
-	}
 	if ns.DiskLow {
 		to.Add(admin.DiskFull, admin.OfNode(ns.ID), "node %.8s: its disk is nearly full", ns.ID)
 	}
 	if ns.Drained {
 		to.Add(admin.NodeDrained, admin.OfNode(ns.ID), "node %.8s is drained, so it leads nothing", ns.ID)
 	}
-	if ns.State == placement.Leaving.String() {
-		to.Add(admin.NodeLeaves, admin.OfNode(ns.ID), "node %.8s leaves the cluster, and %s", ns.ID, cmp.Or(ns.Needed(), "can be stopped"))
-	}
 }
 
-// shardProblems adds how a shard differs from a healthy one. wanted are the nodes that the map gives a
-// replica, and self is this node.
-func shardProblems(s *admin.ShardStatus, wanted []string, self string, logs logReports, to *admin.Problems) {
+// shardProblems adds how a shard differs from a healthy one. self is this node. The advisor has the
+// replicas that are silent or missing.
+func shardProblems(s *admin.ShardStatus, t *placement.Table, self string, logs logReports, to *admin.Problems) {
 	if s.Leader == "" {
 		return // nobody knows which replicas there are; see unled
 	}
@@ -235,7 +229,8 @@ func shardProblems(s *admin.ShardStatus, wanted []string, self string, logs logR
 		case r.Halted && logs.inConflict(r.Node, s.ID): // the report of its node has it
 		case r.Halted:
 			to.Add(admin.ShardHalted, admin.OfShard(s.ID), "shard %d has halted on node %.8s; the status of that node says why", s.ID, r.Node)
-		case !r.Reached:
+		case !r.Reached && (!r.Voter || slices.Contains(t.Replicas(placement.MetaShard), r.Node)):
+		case !r.Reached: // this node's map lacks that node
 			to.Add(admin.ReplicaSilent, admin.OfShard(s.ID), "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
 		case !r.Healthy():
 			to.Add(admin.ReplicaBehind, admin.OfShard(s.ID), "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
@@ -245,11 +240,6 @@ func shardProblems(s *admin.ShardStatus, wanted []string, self string, logs logR
 		}
 		if r.Snapshot != nil {
 			to.Add(admin.ReplicaCopied, admin.OfShard(s.ID), "shard %d is copied to %.8s: %v", s.ID, r.Node, r.Snapshot)
-		}
-	}
-	for _, id := range wanted {
-		if !s.Has(id) {
-			to.Add(admin.ReplicaMissing, admin.OfShard(s.ID), "shard %d: no replica on %.8s yet", s.ID, id)
 		}
 	}
 }
