@@ -24,6 +24,7 @@ type attendance struct {
 	answers bool     // at least one of its replicas has answered
 	silent  []string // the names of the shards whose voter on it has not answered
 	lacking []string // of those whose replica on it is no member yet, or is silent and has no vote
+	unvoted []string // of those that lack voters, and whose replica on it answers and is to get a vote
 	members int      // the number of its replicas, with that of the meta group
 }
 
@@ -67,6 +68,9 @@ func (a *advisor) count(s *admin.ShardStatus) {
 			at.lacking = append(at.lacking, s.Name())
 		}
 	}
+	for _, id := range a.nextVoters(s) {
+		a.nodes[id].unvoted = append(a.nodes[id].unvoted, s.Name())
+	}
 	for _, id := range wantedNodes(a.table, s.ID) {
 		if at := a.nodes[id]; at != nil && !s.Has(id) {
 			at.lacking = append(at.lacking, s.Name())
@@ -74,9 +78,26 @@ func (a *advisor) count(s *admin.ShardStatus) {
 	}
 }
 
-// missesNode reports whether a node that has or should have a replica of s is down.
-func (a *advisor) missesNode(s *admin.ShardStatus) bool {
-	return slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return a.nodes[r.Node].down() }) ||
+// nextVoters returns the active nodes whose replicas of s answer and wait for a vote, if s has too few voters.
+func (a *advisor) nextVoters(s *admin.ShardStatus) (ids []string) {
+	voters := 0
+	for _, r := range s.Replicas {
+		if r.Voter {
+			voters++
+		} else if r.Reached && slices.Contains(a.table.Replicas(s.ID), r.Node) && a.table.Node(r.Node).State == placement.Active {
+			ids = append(ids, r.Node)
+		}
+	}
+	if voters >= a.table.Map().RequiredVoters(s.ID) {
+		return nil
+	}
+	return ids
+}
+
+// explains reports whether the problem of a node tells why s lacks copies or voters: that node is down, or waits for its vote.
+func (a *advisor) explains(s *admin.ShardStatus) bool {
+	return len(a.nextVoters(s)) > 0 ||
+		slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return a.nodes[r.Node].down() }) ||
 		slices.ContainsFunc(wantedNodes(a.table, s.ID), func(id string) bool { return a.nodes[id].down() })
 }
 
@@ -102,6 +123,8 @@ func (a *advisor) problems(to *admin.Problems) {
 			to.Add(withRemedy(admin.ReplicaSilent, remedy), of, "node %.8s does not answer for %s", ns.ID, someShards(at.silent))
 		case len(at.lacking) > 0:
 			to.Add(admin.ReplicaMissing, of, "node %.8s has no replica of %s yet", ns.ID, someShards(at.lacking))
+		case len(at.unvoted) > 0:
+			to.Add(withRemedy(admin.ReplicaMissing, "wait, and stop no other node before"), of, "node %.8s has no vote in %s yet", ns.ID, someShards(at.unvoted))
 		}
 	}
 }
@@ -196,7 +219,7 @@ func (a *advisor) forMoves(ns *admin.NodeStatus) string {
 	case ns.State == placement.Dead.String() && len(m.Active()) < m.Settings.Replicas:
 		return "start it, or add a node for its replicas"
 	case m.Settings.MovesPaused:
-		return "that goes on after millrace cluster set moves on"
+		return "a copy that needs a snapshot waits for millrace cluster set moves on"
 	case a.nodes[ns.ID].down():
 		return "wait, and stop no other node before it has gone"
 	}

@@ -85,6 +85,7 @@ func TestAdvice(t *testing.T) {
 		{"a living node leaves", "a b cL d", "a b d", "a b c", "notice node-leaving: node cccccccc leaves the cluster, and still has 2 replicas; " +
 			"wait until it can be stopped, or keep it with millrace node undrain cccccccc\n" +
 			"warning replica-missing: node dddddddd has no replica of shard 1, shard 2 yet; " + admin.ReplicaMissing.Remedy},
+		{"the vote comes next", "a b d", "a b d", "a b dn", "warning replica-missing: node dddddddd has no vote in shard 1, shard 2 yet; wait, and stop no other node before"},
 		{"declared dead", "a b c?D d", "a b d", "a b c? dn", "warning node-dead: node cccccccc is dead, and still has 2 replicas; wait, and stop no other node before it has gone"},
 		{"dead and replaced", "a b c?D d", "a b d", "a b d", "notice node-dead: node cccccccc is dead, and other nodes have its replicas; start it. If it is lost for good, run millrace node forget cccccccc"},
 	} {

@@ -84,9 +84,10 @@ func TestUnled(t *testing.T) {
 		{admin.Status{Shards: []admin.ShardStatus{led}, Nodes: []admin.NodeStatus{alive, dead}}, ""},
 		{admin.Status{Shards: []admin.ShardStatus{{}, led, {ID: 2}}, Nodes: []admin.NodeStatus{alive, dead}}, "no leader answers for the cluster map, shard 2: this node reaches 1 of 2 nodes, and not bbbbbbbb (b:7947)"},
 		{admin.Status{Shards: []admin.ShardStatus{{}, {ID: 1}}, Nodes: []admin.NodeStatus{alive}}, "no leader answers for all shards and the cluster map, although this node reaches all 1 nodes: an election may be under way"},
+		{admin.Status{Shards: []admin.ShardStatus{{}}, Nodes: []admin.NodeStatus{alive, {ID: "c", PeerAddr: "c:7947", Alive: true}}}, "no leader answers for all shards and the cluster map: this node reaches 1 of 2 nodes, and not c (c:7947)"},
 		{admin.Status{Shards: append(many, led), Nodes: []admin.NodeStatus{alive, dead, dead, dead, dead, dead, dead}}, "no leader answers for 9 of 10 shards: this node reaches 1 of 7 nodes, and not bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947), bbbbbbbb (b:7947) and 1 others"},
 	} {
-		if got := unled(&tc.st); got != tc.want {
+		if got := unled(&tc.st, func(id string) bool { return id == "a" }); got != tc.want {
 			t.Errorf("%s\nwant %s", got, tc.want)
 		}
 	}

@@ -33,7 +33,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	asking.Wait()
 	st.Nodes = h.nodeStatuses(t, st.Shards)
 	problems := admin.Problems{}
-	unled := unled(&st)
+	unled := unled(&st, h.members.peers.Connected)
 	if unled != "" {
 		problems.Add(admin.NoLeader, admin.OfCluster, "%s", unled)
 	}
@@ -48,7 +48,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	for i := range st.Shards {
 		s := &st.Shards[i]
 		shardProblems(s, t, h.members.id, logs, &problems)
-		if !advice.missesNode(s) { // otherwise that is the cause
+		if !advice.explains(s) {
 			copyProblems(s, len(wantedNodes(t, s.ID)), t.Map(), &problems)
 		}
 		if s.Cut > 0 {
@@ -104,8 +104,8 @@ func (h *health) mapProblems(t *placement.Table, nodes []admin.NodeStatus, to *a
 }
 
 // unled returns which shards have no leader and which nodes are missing, in one sentence for all shards,
-// or "" if all have a leader.
-func unled(st *admin.Status) string {
+// or "" if all have a leader. A node without a connection is missing, because gossip needs seconds to notice its end.
+func unled(st *admin.Status, connected func(id string) bool) string {
 	var shards, missing []string
 	for i := range st.Shards {
 		if s := &st.Shards[i]; s.Leader == "" {
@@ -113,7 +113,7 @@ func unled(st *admin.Status) string {
 		}
 	}
 	for i := range st.Nodes {
-		if n := &st.Nodes[i]; !n.Alive {
+		if n := &st.Nodes[i]; !n.Alive || n.ID != st.NodeID && !connected(n.ID) {
 			missing = append(missing, fmt.Sprintf("%.8s (%s)", n.ID, n.PeerAddr))
 		}
 	}
