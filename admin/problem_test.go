@@ -25,7 +25,7 @@ func TestProblemsPage(t *testing.T) {
 	for _, k := range Kinds {
 		remedy := regexp.MustCompile(`docs/(\S+\.md)`).ReplaceAllString(k.Remedy, "[$0](../$1)")
 		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n- Severity: %s\n- Remedy: %s.\n", k.Code, k.Meaning, k.Severity, remedy)
-		alert := regexp.MustCompile(fmt.Sprintf(`alert: (\w+)\n.*\n.*\n.*severity: %s, code: %s}\n.*\n.*\n.*#%[2]s\n`, k.Severity, k.Code))
+		alert := regexp.MustCompile(fmt.Sprintf(`alert: (\w+)\n.*\n.*\n.*severity: %s, code: %s}\n.*\n.*\n.*#%[2]s'\n`, k.Severity, k.Code))
 		for _, m := range alert.FindAllSubmatch(alerts, -1) {
 			fmt.Fprintf(&page, "- Alert: [%s](alerts.md#%s)\n", m[1], bytes.ToLower(m[1]))
 			matched++

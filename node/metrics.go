@@ -246,3 +246,12 @@ func (x *exporter) summedAliases(s scrape) {
 	s.counter(syncSecondsAlias, syncs.Sum().Seconds(), sameAs("millrace_raftlog_sync_seconds_sum"))
 	s.counter("router_error_replies_total", float64(x.router.Activity().Errors), sameAs("sum(millrace_errors_total)"))
 }
+
+// collectScheme writes the metric from which alerts make the address of the runbook. t is the TLS of the HTTP address.
+func (t TLS) collectScheme(s scrape) {
+	scheme := "http"
+	if t.On() {
+		scheme = "https"
+	}
+	s.with("scheme", scheme).gauge("http_info", 1, "1; its label says whether the node serves its pages with http or https. Alerts link to /runbook with it.")
+}

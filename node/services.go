@@ -69,7 +69,7 @@ func (n *Node) newServices() *services {
 		health: s.health, members: ms, replicas: replicas, disks: n.disks, space: n.space, router: n.router, certs: &n.certs, tracer: n.tracer,
 		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect, s.tier.collect},
 	}
-	s.exporter.more = append(s.exporter.more, s.scripts.collect, s.databases.collect)
+	s.exporter.more = append(s.exporter.more, s.scripts.collect, s.databases.collect, cfg.HTTPTLS.collectScheme)
 	s.commands, g.parts = s.operations(), s.parts()
 	return s
 }

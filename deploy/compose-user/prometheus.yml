@@ -8,3 +8,6 @@ scrape_configs:
     authorization: {credentials_file: /run/secrets/http-token}
     static_configs:
       - targets: ["node1:9646", "node2:9646", "node3:9646"]
+    # Alerts link to the runbook at the instance of this metric. A browser needs the published port, by default 9001 to 9003.
+    metric_relabel_configs:
+      - {source_labels: [__name__, instance], regex: 'millrace_http_info;node(\d):9646', target_label: instance, replacement: '127.0.0.1:900$1'}

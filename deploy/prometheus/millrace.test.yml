@@ -173,11 +173,13 @@ tests:
       - {series: 'millrace_queue_taken_total{instance="b",db="1",queue="queue:notify",type="list"}', values: '_x6 0x9 100x5'}
       - {series: 'millrace_queue_depth{instance="a",db="2",queue="queue:notify",type="list"}', values: '20x20'}
       - {series: 'millrace_queue_taken_total{instance="a",db="2",queue="queue:notify",type="list"}', values: '0+9x20'}
+      - {series: 'millrace_http_info{instance="a:9646",scheme="https"}', values: '1x4 stale'}
+      - {series: 'millrace_http_info{instance="b:9646",scheme="https"}', values: '1x20'}
     alert_rule_test:
       - {eval_time: 9m, alertname: MillraceQueueStuck}
       - eval_time: 10m
         alertname: MillraceQueueStuck
         exp_alerts:
           - exp_labels: {db: "1", queue: "queue:notify", severity: warning, code: queue-stuck}
-            exp_annotations: {summary: "queue:notify in database 1 has 1500 jobs, and nobody takes them.", runbook_url: "docs/reference/problems.md#queue-stuck"}
+            exp_annotations: {summary: "queue:notify in database 1 has 1500 jobs, and nobody takes them.", runbook_url: "https://b:9646/runbook#queue-stuck"}
       - {eval_time: 16m, alertname: MillraceQueueStuck}

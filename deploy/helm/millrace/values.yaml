@@ -108,7 +108,7 @@ monitoring:
   prometheusRule:
     enabled: false
     labels: {}
-    # The address of your copy of the repository. It is put before each runbook_url.
+    # The address of your copy of the repository, for the links of alerts. Without it, they open during kubectl port-forward.
     runbookBase: ""
   # A ConfigMap for the sidecar of Grafana. The dashboards show all clusters, so one release is enough.
   dashboards:

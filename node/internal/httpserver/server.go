@@ -1,4 +1,4 @@
-// Package httpserver serves the HTTP pages of a node: health, status, metrics, profiles and the console.
+// Package httpserver serves the HTTP pages of a node: health, status, metrics, profiles, the runbook and the console.
 //
 // It decides who may see a page (users.go) and under which host names (guard.go), and it bounds the connections
 // so that no client keeps a health check out (limit.go). The content of the pages comes from its [Config].
@@ -67,6 +67,7 @@ func New(cfg Config) *Server {
 		}
 		writeOK(w)
 	})
+	mux.HandleFunc("GET /runbook", serveRunbook)
 	mux.HandleFunc("GET /status", door.guard(infoCommand, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(cfg.Status(r.Context())) // fails only if the client is gone

@@ -4,6 +4,11 @@
 {{- $alerts := .Files.Get "files/prometheus/millrace.alerts.yml" | fromYaml }}
 {{- $groups := concat $rules.groups $alerts.groups }}
 {{- $nodeDown := dict }}
+{{- /* No browser reaches a pod by its name, so the links lead to the forwarded port, as that to the console does. */}}
+{{- $runbook := printf "%s://127.0.0.1:9646/runbook" (ternary "https" "http" (not (empty (include "millrace.tlsOnly" .)))) }}
+{{- with .Values.monitoring.prometheusRule.runbookBase }}
+  {{- $runbook = printf "%s/docs/reference/problems.md" (trimSuffix "/" .) }}
+{{- end }}
 {{- range $groups }}
 {{- range $rule := .rules }}
   {{- /* Each selector gets this release's job. Otherwise two releases would record and alert everything twice. */}}
@@ -12,9 +17,7 @@
   {{- if $rule.alert }}
     {{- /* Alertmanager routes by namespace, and most alerts aggregate that label away. */}}
     {{- $_ := set $rule.labels "namespace" $.Release.Namespace }}
-    {{- with $.Values.monitoring.prometheusRule.runbookBase }}
-      {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook_url) }}
-    {{- end }}
+    {{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" $runbook $rule.labels.code) }}
     {{- if eq $rule.alert "MillraceNodeDown" }}
       {{- $nodeDown = $rule }}
     {{- end }}
