@@ -15,8 +15,9 @@ var tones = map[string]string{string(admin.Critical): bad, string(admin.Warning)
 
 func overviewPage(v *view) error {
 	v.Title = "Overview"
+	health := &section{} // not shown, unless the user may see the status
 	if v.may("MILLRACE", "STATUS") {
-		v.health()
+		health = v.health()
 	}
 	v.traffic()
 	var queues *section
@@ -31,23 +32,44 @@ func overviewPage(v *view) error {
 		v.events("Latest events", 5)
 	}
 	if queues != nil { // last, because older nodes may leave this question unanswered
-		v.busiestQueues(queues)
+		health.addStuck(figures.Stuck(v.busiestQueues(queues)))
 	}
 	return nil
 }
 
-func (v *view) health() {
+func (v *view) health() *section {
 	s := v.add(&section{ID: "health", Live: true, Head: head("Severity", "Code", "Problem", "Remedy")})
 	var st admin.Status
 	if s.failed(v.conn.Operate(&st, "STATUS")) {
-		return
+		return s
 	}
 	s.Tiles = healthTiles(&st)
 	for _, p := range st.Problems[:min(len(st.Problems), pageRows)] {
-		s.row(toned(string(p.Severity), tones[string(p.Severity)]), token(p.Code), text(p.Text), text(p.Remedy))
+		s.row(toned(string(p.Severity), tones[string(p.Severity)]), runbookCell(p.Code), text(p.Text), text(p.Remedy))
 	}
 	if more := len(st.Problems) - pageRows; more > 0 {
 		s.warn(fmt.Sprintf("millrace status shows %d more problems.", more))
+	}
+	return s
+}
+
+// runbookCell returns the code of a problem, as a link to its runbook.
+func runbookCell(code string) cell { return cell{Text: code, Href: "/runbook#" + code, Class: "token"} }
+
+// addStuck adds stuck queues to the section of the cluster's health. A Status does not have them, because it names no keys.
+func (s *section) addStuck(stuck []admin.Queue) {
+	if len(stuck) == 0 || len(s.Tiles) == 0 {
+		return
+	}
+	health, count := &s.Tiles[0], admin.Counted(int64(len(stuck)), "stuck queue")
+	if health.Tone == good {
+		health.Value, health.Tone = health.Value+", but "+count, warning
+	} else {
+		health.Value += ", and " + count
+	}
+	k := admin.QueueStuck
+	for _, q := range stuck[:min(len(stuck), overviewQueues)] {
+		s.row(toned(string(k.Severity), warning), runbookCell(k.Code), text(figures.StuckText(&q)), text(k.Remedy))
 	}
 }
 

@@ -137,21 +137,29 @@ func listIn[T any](v *view, q admin.Query, list func(admin.Query) (admin.Listing
 // overviewQueues is the number of the deepest queues on the overview, and that of the longest-waiting ones.
 const overviewQueues = 5
 
+// searchedQueues is the number of queues in each of these orders among which the overview looks for stuck ones.
+const searchedQueues = 100
+
 // busiestQueues fills s with the deepest job queues, and then with those whose oldest elements have waited longest.
-func (v *view) busiestQueues(s *section) {
+// It returns all queues that it has read.
+func (v *view) busiestQueues(s *section) (read []admin.Queue) {
 	s.Head, s.Empty = head(queueColumns...), "There are no lists or sorted sets that you may read."
 	var shown []admin.Queue
 	for _, by := range []string{"depth", "age"} {
-		l, err := v.conn.Queues(admin.Query{Sort: by, Desc: true, Count: overviewQueues})
+		l, err := v.conn.Queues(admin.Query{Sort: by, Desc: true, Count: searchedQueues})
 		if lacks(s, &l, err); err != nil {
-			return
+			return read
 		}
-		for _, q := range l.Rows {
-			again := slices.ContainsFunc(shown, func(o admin.Queue) bool { return o.DB == q.DB && o.Name == q.Name })
-			if !again && (by == "depth" || q.OldestMS > 0) {
+		for i, q := range l.Rows {
+			same := func(o admin.Queue) bool { return o.DB == q.DB && o.Name == q.Name }
+			if !slices.ContainsFunc(read, same) {
+				read = append(read, q)
+			}
+			if i < overviewQueues && !slices.ContainsFunc(shown, same) && (by == "depth" || q.OldestMS > 0) {
 				shown = append(shown, q)
 				s.row(jobQueueRow(&q).cells...)
 			}
 		}
 	}
+	return read
 }

@@ -62,11 +62,14 @@ func (m *model) footer() string {
 
 func (m *model) header() []string {
 	st, health := &m.sample.Status, styled(green, "healthy")
+	stuck := figures.Stuck(m.sample.Queues)
 	switch {
 	case m.err != nil:
 		health = styled(red, "OUT OF DATE: "+m.err.Error())
 	case !st.Healthy:
 		health = styled(red, "NOT healthy")
+	case len(stuck) > 0:
+		health = styled(yellow, "healthy, but "+admin.Counted(int64(len(stuck)), "stuck queue"))
 	}
 	lines := []string{fmt.Sprintf("%s %.8s  %s  %d nodes, %d shards", styled(bold, "Millrace"), st.ClusterID, health, len(st.Nodes), max(len(st.Shards)-1, 0))}
 	if m.sample.NoStatus != "" && m.err == nil {
@@ -77,6 +80,9 @@ func (m *model) header() []string {
 	}
 	if more := len(st.Problems) - maxProblems; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more: see millrace status", more))
+	}
+	if len(stuck) > 0 {
+		lines = append(lines, styled(yellow, admin.QueueStuck.Code)+" "+figures.StuckText(&stuck[0]))
 	}
 	if m.sample.Gaps != "" {
 		lines = append(lines, styled(yellow, m.sample.Gaps))

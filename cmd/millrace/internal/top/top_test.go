@@ -44,6 +44,13 @@ func TestFrames(t *testing.T) {
 	})
 }
 
+func TestHealthyBesideAStuckQueue(t *testing.T) {
+	s := Sample{Status: admin.Status{Healthy: true}, Queues: []admin.Queue{{Name: "jobs", Type: admin.ListQueue, Depth: 2, OldestMS: 600_000}}}
+	if frame := Plain(Choice{View: "overview"}, s); !strings.Contains(frame, "healthy, but 1 stuck queue") || !strings.Contains(frame, "queue-stuck jobs in database 0") {
+		t.Error(frame)
+	}
+}
+
 func TestCurvesAfterARestart(t *testing.T) {
 	h := admin.History{StepSeconds: 1, Nodes: map[string]map[string][]float32{"old": {"writes": {0, 0, 0, 0, 0}}, "young": {"writes": {0, 6}}}}
 	if frame := Plain(Choice{View: "overview"}, Sample{History: h}); !strings.Contains(frame, " ···▁▇") || !strings.Contains(frame, "Node young has figures only") {
