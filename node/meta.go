@@ -48,6 +48,7 @@ type metaGroup struct {
 	hosting    *hosting
 	caller     *leaderCaller
 	upgrades   *upgrades
+	passwords  *passwordHistory
 	machine    *placement.Machine
 	controller *placement.Controller
 
@@ -68,6 +69,7 @@ func (m *metaGroup) start() error {
 		return datadir.Corrupt(err)
 	}
 	m.machine.OnChange(func(cur *placement.Map) {
+		m.passwords.see(cur)
 		m.members.maps.Publish(cur)
 		m.disks.state.Flusher.Within(mapFlushDelay)
 		m.members.peers.SetSnapshotRate(cur.Settings.SnapshotRate())

@@ -290,6 +290,7 @@ func (n *Node) startReplicas() error {
 	n.meta = &metaGroup{
 		id: ms.id, cfg: &n.cfg, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, hosting: n.hosting,
 		caller: shards.caller, upgrades: &upgrades{machine, ms, shards}, wake: wake.NewSignal(),
+		passwords: loadPasswordHistory(filepath.Join(n.cfg.DataDir, passwordsFile), n.dir.ClusterID() != ""),
 	}
 	n.meta.controller = placement.NewController(world{shards, n.meta}, n.log)
 	n.meta.controller.DeadAfter = n.cfg.DeadAfter

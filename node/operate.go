@@ -25,6 +25,7 @@ func (s *services) operations() subcommands {
 	return subcommands{
 		"status": {usage: "STATUS", summary: "Show nodes, shards, leaders and problems.", run: s.health.showStatus},
 		"ready":  {usage: "READY", summary: "Tell whether this node serves clients, or why not.", run: s.health.showReady},
+		"doctor": {usage: "DOCTOR", summary: "Check the machine of each node, and compare the settings of the nodes.", run: s.doctor.show},
 
 		"streams": {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing(s.listings, "streams", census.Streams)},
 		"groups":  {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing(s.listings, "groups", census.Groups)},
@@ -126,6 +127,8 @@ func (s *services) parts() subcommands {
 		"tier":         {max: 1, run: s.tier.part},
 		"dropped":      {min: 1, max: 1, run: s.tier.droppedPart},
 		"clients":      {max: limit.ClientListWords, run: clientsPart(s.exporter.router)},
+		"doctor":       {run: s.doctor.part},
+		"password":     {min: 1, max: 2, run: s.password.history.part},
 		"reach":        {run: s.health.reaches.part},
 		"fitness":      {min: 2, max: 2, run: s.health.fitness.part},
 		"review":       {min: 2, max: 1 + placement.MaxUsers, run: reviewPart(s.exporter.router)},

@@ -44,6 +44,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		n.leaderships.findLeaders, // this node is not ready before it knows them
 		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness
 		s.credentials.watchFiles,  // takes new certificates and secrets into use
+		s.password.run,            // gives a new requirepass to the cluster; saves the history of passwords
 		s.digests.watch,           // finds replicas with other data
 		s.listings.census.Run,     // counts streams and groups
 		s.recorder.run,            // adds a point to the history each second

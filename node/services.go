@@ -30,6 +30,8 @@ type services struct {
 	databases   *databaseSizes
 	keySizes    *keySizes
 	exporter    *exporter
+	doctor      doctor
+	password    startPassword
 	commands    subcommands // of MILLRACE
 }
 
@@ -70,6 +72,7 @@ func (n *Node) newServices() *services {
 		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect, s.tier.collect},
 	}
 	s.exporter.more = append(s.exporter.more, s.scripts.collect, s.databases.collect, cfg.HTTPTLS.collectScheme)
+	s.doctor, s.password = doctor{cfg, ms, g}, newStartPassword(cfg, n.log, n.meta.passwords, g)
 	s.commands, g.parts = s.operations(), s.parts()
 	return s
 }

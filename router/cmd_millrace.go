@@ -42,6 +42,7 @@ func millraceLines() []line {
 		count("hotkeys", 2, "Lists the keys with the most calls, of those that the user may read.").since("1.0.0"),
 		look("databases", "Shows the keys of each database, and an estimate of its bytes on disk.").since("1.0.0"),
 		serverLine("keysizes cursor [MATCH pattern:pattern] [DB db:int]", -3, operator|command.NoMulti, command.OwnSince, "Lists the largest keys of all types and databases step by step, regardless of the user's key patterns.", runMillrace).costs("O(N) for a whole walk over N keys. A call takes about a second at most.").since("1.1.0"),
+		look("doctor", "Checks the file system and the limits of each node, and names settings that differ between nodes.").since("1.1.0"),
 		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
 		sub("backup action [word...]", "Reads all data and users for millrace backup, whatever keys the user may read."),
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),

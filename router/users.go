@@ -107,8 +107,7 @@ type access struct {
 	loading sync.Mutex // held while list is replaced, so that each version is parsed once
 	list    atomic.Pointer[accessList]
 
-	replaced sync.Once // done once the log says that the password of first is not valid any more
-	logins   logins    // wrong passwords
+	logins   logins // wrong passwords
 	seats    seats
 	denials  aclLog
 	refusals refusals // in the audit log
@@ -142,12 +141,6 @@ func (a *access) load() *acl.Users {
 		list.keepQuotas(old)
 	}
 	a.list.Store(list)
-	isGiven := func(hash string) bool { return hash == a.first.Passwords[0] || a.otherForm[hash] != "" }
-	if d := users.Get(acl.Default); len(a.first.Passwords) > 0 && !slices.ContainsFunc(d.Passwords, isGiven) {
-		a.replaced.Do(func() {
-			a.log.Warn("the password given with --requirepass is not valid any more: the cluster keeps another for the default user, set with CONFIG SET requirepass or ACL SETUSER")
-		})
-	}
 	return users
 }
 

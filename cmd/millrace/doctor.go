@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -25,17 +26,19 @@ func doctorCommand() *cobra.Command {
 			if data != "" {
 				return o.checkDirectory(cmd.OutOrStdout(), data)
 			}
-			return o.printFindings(cmd.OutOrStdout(), append(machineFindings(dir), o.clusterFindings(ctx)...))
+			return o.printFindings(cmd.OutOrStdout(), append(machineFindings(dir, cmd.Flags().Changed("dir")), o.clusterFindings(ctx)...))
 		})
 	cmd.Long = `Without --data, check the disk and the limits of this machine, and the health, versions,
-memory, clocks and syncs of the cluster at --addr. The exit code is 10 if something is wrong.
+memory, clocks and syncs of the cluster at --addr. Each node also checks its own file system and
+limits, and the nodes compare their settings. The exit code is 10 if something is wrong.
 
 With --data, check the data directory of a stopped node without changing it. The checks cover the
 formats and checksums of all files, gaps in the Raft logs, each shard's state against its
 snapshot marker and log, and all of these against the cluster map.
-Exit codes: 0 no problem found, 12 damaged, 1 the check was not possible.`
+Exit codes: 0 no problem found, 10 intact but in conflict with a leader, 12 damaged,
+1 the check was not possible.`
 	cmd.Flags().StringVar(&data, "data", "", "data `directory` of a stopped node")
-	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` on the disk to measure, with a temporary file")
+	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` on the disk to check, with a temporary file")
 	return cmd
 }
 
@@ -50,10 +53,15 @@ func (o *operator) checkDirectory(w io.Writer, dir string) error {
 	if err == nil {
 		err = o.print(w, up, func(w io.Writer) error { return printCheckup(w, up) })
 	}
-	if err == nil && !up.Healthy {
-		err = &codeError{code: disk.Corrupt.ExitCode()}
+	// A conflict is no damage, for which the operator would replace the only copy of those records.
+	damaged := slices.ContainsFunc(up.Checks, func(c offline.CheckResult) bool { return len(c.Problems) > 0 && c.Name != "conflicts" })
+	switch {
+	case err != nil || up.Healthy:
+		return err
+	case damaged:
+		return &codeError{code: disk.Corrupt.ExitCode()}
 	}
-	return err
+	return &codeError{code: exitUnhealthy}
 }
 
 func printCheckup(w io.Writer, up offline.Checkup) error {

@@ -5,40 +5,26 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
-	"os"
 	"slices"
-	"syscall"
-	"time"
+	"strings"
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/points"
+	"millrace/internal/tool/preflight"
 )
 
 // finding is one check of a machine or a cluster by doctor.
-type finding struct {
-	Check  string `json:"check"`
-	OK     bool   `json:"ok"`
-	Detail string `json:"detail"`
-	Remedy string `json:"remedy"` // if it is not OK
-}
+type finding preflight.Finding
 
 func found(check string, ok bool, remedy, format string, args ...any) finding {
-	if ok {
-		remedy = ""
-	}
-	return finding{check, ok, fmt.Sprintf(format, args...), remedy}
+	return finding(preflight.Found(check, ok, remedy, format, args...))
 }
 
-// The limits of doctor.
-const (
-	slowSync   = 0.05 // seconds
-	mostSkew   = 1.0  // seconds
-	mostMemory = 1.5  // times the budget; the limit of a container should leave so much
-	leastFiles = 4096
-	leastFree  = 2 << 30
-)
+// mostSkew is the limit of doctor for clocks, in seconds.
+const mostSkew = 1.0
 
 func (o *operator) printFindings(w io.Writer, all []finding) error {
 	if o.output == "table" {
@@ -56,37 +42,50 @@ func (o *operator) printFindings(w io.Writer, all []finding) error {
 	return err
 }
 
-func machineFindings(dir string) []finding {
-	var files syscall.Rlimit
-	var fs syscall.Statfs_t
-	sync, err := syncTime(dir)
-	if err = cmp.Or(err, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files), syscall.Statfs(dir, &fs)); err != nil {
+// machineFindings checks this process and the disk that has dir. named says that dir is meant for the data of a node.
+func machineFindings(dir string, named bool) (all []finding) {
+	sync, err := preflight.Sync(dir)
+	if err != nil {
 		return []finding{found("machine", false, "name a directory that you may write with --dir", "%v", err)}
 	}
-	free := fs.Bavail * uint64(fs.Bsize)
-	return []finding{
-		found("sync here", sync < slowSync, admin.SyncSlow.Remedy, "an append with a sync takes %s", admin.Seconds(sync)),
-		found("disk here", free > leastFree, admin.DiskFull.Remedy, "%s are free", admin.Size(free)),
-		found("files here", files.Cur >= leastFiles, "raise the limit with ulimit -n or LimitNOFILE=", "a process may open %d", files.Cur),
+	here := []preflight.Finding{sync, preflight.Disk(dir), preflight.Files()}
+	if named {
+		here = append(here, preflight.Storage(dir))
+	}
+	for _, f := range here {
+		f.Check += " here"
+		all = append(all, finding(f))
+	}
+	return all
+}
+
+// warnOfMachine logs the checks of doctor that the machine of a node fails.
+func warnOfMachine(log *slog.Logger, dir string, budgetBytes int64) {
+	all := preflight.Node(dir, budgetBytes)
+	if sync, err := preflight.Sync(dir); err == nil { // the node itself reports a disk that it cannot write
+		all = append(all, sync)
+	}
+	var problems []string
+	for _, f := range all {
+		if !f.OK {
+			problems = append(problems, f.Check+": "+f.Detail)
+		}
+	}
+	if problems != nil {
+		log.Warn("this machine is not fit for production: millrace doctor names the remedies", "problems", strings.Join(problems, "; "))
 	}
 }
 
-// syncTime returns the median time of some synced appends, in seconds.
-func syncTime(dir string) (float64, error) {
-	f, err := os.CreateTemp(dir, ".millrace-doctor-")
-	if err != nil {
-		return 0, err
+// nodeFindings returns the checks that the nodes make of their own machines, and the settings in which they differ.
+func (o *operator) nodeFindings(ctx context.Context) (all []finding) {
+	var report preflight.Report
+	if err := o.do(ctx, &report, "DOCTOR"); err != nil {
+		return []finding{found("machines and settings", true, "", "not checked, because that needs MILLRACE DOCTOR of release 1.1: %v", err)}
 	}
-	defer f.Close()
-	err = os.Remove(f.Name())
-	took := make([]float64, 21)
-	for i := range took {
-		began := time.Now()
-		_, e := f.Write(make([]byte, 4096))
-		err, took[i] = cmp.Or(err, e, f.Sync()), time.Since(began).Seconds()
+	for _, f := range report.Findings {
+		all = append(all, finding(f))
 	}
-	slices.Sort(took)
-	return took[len(took)/2], err
+	return all
 }
 
 func (o *operator) clusterFindings(ctx context.Context) []finding {
@@ -109,7 +108,7 @@ func (o *operator) clusterFindings(ctx context.Context) []finding {
 		all = append(all, memoryFinding("memory"+name, known(series["memory"]), known(series["budget"])),
 			syncFinding("sync"+name, known(series["sync"])), clockFinding("clock"+name, known(series["clock"])))
 	}
-	return all
+	return append(all, o.nodeFindings(ctx)...)
 }
 
 // known returns the points of a series that are numbers. A node that has just started has none.
@@ -124,7 +123,7 @@ func memoryFinding(check string, memories, budgets []float32) finding {
 		return unmeasured(check)
 	}
 	memory, budget := admin.Last(memories), admin.Last(budgets)
-	return found(check, memory <= mostMemory*budget, "millrace client list shows the memory of clients; raise --memory",
+	return found(check, memory <= preflight.MemoryFactor*budget, "millrace client list shows the memory of clients; raise --memory",
 		"%s of a budget of %s", admin.Size(uint64(memory)), admin.Size(uint64(budget)))
 }
 
@@ -138,7 +137,7 @@ func syncFinding(check string, syncs []float32) finding {
 		return found(check, true, "", "no syncs in the last minute")
 	}
 	median := float64(busy[(len(busy)-1)/2])
-	return found(check, median < slowSync, admin.SyncSlow.Remedy, "%s in the last minute", admin.Seconds(median))
+	return found(check, median < preflight.SlowSync, admin.SyncSlow.Remedy, "%s in the last minute", admin.Seconds(median))
 }
 
 func clockFinding(check string, skews []float32) finding {

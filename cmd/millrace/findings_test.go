@@ -1,7 +1,10 @@
 package main
 
 import (
+	"log/slog"
 	"regexp"
+	"runtime"
+	"strings"
 	"testing"
 
 	"millrace/resp"
@@ -24,5 +27,26 @@ func TestDoctorShowsNoUnknownAsZero(t *testing.T) {
 		if !regexp.MustCompile(want).MatchString(stdout) {
 			t.Errorf("no %q in\n%s", want, stdout)
 		}
+	}
+}
+
+// A start warns of what doctor would find, and doctor fails on the findings of a node.
+func TestMachineIsChecked(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux names its memory")
+	}
+	var log strings.Builder
+	if warnOfMachine(slog.New(slog.NewTextHandler(&log, nil)), t.TempDir(), 1<<60); !strings.Contains(log.String(), "memory limit: the ") {
+		t.Errorf("a node with too large a budget logs %q", &log)
+	}
+	addr := clientPort(t, "", func(words string) resp.Value {
+		if words == "MILLRACE DOCTOR" {
+			return resp.BulkString(`{"findings":[{"check":"setting default-db","detail":"0 on a, 1 on b"}]}`)
+		}
+		return resp.BulkString(`{"node_id":"a","healthy":true}`)
+	})
+	code, stdout, _ := execute(t, "doctor", "--dir", t.TempDir(), "--addr", addr)
+	if code != exitUnhealthy || !regexp.MustCompile(`(?s)storage here.*setting default-db +PROBLEM`).MatchString(stdout) {
+		t.Errorf("exit code %d:\n%s", code, stdout)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -60,6 +61,9 @@ Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 		if err != nil {
 			return err
 		}
+		var checking sync.WaitGroup
+		checking.Go(func() { warnOfMachine(s.node.Logger, s.node.DataDir, s.node.MemoryBytes) }) // a slow disk must not delay the start
+		defer checking.Wait()
 		defer reloadOnHangUp(n, s.node)()
 		defer notifySystemd(cmd.Context(), n.Ready, s.node.Logger)()
 		if isTerminal(os.Stderr) {

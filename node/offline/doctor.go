@@ -79,7 +79,9 @@ type doctor struct {
 	noMap  bool           // the map cannot be read
 	misfit error          // the cluster has a level that this version does not serve, although the identity does not say so yet
 
-	lossIsFine bool // a log that has only lost its end is no problem
+	conflicts CheckResult // the replicas that have halted on a conflict with their leader
+
+	lossIsFine bool // a conflict, or a log that has only lost its end, is no problem
 	recovering bool // a recovery was cut short, so logs, states and map need not agree
 }
 
@@ -122,6 +124,10 @@ func diagnose(dir string, progress func(check string, keys int), lossIsFine bool
 	if readable && !d.recovering { // otherwise these would report the same fault again
 		d.check("replicas", d.replicas)
 		d.check("placement", d.placement)
+	}
+	if !d.broken && len(d.conflicts.Problems) > 0 && !lossIsFine {
+		d.conflicts.Name, d.conflicts.Detail = "conflicts", "no damage; docs/how-to/recovery.md says how to get the writes out"
+		d.out.Checks = append(d.out.Checks, d.conflicts)
 	}
 	d.out.Healthy = !slices.ContainsFunc(d.out.Checks, func(c CheckResult) bool { return len(c.Problems) > 0 })
 	if d.broken {
@@ -317,11 +323,10 @@ func (d *doctor) replicas(c *CheckResult) error {
 		if err := shard.Inspect(cfg, p); err != nil && !(d.lossIsFine && errors.Is(err, shard.ErrLogBehind)) {
 			c.problem("shard %d: %v", p.Shard, err)
 		}
-		// A conflict is no damage, for which the operator would replace the only copy of those records.
 		if text, err := conflictOf(cfg.Log); err != nil {
 			c.problem("shard %d: %v", p.Shard, err)
 		} else if text != "" {
-			c.Detail += fmt.Sprintf("; shard %d has halted, so keep this directory: %s", p.Shard, text)
+			d.conflicts.problem("shard %d has halted, so keep this directory: %s", p.Shard, text)
 		}
 		if end, _ := shard.EndOf(cfg); end != nil { // an error is that of Inspect above
 			continue // it was split, and its state is that of its heirs

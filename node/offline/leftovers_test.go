@@ -227,12 +227,21 @@ func TestCutBeginning(t *testing.T) {
 	}
 }
 
-// TestConflictIsShown checks that doctor names a conflict without calling it damage.
+// TestConflictIsShown checks that doctor fails on a conflict without calling it damage, and that a recovery can still use the directory.
 func TestConflictIsShown(t *testing.T) {
 	const text = "it has the records 23 to 106"
 	dir := edited(t, stopped(t), func(cfg shard.Config, _ *raftlog.DB) error { return cfg.Log.Set([]byte("Conflict"), []byte(text)) })
-	if up, err := offline.Diagnose(dir, nil); err != nil || !up.Healthy || !strings.Contains(fmt.Sprint(up.Checks), text) {
-		t.Errorf("%+v, %v", up.Checks, err)
+	up, err := offline.Diagnose(dir, nil)
+	if err != nil || up.Healthy {
+		t.Fatalf("%+v, %v", up.Checks, err)
+	}
+	for _, c := range up.Checks {
+		if isConflict := c.Name == "conflicts"; isConflict != (c.Problems != nil) || isConflict && !strings.Contains(c.Problems[0], text) {
+			t.Errorf("%+v", c)
+		}
+	}
+	if _, err := offline.MakeSurvey(dir); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -8,6 +8,9 @@ import (
 	"testing"
 )
 
+// aboutTheMachine begins the warning that depends on where the test runs, such as with its directory on tmpfs.
+const aboutTheMachine = "this machine is not fit for production"
+
 // TestHealthyStartIsQuiet shows that three nodes that start, found a cluster, serve a client and
 // stop in order log no warning, and that no line has a key twice.
 func TestHealthyStartIsQuiet(t *testing.T) {
@@ -29,7 +32,7 @@ func TestHealthyStartIsQuiet(t *testing.T) {
 		for s := bufio.NewScanner(f); s.Scan(); lines++ {
 			line := s.Text()
 			for _, level := range []string{"WARN", "ERROR"} {
-				if strings.Contains(line, `"level":"`+level+`"`) {
+				if strings.Contains(line, `"level":"`+level+`"`) && !strings.Contains(line, aboutTheMachine) {
 					t.Errorf("node %d: %s", n.Index+1, line)
 				}
 			}

@@ -261,7 +261,14 @@ log:
   "the old cluster has a setting that an import does not copy: use millrace config set":
     "From `millrace import --from dir:`. Give the new cluster the parameter in `name` and `value`."
   "the password given with --requirepass is not valid any more: the cluster keeps another for the default user, set with CONFIG SET requirepass or ACL SETUSER":
-    "Give the node [the current password](../how-to/users.md#demand-a-password)."
+    "Give the node [the current password](../how-to/users.md#demand-a-password), or [a new one](../how-to/users.md#replace-a-forgotten-password)."
+  "the setting requirepass has replaced the password of the default user":
+    "The node was started with [a new password](../how-to/users.md#replace-a-forgotten-password). Give it to the other nodes and to the clients."
+  "raft: …": "A line of the Raft library, mostly about a node that does not answer. If it repeats, run `millrace status`."
+  "the file reset-default-user is ignored":
+    "Give the node a password, [create the file again](../how-to/users.md#replace-a-forgotten-password), and restart."
+  "this machine is not fit for production: millrace doctor names the remedies":
+    "A [check of the machine](../how-to/sizing.md#check-the-machine) has failed. The node runs nevertheless."
   "the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them":
     "[Change the password](../how-to/users.md#demand-a-password)."
   "the setting replicas is ignored, because the cluster exists: millrace cluster set replicas changes it":

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"context"
+	"strconv"
+
+	"millrace/acl"
+	"millrace/internal/tool/preflight"
+	"millrace/resp"
+)
+
+// doctor runs MILLRACE DOCTOR. Each node checks itself, because its limits and mounts are not those of an operator's shell.
+type doctor struct {
+	cfg      *Config
+	members  *members
+	gatherer *gatherer
+}
+
+func (d doctor) show(ctx context.Context, _ []string) resp.Value {
+	return gather(ctx, d.gatherer, []string{"doctor"}, func(parts map[string]preflight.Part, missing []string) any {
+		return preflight.Merge(parts, missing)
+	})
+}
+
+// part answers with the findings of this node, and with the settings by which it would act otherwise than another node.
+// Status compares the cluster secrets and the settings of tiered storage.
+func (d doctor) part(context.Context, []string) resp.Value {
+	c := d.cfg
+	p := preflight.Part{
+		Findings: preflight.Node(c.DataDir, c.MemoryBytes),
+		Settings: map[string]string{
+			"leader-timeout": c.leaderTimeout().String(), "dead-after": c.DeadAfter.String(), "keyspace-scope": c.KeyspaceScope,
+			"default-db": strconv.Itoa(c.DefaultDB), "enable-flush": strconv.FormatBool(c.EnableFlush),
+		},
+	}
+	if defaultRules(d.members.maps.Table().Map()) == "" { // otherwise all nodes use the cluster's password
+		p.Secrets = map[string]string{"requirepass": ""}
+		if c.RequirePass != "" {
+			p.Secrets["requirepass"] = acl.Hash(c.RequirePass)
+		}
+	}
+	return operated(p, nil)
+}
