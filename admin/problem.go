@@ -67,7 +67,7 @@ var (
 		"wait, and read the node's log if it stays so")
 	ShardHalted = kind("shard-halted", Critical, "A replica has met a record that it cannot apply, and does nothing any more.",
 		"docs/how-to/recovery.md says what to do")
-	ReplicaConflict = kind("replica-conflict", Critical, "A replica has committed records that its leader lacks, because the disks of other nodes have forgotten them. It has halted, and keeps its files.",
+	ReplicaConflict = kind("replica-conflict", Critical, "A replica has committed records that the rest of its shard lacks: other disks have forgotten them, or its own node was rolled back and served alone. It has halted, and keeps its files.",
 		"keep the directory of that node, because it has the only copy of acknowledged writes; docs/how-to/recovery.md says how to get them out and go on")
 	WritesMaybeLost = kind("writes-maybe-lost", Critical, "A leader was elected by nodes that had lost the ends of their logs, so that the newest acknowledged writes may be gone.",
 		"docs/how-to/recovery.md says what to check; restarting the node with SIGTERM ends this report")

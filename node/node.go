@@ -262,7 +262,7 @@ func (n *Node) startGossip() error {
 	}
 	g, err := gossip.Start(gossip.Config{
 		NodeID: n.members.id, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
-		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, "peers.json"),
+		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, peersFile),
 		Meta: n.members.gossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip,
 	})
 	if errors.Is(err, gossip.ErrHost) {

@@ -30,6 +30,8 @@ type logWitness struct {
 	*witness.Witness // nil until start; peers are served only afterwards
 	members          *members
 	replicas         *replicas
+	isNew            bool     // the node had no cluster at its start
+	remembered       []string // the nodes whose addresses gossip had at the start
 }
 
 // start counts this start of the node.
@@ -39,9 +41,10 @@ func (w *logWitness) start(dir string, d *disks, log *slog.Logger) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return datadir.Classify(err)
 	}
+	w.isNew, w.remembered = w.members.dir.ClusterID() == "", remembered(dir)
 	started, err := witness.Start(witness.Config{
 		Stored: stored, Save: func(b []byte) error { return datadir.WriteFile(path, b) },
-		Cluster: w.members.dir.ClusterID, Found: d.log.Found(), Synced: d.log.Position, Logger: log,
+		Cluster: w.members.dir.ClusterID, Found: d.log.Found(), Synced: d.log.Position, Circle: w.circle, Logger: log,
 	})
 	if err != nil {
 		return datadir.Classify(err)

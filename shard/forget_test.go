@@ -22,8 +22,9 @@ import (
 // forgetful is a cluster whose disks can be copied and rolled back.
 type forgetful struct {
 	*testCluster
-	next      witness.Cause // of the nodes that start
-	absent    time.Duration // Timing.absent
+	next      witness.Cause  // of the nodes that start
+	absent    time.Duration  // Timing.absent
+	circle    witness.Circle // of the nodes that start
 	witnesses map[string]*witness.Witness
 }
 
@@ -31,7 +32,7 @@ type forgetful struct {
 func newForgetful(t *testing.T, ids ...string) *forgetful {
 	f := &forgetful{testCluster: newTestCluster(t, ids...), absent: time.Hour, witnesses: map[string]*witness.Witness{}}
 	f.tune = func(id string, cfg *Config) {
-		w := startWitness(t, f.next)
+		w := startWitnessIn(t, f.next, f.circle)
 		f.witnesses[id] = w
 		cfg.Witness, cfg.Started, cfg.Timing.absent = w, time.Now(), f.absent
 		cfg.Level = func() uint8 { return level.Four }
@@ -47,6 +48,11 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 
 // startWitness returns the witness of a node that starts with a doubt.
 func startWitness(t *testing.T, cause witness.Cause) *witness.Witness {
+	return startWitnessIn(t, cause, witness.Circle{})
+}
+
+// startWitnessIn is startWitness for a node that knows of other nodes.
+func startWitnessIn(t *testing.T, cause witness.Cause, circle witness.Circle) *witness.Witness {
 	cluster := "c"
 	if cause == witness.Stopped {
 		cluster = "" // like a new node
@@ -54,6 +60,7 @@ func startWitness(t *testing.T, cause witness.Cause) *witness.Witness {
 	w, err := witness.Start(witness.Config{
 		Save: func([]byte) error { return nil }, Cluster: func() string { return cluster },
 		Synced: func() logpos.Position { return logpos.Position{} }, Logger: discardLogger,
+		Circle: func(uint32) witness.Circle { return circle },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,6 +34,9 @@ const deferFactor = 3
 // guard keeps a replica that is in doubt from voting and from following. Any goroutine may use it.
 type guard struct {
 	*shared
+
+	checked       atomic.Pointer[witness.Doubt] // the doubt under which the other nodes have last shown no later voters; see raft_alone.go
+	leaderApplied atomic.Uint64                 // how far the leader had come when this replica began to follow it
 
 	mu        sync.Mutex
 	confirmed *witness.Doubt            // guarded by mu, as all below; the last doubt that ended for this replica
@@ -95,10 +99,19 @@ func (g *guard) counts() bool {
 	return g.following.doubt == d
 }
 
-// rolledBack reports whether Raft must not go on leading, because the process was rolled back with its memory since its election.
+// unchecked reports whether d says that the node has forgotten, and the replica has not asked for later voters since.
+func (g *guard) unchecked(d *witness.Doubt) bool { return forgot(d) && g.checked.Load() != d }
+
+// rolledBack reports whether Raft must not go on leading, because of a finding since its election: the process was rolled
+// back with its memory, or the only voter has forgotten.
 func (g *guard) rolledBack(r raftRead) bool {
 	d := g.doubt()
-	if d == nil || !d.Running || len(votersOf(r)) == 1 {
+	switch {
+	case d == nil:
+		return false
+	case g.alone(r):
+		return g.unchecked(d)
+	case !d.Running:
 		return false
 	}
 	g.mu.Lock()
@@ -115,7 +128,10 @@ func (g *guard) led(r raftRead) bool {
 	if g.rolledBack(r) {
 		return false
 	}
-	if forgot(d) && len(votersOf(r)) == 1 {
+	if g.unchecked(d) {
+		return true // solo.check decides
+	}
+	if forgot(d) && g.alone(r) {
 		g.cfg.Witness.NoteMaybeLost(fmt.Sprintf("it has lost the end of its log, and is the only voter of shard %d", g.cfg.ID))
 	}
 	end, _ := g.epochs.end()
@@ -155,8 +171,11 @@ func (g *guard) view() witness.View {
 	now, d := readRole(inst.raft), g.doubt()
 	v := witness.View{Hosted: true, Forgot: forgot(d), Doubts: binds(d), Term: now.term, Applied: g.gate.index.Load(), Voters: votersOf(inst.raft)}
 	v.End, _ = g.epochs.end()
+	v.Config = g.configIndex()
 	if list := g.epochs.all(); now.leads && leads(inst.raft, now.term) && !g.rolledBack(inst.raft) {
 		v.Log = &list
+	} else if !slices.Contains(v.Voters, g.cfg.NodeID) {
+		v.History = g.epochs.leadingTo(g.epochs.lastCommitted(0))
 	}
 	return v
 }
@@ -255,7 +274,10 @@ func (g *guard) supports(ctx context.Context, b ballot) (ok bool, ahead int) {
 			v = g.view()
 		}
 		s := g.survey(ctx, v.Voters)
-		if ok, ahead = g.judge(d, b, s); !ok || g.doubt() != d { // an answer may have brought a witness
+		if ok, ahead = g.judge(d, b, s); !ok || forgot(d) && !g.inOffice(ctx, v, s) {
+			return false, 0
+		}
+		if g.doubt() != d { // an answer has brought a witness
 			return false, 0
 		}
 		complete = s.complete()
@@ -267,6 +289,19 @@ func (g *guard) supports(ctx context.Context, b ballot) (ok bool, ahead int) {
 		g.cfg.Witness.NoteVote()
 	}
 	return true, ahead
+}
+
+// inOffice reports whether the voters of a candidate, which have answered in s, are still those of the shard. A change of
+// voters leaves a trace on half of the earlier ones at least. So silent nodes matter only if that many have forgotten.
+func (g *guard) inOffice(ctx context.Context, candidate witness.View, s survey) bool {
+	inst := g.current.Load()
+	if inst == nil {
+		return false
+	}
+	q := g.inquire(ctx, inst.raft)
+	traceless := 2*s.count(func(v witness.View) bool { return v.Forgot }) >= len(s.voters)
+	candidate.Forgot = candidate.Forgot || traceless
+	return q.successor(candidate) == "" && (!traceless || q.suffices(true))
 }
 
 // resumes reports whether this replica should begin its log anew at its state, so that it can stand. That is so if the state
@@ -299,7 +334,9 @@ func (g *guard) judge(d *witness.Doubt, b ballot, s survey) (ok bool, ahead int)
 	newer := false
 	for node, v := range s.views {
 		stands := !v.Halted && (v.Old || slices.Contains(v.Voters, node)) && (s.complete() || !v.Forgot)
-		if node == b.candidate || !stands {
+		// An only voter has written the next configuration itself. If it lacks that, it was rolled back.
+		outdated := len(v.Voters) == 1 && v.Config != 0 && v.Config < s.views[b.candidate].Config
+		if node == b.candidate || !stands || outdated {
 			continue
 		}
 		switch order := g.endLocked(node, v, b).Compare(b.end); {

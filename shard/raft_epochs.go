@@ -22,6 +22,7 @@ type epochs struct {
 	mu        sync.Mutex
 	list      epoch.List     // guarded by mu, as all below
 	committed uint64         // the greatest index in the extension of a record
+	config    uint64         // the index of the newest configuration among the records that were added; 0: none
 	applied   epoch.Position // of the state; beyond the list if the log has lost its end
 }
 
@@ -39,7 +40,7 @@ func (e *epochs) load(log LogStore, m raftlog.Marker) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if at, _ := e.list.At(m.Index); at != end {
-		e.list = list
+		e.list, e.config = list, 0
 	}
 	return nil
 }
@@ -47,7 +48,7 @@ func (e *epochs) load(log LogStore, m raftlog.Marker) error {
 // start is load for a new Raft instance, which then reads the rest of the log.
 func (e *epochs) start(log LogStore, m raftlog.Marker) error {
 	e.mu.Lock()
-	e.list = epoch.List{}
+	e.list, e.config = epoch.List{}, 0
 	e.mu.Unlock()
 	return e.load(log, m)
 }
@@ -60,6 +61,11 @@ func (e *epochs) add(logs ...*raft.Log) {
 		author := uint64(0)
 		if l.Type == raft.LogCommand {
 			author = format.OriginOf(l.Data)
+		}
+		if l.Type == raft.LogConfiguration {
+			e.config = l.Index
+		} else if l.Index <= e.config {
+			e.config = 0 // that record was replaced
 		}
 		e.list.Append(epoch.Position{Index: l.Index, Term: l.Term}, author)
 		e.committed = max(e.committed, format.Committed(l.Extensions))
@@ -78,6 +84,23 @@ func (e *epochs) all() epoch.List {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.list.Clone()
+}
+
+// leadingTo returns a copy of the list, or nil if the log does not have the record p.
+func (e *epochs) leadingTo(p epoch.Position) *epoch.List {
+	list := e.all()
+	if at, _ := list.At(p.Index); at != p {
+		return nil
+	}
+	return &list
+}
+
+// configIndex returns the index of the newest configuration in the log or its snapshot.
+func (sh *shared) configIndex() uint64 {
+	committed := sh.configs.last().index
+	sh.epochs.mu.Lock()
+	defer sh.epochs.mu.Unlock()
+	return max(committed, sh.epochs.config)
 }
 
 // end returns the last record of the log. short reports that the state has applied a later one, which is then returned instead.

@@ -47,7 +47,7 @@ func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 		select {
 		case rpc = <-from:
 		case was := <-in.takeover.stand:
-			if readRole(in.raft) != was || in.voted > was.term { // Raft may have yet to act on that request
+			if readRole(in.raft) != was || in.voted > was.term || in.alone(in.raft) { // Raft may have yet to act on that request
 				continue
 			}
 			in.takeover.stood.Store(was.term)
@@ -208,6 +208,7 @@ func (in *inbox) checkLeader(leader string, term uint64) (witness.View, error) {
 	if v.Term = term; d != nil && !in.follows(in.ctx, d, v) {
 		return v, errInDoubt
 	}
+	in.leaderApplied.Store(v.Applied)
 	in.leader, in.term, in.connection, in.checked, in.old = leader, term, connection, d, v.Old
 	return v, nil
 }

@@ -45,6 +45,8 @@ type watchedLog struct {
 	needs    *retention
 	scarce   func() bool // Config.Scarce
 	observer logObserver
+	mayCut   func(first uint64) error // shared.mayCut
+	mayVote  func(term uint64) error  // solo.mayVote
 
 	leads     func() bool // whether Raft leads now; asked on Raft's goroutine
 	end       logEnd
@@ -71,7 +73,7 @@ type watchedLog struct {
 func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
 	return &watchedLog{
 		LogStore: sh.cfg.Log, limits: &sh.cfg.Limits, watch: sh.watch, inflight: sh.inflight,
-		epochs: sh.epochs, needs: needs, scarce: sh.cfg.Scarce, observer: o,
+		epochs: sh.epochs, needs: needs, scarce: sh.cfg.Scarce, observer: o, mayCut: sh.mayCut,
 		leads: func() bool { r := sh.roles(); return r != nil && r.State() == raft.Leader },
 	}
 }
@@ -286,8 +288,18 @@ func (w *watchedLog) keptLocked() (records uint64, bytes int64) {
 	return records, bytes
 }
 
-// DeleteRange implements raft.LogStore. At the head of the log it may delete less than it
-// is told to. Raft was told how many records to keep before the state was flushed, and it
+// SetUint64 implements raft.StableStore.
+func (w *watchedLog) SetUint64(key []byte, v uint64) error {
+	if string(key) == voteTermKey {
+		if err := w.mayVote(v); err != nil {
+			return err
+		}
+	}
+	return w.LogStore.SetUint64(key, v)
+}
+
+// DeleteRange implements raft.LogStore. At the end of the log it refuses to delete a committed record. At the head of the log
+// it may delete less than it is told to. Raft was told how many records to keep before the state was flushed, and it
 // counts them from the end that the log has now. By then a replica may need more.
 func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 	if keep, head := w.keepsFrom(hi); head && keep <= hi {
@@ -295,6 +307,9 @@ func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 			return nil
 		}
 		hi = keep - 1
+	}
+	if err := w.checkCut(lo, hi); err != nil {
+		return err
 	}
 	if err := w.LogStore.DeleteRange(lo, hi); err != nil {
 		return err
@@ -307,6 +322,18 @@ func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 		w.forgetTailLocked(lo)
 	}
 	return nil
+}
+
+// checkCut asks mayCut if the records from lo to hi are the end of the log.
+func (w *watchedLog) checkCut(lo, hi uint64) error {
+	if w.mayCut == nil {
+		return nil
+	}
+	last, err := w.LastIndex()
+	if err != nil || last == 0 || hi < last {
+		return err
+	}
+	return w.mayCut(lo)
 }
 
 // forgetHeadLocked takes the records up to hi out of the account. A later record must be there.

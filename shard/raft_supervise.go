@@ -13,6 +13,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/tick"
+	"millrace/internal/base/wake"
 	"millrace/raftlog"
 )
 
@@ -46,9 +47,10 @@ type instance struct {
 
 	snapping atomic.Bool
 	failed   atomic.Bool    // the last snapshot failed
-	bg       sync.WaitGroup // the goroutines that run the inbox and the takeover, take a snapshot and call the first election
+	bg       sync.WaitGroup // the goroutines that run the inbox, the takeover and solo, take a snapshot and call the first election
 
 	takeover  *takeover
+	solo      *solo
 	transfers *pool // sends TimeoutNow, which may hang for longer than its transfer waits
 }
 
@@ -62,7 +64,7 @@ const (
 	causeStall                   // the log's disk does not answer
 	causeLoop                    // snapshots come again and again
 	causeResume                  // the log begins anew at the state; see guard.resumes
-	causeRolledBack              // the process was rolled back while it led
+	causeRolledBack              // the leader has found that its node was rolled back
 	causeAsked                   // Shard.Restart asked for it
 	causeHung                    // a record does not end
 )
@@ -110,7 +112,8 @@ func (s *supervisor) overfull() { s.orders.logFull.Send() }
 func (s *supervisor) start() (*instance, error) {
 	inst := &instance{events: make(chan raft.Observation, observerBuffer), transfers: newPool(s.cfg.Limits.AdminCalls)}
 	needs := newRetention(s.watch, recentTerms*s.cfg.Timing.Heartbeat)
-	inst.log = newWatchedLog(s.shared, needs, s)
+	inst.log, inst.solo = newWatchedLog(s.shared, needs, s), &solo{guard: s.guard, needed: wake.NewSignal()}
+	inst.log.mayVote = inst.solo.mayVote
 	begotten, err := s.beget(inst.log)
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: begin the log: %w", s.cfg.ID, err)
@@ -167,6 +170,7 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 		cancel()
 		return errors.Join(fmt.Errorf("shard %d: start raft: %w", s.cfg.ID, err), inst.trans.Close())
 	}
+	inst.solo.raft.Store(inst.raft)
 	applied := inst.raft.AppliedIndex
 	inst.log.applied.Store(&applied)
 	inst.obs = raft.NewObserver(inst.events, false, func(o *raft.Observation) bool {
@@ -182,7 +186,13 @@ func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err e
 	inst.bg.Go(func() { inst.takeover.run(ctx) })
 	in := &inbox{takeover: inst.takeover, guard: s.guard, raft: inst.raft, ctx: ctx, connections: inst.trans.connections, applying: &inst.fsm.applying}
 	inst.bg.Go(func() { in.run(inst.trans.Transport.Consumer(), inst.trans.checked) })
+	first := time.Now()
+	if !calls && !doubts { // as with Raft's timer, which gives peers the time to connect
+		first = first.Add(s.cfg.Timing.Heartbeat * 3 / 2)
+	}
+	inst.bg.Go(func() { inst.solo.run(ctx, inst.trans.checked, first) })
 	switch {
+	case s.guard.alone(inst.raft):
 	case calls:
 		inst.bg.Go(func() { s.elect(ctx, inst) })
 	case doubts: // it waits for the other voters anyway, so it need not wait for a time-out too
@@ -294,10 +304,18 @@ func (s *supervisor) watchOver(inst *instance) cause {
 	due := time.NewTimer(time.Hour) // for a command that is due before the next tick
 	defer due.Stop()
 	for {
+		var alarm <-chan struct{}
+		if w := s.cfg.Witness; w != nil {
+			alarm = w.Alarm()
+		}
 		if s.lead.update(inst.raft); s.lead.term != 0 && !s.guard.led(inst.raft) {
 			return causeRolledBack
 		}
+		if inst.solo.busy() {
+			inst.solo.needed.Send()
+		}
 		select {
+		case <-alarm:
 		case <-inst.events:
 		case <-s.orders.look:
 		case <-s.orders.logFull:

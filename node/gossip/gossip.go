@@ -66,6 +66,9 @@ func Start(cfg Config) (*Gossip, error) {
 		conflict:  make(chan error, 1),
 		stop:      stop,
 	}
+	for _, seed := range cfg.Seeds {
+		g.trouble.failed(seed, time.Now()) // it is unjoined until it has answered
+	}
 	if err := g.open(ctx); err != nil {
 		stop()
 		return nil, err

@@ -256,3 +256,31 @@ func TestConflictIsKeptAndReported(t *testing.T) {
 	}
 	cl.WaitHealthy()
 }
+
+// Node a is rolled back to the time when it was the whole cluster. Only --join tells it of the others.
+func TestRollBackToSingleNode(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cl := Start(t, Options{Nodes: 1, Shards: 1})
+	a := cl.Nodes[0]
+	cl.Kill(a) // such a copy would elect itself at once
+	rollBack := keepCopy(t, cl, a)
+	cl.Restart(a)
+	b, _ := cl.Add(), cl.Add()
+	eventually(t, "three voters", func() bool {
+		st, err := cl.Status(b)
+		return err == nil && len(st.Shards) > 0 && !slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool {
+			return len(s.Replicas) < 3 || slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return !r.Voter })
+		})
+	})
+	addEach(t, b, "acked", forgotten)
+	cl.Kill(a)
+	rollBack()
+	cl.AddArgs("--join", b.Addr.Gossip)
+	cl.Restart(a)
+	addEach(t, a, "new", 1)
+	cl.WaitHealthy()
+	if old, added := countOf(t, a, "acked"), countOf(t, b, "new"); old < forgotten || added < 1 {
+		t.Errorf("%d of %d entries are left, and %d new ones", old, forgotten, added)
+	}
+}

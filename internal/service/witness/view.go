@@ -19,8 +19,12 @@ type View struct {
 	End     epoch.Position `json:"end"`
 	Applied uint64         `json:"applied"`
 	Voters  []string       `json:"voters"` // of the newest configuration in the log
+	// Config is the index of that configuration. Version 1.0 sends neither this nor History.
+	Config uint64 `json:"config,omitempty"`
 	// Log is nil unless the replica leads in Term.
 	Log *epoch.List `json:"log,omitempty"`
+	// History describes the log of a replica without a vote. It is nil while the log lacks records of the state.
+	History *epoch.List `json:"history,omitempty"`
 }
 
 // Report is what an operator must know about the logs of a node. It travels as JSON.

@@ -50,6 +50,8 @@ type Config struct {
 	// Found is the position at which this start has found the log. Synced returns the present one.
 	Found  logpos.Position
 	Synced func() logpos.Position
+	// Circle describes the other nodes. If it is nil, the node knows of none.
+	Circle func(shard uint32) Circle
 	Logger *slog.Logger
 }
 
@@ -98,13 +100,14 @@ type Witness struct {
 	mu    sync.Mutex
 	state state           // guarded by mu, as all below
 	heard map[string]bool // the peers that have spoken since this start
+	alarm chan struct{}   // closed and replaced with each doubt of the cause Forgot
 	moved bool            // the mark of a peer has changed since the last save
 	fresh bool            // something has changed since the last save that should not wait
 }
 
 // Start counts a start of the node, and saves that. Stored bytes that are missing or damaged count as a crash.
 func Start(cfg Config) (*Witness, error) {
-	w := &Witness{cfg: cfg, state: decode(cfg.Stored), heard: map[string]bool{}}
+	w := &Witness{cfg: cfg, state: decode(cfg.Stored), heard: map[string]bool{}, alarm: make(chan struct{})}
 	s, cluster := &w.state, cfg.Cluster()
 	if cluster == "" || s.Cluster != "" && s.Cluster != cluster { // an operator has recovered the node, and chosen its logs
 		s.Stopped, s.Forgot, s.MaybeLost, s.Unheard = true, "", "", nil
@@ -200,6 +203,8 @@ func (w *Witness) noteForgotAndUnlock(why string, running bool) {
 	if news {
 		w.state.Forgot = why
 		w.doubt.Store(&Doubt{Forgot, running})
+		close(w.alarm)
+		w.alarm = make(chan struct{})
 	}
 	w.mu.Unlock()
 	if news {

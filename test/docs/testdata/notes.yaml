@@ -244,10 +244,12 @@ log:
     "From `millrace import`: `kind` names a thing that Millrace cannot take, and `example` its key. Further ones of this kind are only counted."
   "the link to the source is broken, and is tried again":
     "From `millrace import`: Redis does not answer. The import goes on while Redis still has the missed commands."
-  "the shard has halted on this node with writes that the others have forgotten; keep its directory":
+  "the shard has halted on this node with writes that the others lack; keep its directory":
     "See [A replica conflicts with its leader](../how-to/recovery.md#a-replica-conflicts-with-its-leader)."
   "this node has lost the end of its log":
     "Its disk has forgotten synced writes, or its directory is an earlier copy. See [log-lost](problems.md#log-lost)."
+  "a replica does not lead, because another node has a later state of its shard":
+    "This node was rolled back, and waits for a leader. If the shard gets none, [recover it](../how-to/recovery.md#a-replica-conflicts-with-its-leader)."
   "acknowledged writes may be lost":
     "See [writes-maybe-lost](problems.md#writes-maybe-lost)."
   "a replica votes after a crash without waiting any longer for a voter":
