@@ -63,7 +63,7 @@ func TestCatchUpAsksOnce(t *testing.T) {
 // report a later loss.
 func TestReadyWithoutLeader(t *testing.T) {
 	ms := &members{id: "me", maps: placement.NewHolder()}
-	h := &health{members: ms, logs: &logWitness{new(witness.Witness), ms, newReplicas(ms, nil)}, replicas: newReplicas(ms, nil), space: new(space), leaders: placement.NewLeaders(), certs: new(certificates), tier: &tierOperator{members: ms}}
+	h := &health{members: ms, logs: &logWitness{Witness: new(witness.Witness), members: ms, replicas: newReplicas(ms, nil)}, replicas: newReplicas(ms, nil), space: new(space), leaders: placement.NewLeaders(), certs: new(certificates), tier: &tierOperator{members: ms}}
 	h.listings = &listings{members: ms, census: census.New(census.Config{Led: h.replicas.ledShards})}
 	ms.maps.Publish(&placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 99}, {ID: 2, First: 100, Last: 16383}}})
 	h.leaders.Learn(1, "a", 1)
