@@ -169,11 +169,11 @@ func (f *fitnessWatch) broke(node string) {
 // report looks at the links, and returns this node's report.
 func (f *fitnessWatch) report() (r fitness.Report) {
 	peers := f.members.peers
-	links := peers.Stats()
 	f.track(func(t *fitness.Tracker) {
 		now := time.Now()
-		for _, l := range links {
-			t.Link(now, l.Node, peers.Connected(l.Node) && !peers.Lost(l.Node)) // l.Connected may be older than a call of broke
+		for _, l := range peers.Stats() { // under the lock, so that an older look never follows a newer one
+			t.Connects(now, l.Node, l.Connects)
+			t.Link(now, l.Node, l.Connected && !peers.Lost(l.Node))
 		}
 		t.Keep(f.running)
 		r = t.Report(now)

@@ -187,6 +187,23 @@ func TestBreakAtTheEndOfAnOutage(t *testing.T) {
 	}
 }
 
+// A connection that is replaced counts as a break, and one that was seen to break counts only once.
+func TestReplacedConnections(t *testing.T) {
+	tracker, now := NewTracker("a"), time.Unix(1e9, 0)
+	for i, step := range []struct {
+		connects uint64
+		up       bool
+		suspects int
+	}{{1, true, 0}, {1, true, 0}, {1, false, 0}, {2, true, 0}, {2, true, 0}, {3, true, 1}} {
+		now = now.Add(sec)
+		tracker.Connects(now, "b", step.connects)
+		tracker.Link(now, "b", step.up)
+		if r := tracker.Report(now); len(r.Suspects) != step.suspects {
+			t.Errorf("step %d: %+v", i, r)
+		}
+	}
+}
+
 func TestTakesFrom(t *testing.T) {
 	for _, tc := range []struct {
 		own, leader Reason

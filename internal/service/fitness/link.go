@@ -17,6 +17,7 @@ const (
 // link is the recent history of the link to one node.
 type link struct {
 	up        bool
+	connects  uint64 // the number of its connections so far
 	upSince   time.Time
 	downSince time.Time    // the start of the present or the last outage
 	breaks    [2]time.Time // the last two, the newer one first

@@ -61,6 +61,15 @@ func (t *Tracker) Link(now time.Time, node string, up bool) {
 	t.links[node].observe(now, up)
 }
 
+// Connects notes how many connections the link to a node has had. A new one is a break, because
+// a firewall may reset a connection at one end, and the other end then only sees it replaced.
+func (t *Tracker) Connects(now time.Time, node string, connects uint64) {
+	if t.links[node] == nil || t.links[node].connects != connects {
+		t.Link(now, node, false)
+		t.links[node].connects = connects
+	}
+}
+
 // Keep forgets the links to all nodes but those that are alive.
 func (t *Tracker) Keep(alive func(node string) bool) {
 	maps.DeleteFunc(t.links, func(node string, _ *link) bool { return !alive(node) })
