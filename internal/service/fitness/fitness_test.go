@@ -96,6 +96,9 @@ func TestVerdicts(t *testing.T) {
 		{name: "one short break", world: links(func(at time.Duration) bool { return at > 2*sec && at < 4*sec }, "ac")},
 		{name: "all links of one node flap", world: links(everyTwoSeconds, "ac", "bc"), want: [3]Reason{2: FlappingLink}, isolated: "c"},
 		{name: "all links flap", world: links(everyTwoSeconds, "ab", "ac", "bc"), want: [3]Reason{FlappingLink, FlappingLink, FlappingLink}},
+		{name: "the other nodes restart again and again", world: world{down: func(from, _ string, at time.Duration) bool {
+			return from == "c" && everyTwoSeconds(at)
+		}}},
 		{name: "a node freezes again and again, and does not notice", world: world{down: func(_, to string, at time.Duration) bool {
 			return to == "c" && everyTwoSeconds(at)
 		}}},

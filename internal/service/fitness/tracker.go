@@ -171,7 +171,9 @@ func (t *Tracker) OthersAreWell() bool {
 // Isolated reports whether the node has several links and none of them is good, while no other node is known to fare as badly.
 func (t *Tracker) Isolated(now time.Time) bool {
 	for node, l := range t.links {
-		if l.trouble(now) == Fit || len(t.heard[node].Suspects) >= len(t.links) {
+		theirs, trouble := t.heard[node].Suspects, l.trouble(now)
+		restarts := trouble == FlappingLink && !slices.Contains(theirs, t.self)
+		if trouble == Fit || restarts || len(theirs) >= len(t.links) {
 			return false
 		}
 	}

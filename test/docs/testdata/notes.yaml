@@ -283,6 +283,8 @@ log:
     "The settings of the watchdog in the environment cannot be read. Look at `WatchdogSec=` in the unit."
   "this node does not reach itself at the address that it advertises, so other nodes may not either":
     "Correct [`--advertise`](../how-to/cluster.md#run-behind-other-addresses), or open the firewall."
+  "this node is unfit to lead":
+    "Its disk is much slower than the others, or a link is bad. [Better voters take over](../design/fitness.md), and `millrace status` has the details."
   "too many peer connections are in their handshake":
     "The node closes the oldest of them. Keep other programs away from the port of `--peer-addr`."
   "writes are held up":
