@@ -27,12 +27,11 @@ func (s *services) operations() subcommands {
 		"ready":  {usage: "READY", summary: "Tell whether this node serves clients, or why not.", run: s.health.showReady},
 		"doctor": {usage: "DOCTOR", summary: "Check the machine of each node, and compare the settings of the nodes.", run: s.doctor.show},
 
-		"streams": {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing(s.listings, "streams", census.Streams)},
-		"groups":  {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing(s.listings, "groups", census.Groups)},
-		"queues":  {usage: "QUEUES [MATCH pattern] [DB n] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the lists and sorted sets of all databases, with their depths, rates and workers.", max: 11, run: s.listings.showQueues},
-		"history": {usage: "HISTORY series [series ...] [STREAM key [GROUP name] | QUEUE key] [LAST seconds]", summary: "Show how numbers of each node, or of a stream, a group or a queue, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
-		"events":  {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: s.events.show},
-
+		"streams":   {usage: "STREAMS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List streams with their sizes, rates and lags.", max: 9, run: showListing(s.listings, "streams", census.Streams)},
+		"groups":    {usage: "GROUPS [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the groups of the streams that match.", max: 9, run: showListing(s.listings, "groups", census.Groups)},
+		"queues":    {usage: "QUEUES [MATCH pattern] [DB n] [SORT by [DESC]] [OFFSET n] [COUNT n]", summary: "List the lists and sorted sets of all databases, with their depths, rates and workers.", max: 11, run: s.listings.showQueues},
+		"history":   {usage: "HISTORY series [series ...] [STREAM key [GROUP name] | QUEUE key] [LAST seconds]", summary: "Show how numbers of each node, or of a stream, a group or a queue, have changed.", min: 1, max: maxSeries + 2, run: s.recorder.show},
+		"events":    {usage: "EVENTS [AFTER id] [COUNT n]", summary: "Show elections, moves and warnings of all nodes.", max: 4, run: s.events.show},
 		"scripts":   {usage: "SCRIPTS", summary: "Show calls, cost and refusals of each script.", run: s.scripts.show},
 		"hotkeys":   {usage: "HOTKEYS", summary: "Show the keys with the most calls.", run: s.hotKeys.show},
 		"databases": {usage: "DATABASES", summary: "Show the keys and the estimated bytes of each database.", run: s.databases.show},

@@ -250,6 +250,7 @@ func TestConflictIsKeptAndReported(t *testing.T) {
 	cl.WaitHealthy()
 
 	// The kept directory has the missing entries.
+	mustExec(t, 10, "doctor", "--data", kept.Dir)
 	recoverFrom(t, kept)
 	if n := countOf(t, StartOn(t, kept.Dir).Nodes[0], "acked"); n < forgotten {
 		t.Errorf("the kept directory has %d of %d entries", n, forgotten)
