@@ -137,7 +137,7 @@ func (p *startPassword) try(ctx context.Context, reset bool) error {
 		return err
 	}
 	old := defaultRules(m)
-	if old == "" { // the setting counts as it is
+	if old == "" && !reset { // the setting counts as it is, on each node
 		return nil
 	}
 	p.history.add(passwordsIn(old))

@@ -122,6 +122,8 @@ func TestStartPassword(t *testing.T) {
 		{"another node is down", "start 1 A; start 2 A; setuser >B; stop 2; start 1 C; start 2 A", ">C", 1},
 		{"a new password gives no rights", "start 1 A; setuser off >A +ping; start 1 B", "off >B +ping", 1},
 		{"a reset does", "start 1 A; setuser off >B limit:clients=1; touch 1; start 1 A", ">A" + all, 1},
+		{"it reaches all nodes, also if nobody has changed the user", "start 1 A; start 2 A; touch 1; start 1 B", ">B" + all, 1},
+		{"it applies a password that the first start has skipped", "setuser >B; start 1 C; touch 1; start 1 C", ">C" + all, 1},
 		{"but only once", "start 1 A; setuser off; touch 1; start 1 A; setuser reset >B; start 1 A", ">B", 1},
 		{"and not without a password", "start 1 A; setuser >B; touch 1; start 1 none; start 1 A", ">B", 0},
 	} {
