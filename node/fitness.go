@@ -112,13 +112,19 @@ func atMost(nodes []string, n int) []string { return nodes[:min(n, len(nodes))] 
 
 func (f *fitnessWatch) judge() {
 	var verdict fitness.Reason
-	f.track(func(t *fitness.Tracker) { verdict = t.Judge(time.Now()) })
+	hangs := f.stalled()
+	f.track(func(t *fitness.Tracker) {
+		if hangs {
+			t.Impair(time.Now(), fitness.HungDisk)
+		}
+		verdict = t.Judge(time.Now())
+	})
 	switch was := f.judged.Swap(verdict).(fitness.Reason); {
 	case verdict == was:
 	case verdict == fitness.Fit:
 		f.log.Info("this node is fit to lead again")
 	case verdict.Grade() > was.Grade():
-		f.log.Warn("this node is unfit to lead", "reason", string(verdict))
+		f.log.Warn("this node is unfit to lead", "reason", string(f.reason()))
 	}
 }
 

@@ -124,18 +124,23 @@ func (t *Tracker) Judge(now time.Time) Reason {
 	}
 	switch {
 	case fault != Fit && now.Sub(t.seenSince) >= confirmAfter:
-		if now.Sub(t.faultAt) > forgiveAfter {
-			t.pause = firstPause
-		} else if t.reason == Fit {
-			t.pause = min(2*t.pause, longestPause)
-		}
-		t.reason, t.faultAt = fault, now
+		t.Impair(now, fault)
 	case now.Sub(t.faultAt) < t.pause:
 		t.reason = Recovering
 	default:
 		t.reason = Fit
 	}
 	return t.reason
+}
+
+// Impair counts a fault that needs no confirmation, such as HungDisk. The node is Recovering afterwards.
+func (t *Tracker) Impair(now time.Time, fault Reason) {
+	if now.Sub(t.faultAt) > forgiveAfter {
+		t.pause = firstPause
+	} else if t.reason == Fit {
+		t.pause = min(2*t.pause, longestPause)
+	}
+	t.reason, t.faultAt = fault, now
 }
 
 // fault returns the fault that shows now, or Fit. A bad link impairs the end that has more suspects, or both ends.
@@ -158,10 +163,10 @@ func (t *Tracker) fault(now time.Time) Reason {
 	return Fit
 }
 
-// OthersAreWell reports whether another node has said lately that all its links work.
+// OthersAreWell reports whether another node has said lately that all its links work, and takes clients.
 func (t *Tracker) OthersAreWell() bool {
 	for _, h := range t.heard {
-		if len(h.Faults) == 0 {
+		if len(h.Faults) == 0 && h.Reason != Drained && h.Reason != Stopping {
 			return true
 		}
 	}
