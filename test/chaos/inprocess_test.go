@@ -139,7 +139,7 @@ func startTiered(t *testing.T, shards, logRecords int, bucket string) *nodes {
 	awaitHealthy(t, n.servers)
 	n.env = &workload.Env{
 		Book: check.NewBook(n.problems), Timeline: measure.NewTimeline(n.problems.Now), Shards: measure.NewShards(shards, n.problems.Now),
-		Faults: calm{n.problems}, Seed: *inSeed, Tier: bucket,
+		Clients: &measure.Clients{}, Faults: calm{n.problems}, Seed: *inSeed, Tier: bucket,
 	}
 	for _, s := range n.servers {
 		n.env.Addrs = append(n.env.Addrs, s.cfg.ClientAddr)

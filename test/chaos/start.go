@@ -12,6 +12,7 @@ import (
 	"millrace/node"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/fault"
+	"millrace/test/chaos/measure"
 	"millrace/test/chaos/netlab"
 	"millrace/test/chaos/workload"
 	"millrace/test/cluster"
@@ -26,7 +27,7 @@ func (c *chaos) start() error {
 	c.world = &fault.World{
 		Problems: c.problems, Shards: c.shardWrit, Disturbed: fault.NewDisturbed(c.problems.Now),
 		SmallDisk: -1, FaultyDisks: true, LogRecords: c.logRecords, Logf: c.logf, Lag: c.lag.take, NextVersion: c.nextBin(),
-		CopyDir: filepath.Join(c.scratch, "copy"), LongRun: c.duration >= longRun,
+		CopyDir: filepath.Join(c.scratch, "copy"), LongRun: c.duration >= longRun, Clients: &measure.Clients{},
 	}
 	c.world.Acked = func() int { return c.timeline.Total().Acked }
 	c.world.Prepare()
@@ -107,9 +108,8 @@ func (c *chaos) openLab(o *cluster.Options, password string) (err error) {
 func (c *chaos) describe(password string) {
 	c.env = &workload.Env{
 		Book: check.NewBook(c.problems), Timeline: c.timeline, Shards: c.shardWrit, Faults: c.world.Disturbed,
-		Password: password, Seed: c.seed,
+		Clients: c.world.Clients, Password: password, Seed: c.seed,
 	}
-	c.world.Clients = &c.env.Clients
 }
 
 // locate notes the slots of each shard. A shard may have been split since the last time.

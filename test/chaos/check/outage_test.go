@@ -10,8 +10,9 @@ import (
 
 func TestJudgeStatus(t *testing.T) {
 	o := measure.Outage{Client: measure.Client{Shard: 1}, First: 100 * time.Second, Last: 114 * time.Second, Err: io.EOF}
-	at := func(second time.Duration, healthy bool) Answer {
-		return Answer{Asked: second * time.Second, Answered: second*time.Second + time.Millisecond, Healthy: healthy}
+	at := func(second int, healthy bool) Answer {
+		asked := time.Duration(second) * time.Second
+		return Answer{Asked: asked, Answered: asked + time.Millisecond, Healthy: healthy}
 	}
 	for _, tc := range []struct {
 		name            string

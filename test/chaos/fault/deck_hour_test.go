@@ -81,13 +81,13 @@ var yields = map[string]yield{
 	"divergent snapshot":     {took: 140 * tenth, shape: "one node"},
 	"late snapshot":          {took: 140 * tenth, shape: "one node"},
 	"without one":            {took: 195 * tenth},
-	"copy of a lone voter":   {took: 300 * tenth, kills: 2},
-	"copy with other voters": {took: 250 * tenth, kills: 2},
+	"copy of a lone voter":   {took: 200 * tenth, kills: 2},
+	"copy with other voters": {took: 200 * tenth, kills: 2},
 	"lasting slow disk":      {took: 195 * tenth},
 	"broken link":            {took: 195 * tenth},
-	"only copy cut off":      {took: 400 * tenth},
-	"flapping link":          {took: 195 * tenth},
-	"flapping node":          {took: 195 * tenth},
+	"only copy cut off":      {took: 300 * tenth},
+	"flapping link":          {took: 335 * tenth},
+	"flapping node":          {took: 335 * tenth},
 	"closing port":           {took: 195 * tenth, kills: 1},
 }
 

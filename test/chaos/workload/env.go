@@ -17,7 +17,7 @@ type Env struct {
 	Book     *check.Book
 	Timeline *measure.Timeline
 	Shards   *measure.Shards
-	Clients  measure.Clients
+	Clients  *measure.Clients
 	Faults   Faults
 	Addrs    []string // the nodes' client addresses
 	Password string   // empty: the nodes need none
