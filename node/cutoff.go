@@ -34,7 +34,9 @@ func (c *cutOff) err() error {
 // watch looks for the evidence until ctx ends.
 func (c *cutOff) watch(ctx context.Context) error {
 	for servedAt := time.Now(); tick.Sleep(ctx, tick.Until(fitness.Interval)); {
-		switch why := c.examine(ctx); {
+		switch why, known := c.examine(ctx); {
+		case !known: // the last verdict stands, and this time does not count
+			servedAt = servedAt.Add(fitness.Interval)
 		case why == "":
 			servedAt = time.Now()
 			c.why.Store(nil)
@@ -45,8 +47,8 @@ func (c *cutOff) watch(ctx context.Context) error {
 	return nil
 }
 
-// examine returns how this node is cut off now, or "".
-func (c *cutOff) examine(ctx context.Context) string {
+// examine returns how this node is cut off now, or "". That is not known while it hears nobody, as in each gap of links that flap.
+func (c *cutOff) examine(ctx context.Context) (why string, known bool) {
 	var own fitness.Report
 	var isolated, othersAreWell bool
 	c.fitness.track(func(t *fitness.Tracker) {
@@ -54,19 +56,19 @@ func (c *cutOff) examine(ctx context.Context) string {
 		own, isolated, othersAreWell = t.Report(now), t.Isolated(now), t.OthersAreWell()
 	})
 	if isolated && c.severalAnswer(atMost(own.Suspects, maxAsked)) {
-		return "the other nodes run, but this node has no good link to any of them"
+		return "the other nodes run, but this node has no good link to any of them", true
 	}
 	if len(own.Faults) == 0 || !othersAreWell {
-		return ""
+		return "", !isolated
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for _, s := range c.shards.members.maps.Table().Shards() {
 		if leader := c.leaderOf(ctx, s.ID, own); own.Faults[leader] != fitness.Fit {
-			return fmt.Sprintf("this node has no good link to node %.8s, which leads shard %d", leader, s.ID)
+			return fmt.Sprintf("this node has no good link to node %.8s, which leads shard %d", leader, s.ID), true
 		}
 	}
-	return ""
+	return "", true
 }
 
 // severalAnswer reports whether gossip gets an answer from more than one of nodes.
