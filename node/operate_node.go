@@ -160,7 +160,7 @@ func (o *operator) nodeForget(ctx context.Context, argv []string) resp.Value {
 				return nil, fmt.Errorf("%w: %s has no leader, so that the data of node %.8s may be the last; docs/how-to/recovery.md says what to do", ErrUnsafe, s.Name(), id)
 			case s.Leader != "" && !s.Has(id):
 			case !lost:
-				return nil, fmt.Errorf("%w: %s may still need its replica on node %.8s; decommission the node", ErrUnsafe, s.Name(), id)
+				return nil, fmt.Errorf("%w: %s may still need its replica on node %.8s; millrace status names the command that takes the node out", ErrUnsafe, s.Name(), id)
 			case o.members.maps.Table().Map().TooFewWithout(id) == "":
 				return nil, fmt.Errorf("%w: other nodes can get the replica of %s; millrace node decommission %.8s has them copy it", ErrUnsafe, s.Name(), id)
 			default:
