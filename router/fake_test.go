@@ -231,6 +231,7 @@ func (cl *cluster) Submit(node string, calls ...*call.Call) {
 
 // Cancel implements Backend.
 func (cl *cluster) Cancel(node string, c *call.Call) {
+	unhandled := cl.boxes[node].take(c) // first, because a call is silenced while it is handled
 	cl.mu.Lock()
 	err := cl.silenced[c]
 	cl.mu.Unlock()
@@ -238,7 +239,7 @@ func (cl *cluster) Cancel(node string, c *call.Call) {
 		c.Done(call.Result{Err: err})
 		return
 	}
-	if cl.boxes[node].take(c) || cl.shard(c.Shard).release(c) {
+	if unhandled || cl.shard(c.Shard).release(c) {
 		c.Done(call.Result{Err: call.ErrCanceled})
 	}
 }
