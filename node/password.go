@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -100,6 +101,9 @@ func (p *startPassword) run(ctx context.Context) error {
 
 // apply changes the default user if that is due. It tries until it has succeeded, and returns false if ctx ends before.
 func (p *startPassword) apply(ctx context.Context) bool {
+	if !p.awaitQuorumForReset(ctx) {
+		return false
+	}
 	reset := p.takeResetFile()
 	if isNew := p.given != nil && p.history.loaded && !p.history.hasAny(p.given); !isNew && !reset {
 		return true
@@ -110,6 +114,22 @@ func (p *startPassword) apply(ctx context.Context) bool {
 			return true
 		}
 		p.log.Debug("the setting requirepass waits for the cluster", "error", err)
+		if !tick.Sleep(ctx, passwordPause) {
+			return false
+		}
+	}
+}
+
+// awaitQuorumForReset waits until a requested reset can be made, so that the request outlives a restart before that.
+// It returns false if ctx ends first.
+func (p *startPassword) awaitQuorumForReset(ctx context.Context) bool {
+	if _, err := os.Lstat(filepath.Join(p.dir, resetFile)); err != nil {
+		return true
+	}
+	for {
+		if _, err := p.leaderMap(ctx); err == nil {
+			return true
+		}
 		if !tick.Sleep(ctx, passwordPause) {
 			return false
 		}

@@ -23,6 +23,7 @@ type passwordCluster struct {
 	m     placement.Map
 	nodes map[string]*passwordNode // nil for one that is down
 	audit strings.Builder
+	unled error // the error of reading the map from its leader
 }
 
 type passwordNode struct {
@@ -62,7 +63,7 @@ func (c *passwordCluster) start(name, password string) {
 	p := startPassword{
 		log: slog.New(slog.DiscardHandler), audit: slog.New(slog.NewTextHandler(&c.audit, nil)), dir: dir,
 		history: loadPasswordHistory(filepath.Join(dir, passwordsFile), true), ownMap: current, change: c.change,
-		leaderMap: func(context.Context) (*placement.Map, error) { return current(), nil },
+		leaderMap: func(context.Context) (*placement.Map, error) { return current(), c.unled },
 		askOthers: func(_ context.Context, sums []string) (known, all bool) {
 			all = true
 			for other, n := range c.nodes {
@@ -88,6 +89,10 @@ func (c *passwordCluster) do(words []string) {
 		c.start(words[1], words[2])
 	case "stop":
 		c.stop(words[1])
+	case "lose-quorum":
+		c.unled = errUnled
+	case "regain-quorum":
+		c.unled = nil
 	case "touch":
 		os.WriteFile(filepath.Join(c.dir, words[1], resetFile), nil, 0o600)
 	case "setuser":
@@ -124,6 +129,7 @@ func TestStartPassword(t *testing.T) {
 		{"a reset does", "start 1 A; setuser off >B limit:clients=1; touch 1; start 1 A", ">A" + all, 1},
 		{"it reaches all nodes, also if nobody has changed the user", "start 1 A; start 2 A; touch 1; start 1 B", ">B" + all, 1},
 		{"it applies a password that the first start has skipped", "setuser >B; start 1 C; touch 1; start 1 C", ">C" + all, 1},
+		{"it outlives a start without a quorum", "start 1 A; setuser off; lose-quorum; touch 1; start 1 A; stop 1; regain-quorum; start 1 A", ">A" + all, 1},
 		{"but only once", "start 1 A; setuser off; touch 1; start 1 A; setuser reset >B; start 1 A", ">B", 1},
 		{"and not without a password", "start 1 A; setuser >B; touch 1; start 1 none; start 1 A", ">B", 0},
 	} {
