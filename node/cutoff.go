@@ -33,8 +33,14 @@ func (c *cutOff) err() error {
 
 // watch looks for the evidence until ctx ends.
 func (c *cutOff) watch(ctx context.Context) error {
+	c.judge(ctx, c.examine)
+	return nil
+}
+
+// judge turns the findings of examine into a verdict, until ctx ends.
+func (c *cutOff) judge(ctx context.Context, examine func(context.Context) (why string, known bool)) {
 	for servedAt := time.Now(); tick.Sleep(ctx, tick.Until(fitness.Interval)); {
-		switch why, known := c.examine(ctx); {
+		switch why, known := examine(ctx); {
 		case !known: // the last verdict stands, and this time does not count
 			servedAt = servedAt.Add(fitness.Interval)
 		case why == "":
@@ -44,7 +50,6 @@ func (c *cutOff) watch(ctx context.Context) error {
 			c.why.Store(&why)
 		}
 	}
-	return nil
 }
 
 // examine returns how this node is cut off now, or "". That is not known while it hears nobody, as in each gap of links that flap.
@@ -56,7 +61,7 @@ func (c *cutOff) examine(ctx context.Context) (why string, known bool) {
 		own, isolated, othersAreWell = t.Report(now), t.Isolated(now), t.OthersAreWell()
 	})
 	if isolated && c.severalAnswer(atMost(own.Suspects, maxAsked)) {
-		return "the other nodes run, but this node has no good link to any of them", true
+		return "the other nodes run, but this node has no good link to most of them", true
 	}
 	if len(own.Faults) == 0 || !othersAreWell {
 		return "", !isolated
@@ -87,21 +92,21 @@ func (c *cutOff) severalAnswer(nodes []string) bool {
 }
 
 // leaderOf returns the leader of a shard, or "". It checks a hint that names a suspect, because that node cannot correct it.
-// If all replicas are on suspects, one of them stands for the leader.
+// If no other replica knows a leader, and a majority is behind bad links, one of those stands for it.
 func (c *cutOff) leaderOf(ctx context.Context, shard uint32, own fitness.Report) string {
 	suspected := func(node string) bool { return slices.Contains(own.Suspects, node) }
 	if hint, _ := c.shards.leaders.Get(shard); hint != "" && !suspected(hint) {
 		return hint
 	}
 	replicas := c.shards.members.maps.Table().Replicas(shard)
-	reachable := slices.DeleteFunc(slices.Clone(replicas), suspected)
-	if len(reachable) == 0 && len(replicas) > 0 {
-		return replicas[0]
-	}
-	for _, node := range reachable {
+	for _, node := range slices.DeleteFunc(slices.Clone(replicas), suspected) {
 		if p, err := c.shards.delivery.Probe(ctx, node, shard); err == nil && p.Leader != "" {
 			return p.Leader
 		}
+	}
+	beyond := slices.DeleteFunc(slices.Clone(replicas), func(node string) bool { return own.Faults[node] == fitness.Fit })
+	if len(beyond) > len(replicas)/2 {
+		return beyond[0]
 	}
 	return ""
 }

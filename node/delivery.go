@@ -50,7 +50,7 @@ func (d *delivery) Cancel(node string, c *call.Call) {
 func (d *delivery) Probe(ctx context.Context, node string, shard uint32) (call.Probe, error) {
 	if d.isLocal(node) {
 		p := d.local.Probe(shard)
-		p.Draining = p.Hosted && !d.fitness.takesFrom(p.Leader)
+		p.Draining = p.Hosted && !d.fitness.takesFrom(shard, p.Leader)
 		return p, nil
 	}
 	return d.peers.Probe(ctx, node, shard)
@@ -72,7 +72,7 @@ type peerHandler struct {
 // Probe implements peer.Handler.
 func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.replicas.Probe(id)
-	p.Draining = p.Hosted && !h.fitness.takesFrom(p.Leader)
+	p.Draining = p.Hosted && !h.fitness.takesFrom(id, p.Leader)
 	p.Working = p.Working && h.members.level() >= level.Four
 	return p
 }

@@ -63,10 +63,22 @@ func (f *fitnessWatch) reason() fitness.Reason {
 	return f.judged.Load().(fitness.Reason)
 }
 
-// takesFrom reports whether this node accepts a leadership from the node leader.
-func (f *fitnessWatch) takesFrom(leader string) bool {
+// takesFrom reports whether this node accepts the leadership of a shard from the node leader. A replica that
+// moves away must hand over before it goes, so only a barred node refuses that one.
+func (f *fitnessWatch) takesFrom(shard uint32, leader string) bool {
 	own := f.reason()
-	return own == fitness.Fit || own.TakesFrom(f.reasonOf(leader))
+	return own == fitness.Fit || own.TakesFrom(f.reasonOf(leader)) || own.Grade() < fitness.Barred && f.movesAway(shard, leader)
+}
+
+// movesAway reports whether the map no longer gives a node a replica of a data shard, or a vote in the meta group.
+func (f *fitnessWatch) movesAway(shard uint32, node string) bool {
+	t := f.members.maps.Table()
+	if shard == placement.MetaShard {
+		n := t.Node(node)
+		return n != nil && n.State != placement.Active
+	}
+	s := t.ShardByID(shard)
+	return s != nil && node != "" && !s.HasReplica(node)
 }
 
 // reasonOf returns the reason that another node has reported lately, or fitness.Fit.
@@ -93,6 +105,10 @@ func (f *fitnessWatch) watch(ctx context.Context) error {
 			f.probe.Send()
 		}
 		own, fellows := f.report(), f.fellows()
+		if len(own.Suspects) > 0 { // only the rest of the cluster can show which side is cut off
+			rest := slices.DeleteFunc(f.others(), func(node string) bool { return slices.Contains(fellows, node) })
+			fellows = append(fellows, rest...)
+		}
 		// Voters need their links for an election, and only an attempt shows whether a link is still down.
 		for _, node := range slices.Concat(fellows, own.Down) {
 			f.members.peers.Connect(node)
@@ -144,6 +160,12 @@ func (f *fitnessWatch) probeDisk(ctx context.Context) error {
 func (f *fitnessWatch) running(id string) bool {
 	node := f.members.maps.Table().Node(id)
 	return id != f.members.id && node != nil && node.State != placement.Removed && f.members.alive(id)
+}
+
+// others returns all running nodes but this one.
+func (f *fitnessWatch) others() []string {
+	all := slices.Clone(f.members.maps.Table().Replicas(placement.MetaShard))
+	return slices.DeleteFunc(all, func(id string) bool { return !f.running(id) })
 }
 
 // fellows returns the running nodes that share a data shard with this one. If there are none, it returns a few others.
@@ -200,10 +222,17 @@ func (f *fitnessWatch) exchange(ctx context.Context, nodes []string) fitness.Rep
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
+			tried := 0
 			for _, via := range f.routes(node) {
 				answer := f.gatherer.askPart(ctx, via, []string{"fitness", node, own})
 				if json.Unmarshal(answer.Str, &answers[i]) == nil {
 					f.hear(answers[i])
+					return
+				}
+				if !lacksPart(answer) { // version 1.0 relays nothing
+					tried++
+				}
+				if tried == maxRelays {
 					return
 				}
 			}
@@ -231,7 +260,7 @@ func (f *fitnessWatch) routes(node string) (via []string) {
 		// Each node begins behind itself, so that no relay gets the reports of all.
 		via = slices.DeleteFunc(slices.Concat(all[self:], all[:self]), func(id string) bool { return !t.Steady(time.Now(), id) })
 	})
-	return atMost(via, maxRelays)
+	return via
 }
 
 // hear takes the report of another node.
@@ -272,6 +301,5 @@ func (f *fitnessWatch) part(ctx context.Context, words []string) resp.Value {
 
 // survey returns the reports of all nodes that answer.
 func (f *fitnessWatch) survey(ctx context.Context) fitness.Reports {
-	all := slices.Clone(f.members.maps.Table().Replicas(placement.MetaShard))
-	return f.exchange(ctx, slices.DeleteFunc(all, func(id string) bool { return !f.running(id) }))
+	return f.exchange(ctx, f.others())
 }

@@ -18,6 +18,12 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 	if mutant.StatusBlind {
 		return
 	}
+	broken := admin.LinkBroken
+	for i := range nodes {
+		if r := reports[nodes[i].ID]; r.Reason == fitness.Drained && len(r.Suspects) == 0 {
+			broken.Remedy = fmt.Sprintf("run millrace node undrain %.8s, because that node reaches both and could lead; then %s", r.Node, admin.LinkBroken.Remedy)
+		}
+	}
 	for i := range nodes {
 		id := nodes[i].ID
 		r := reports[id]
@@ -38,7 +44,7 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 			if r.Faults[other] == fitness.FlappingLink {
 				state = "flaps"
 			}
-			to.Add(admin.LinkBroken, admin.OfNode(id), "the link between the nodes %.8s and %.8s %s", id, other, state)
+			to.Add(broken, admin.OfNode(id), "the link between the nodes %.8s and %.8s %s", id, other, state)
 		}
 	}
 }

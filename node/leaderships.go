@@ -142,7 +142,8 @@ func (l *leaderships) heir(ctx context.Context, id uint32, voters []string) stri
 		if own.Faults[v] != fitness.Fit {
 			its = max(its, fitness.Impaired) // it may not know yet
 		}
-		if slices.Contains(own.Down, v) || its >= own.Reason.Grade() {
+		wouldReturn := own.Reason.Grade() < fitness.Barred && l.fitness.movesAway(id, v)
+		if slices.Contains(own.Down, v) || its >= own.Reason.Grade() || wouldReturn {
 			continue
 		}
 		pctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/internal/service/fitness"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -134,6 +135,9 @@ func (o *operator) canLead(ctx context.Context, s *placement.Shard, id string) e
 	case err != nil:
 		return err
 	case !st.CanTakeOver(id):
+		if why := o.health.fitness.survey(ctx)[id].Reason; why != fitness.Fit {
+			return fmt.Errorf("%w: node %.8s is unfit to lead (%s); millrace status says more", ErrUnsafe, id, why)
+		}
 		return fmt.Errorf("%w: the replica on node %.8s does not answer or has not caught up; millrace status --wait waits for it", ErrUnsafe, id)
 	case leadsAway(o.members.maps.Table().Map(), s.ID, &st, id):
 		return fmt.Errorf("%w: node %.8s is outside the leader-locality, so the leadership would return; change that with millrace cluster set leader-locality", ErrUnsafe, id)

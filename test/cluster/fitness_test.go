@@ -115,3 +115,42 @@ func TestCutOffNodeIsNotReady(t *testing.T) {
 	lab.Heal()
 	eventually(t, "c is ready again", func() bool { return answersOK(cl, c, "/readyz") })
 }
+
+// TestCutOffFromAllVoters cuts a follower off from the other two replicas of the only shard. Two more nodes reach everybody.
+// The test asks for no status meanwhile, because that would carry their reports to the follower.
+func TestCutOffFromAllVoters(t *testing.T) {
+	if !runInLab(t) {
+		return
+	}
+	lab := openLab(t, 5)
+	cl := lab.start(Options{Nodes: 5, Shards: 1})
+	s := cl.HealthyStatus(cl.Nodes[0]).Shards[1]
+	voters := slices.DeleteFunc(slices.Clone(cl.Nodes), func(n *Node) bool { return !s.Has(n.ID()) })
+	lab.cut(voters[:1], voters[1:])
+	eventually(t, "the node is not ready", func() bool { return !answersOK(cl, voters[0], "/readyz") })
+	for _, n := range others(cl, voters[0]) {
+		eventually(t, "the others are ready", func() bool { return answersOK(cl, n, "/readyz") })
+	}
+}
+
+// TestMoveToUnfitNode moves the only replica of a shard to a node with a slow disk, which must accept the leadership for that.
+func TestMoveToUnfitNode(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := Start(t, Options{Shards: 1, Faults: true})
+	mustOperate(t, c.Nodes[0], "CLUSTER SET replicas 1 fewer")
+	onlyReplica := func() string {
+		if st, _ := c.Status(c.Nodes[0]); len(st.Shards) > 1 && len(st.Shards[1].Replicas) == 1 {
+			return st.Shards[1].Leader
+		}
+		return ""
+	}
+	eventually(t, "the shard has one replica", func() bool { return onlyReplica() != "" })
+	from := c.Leader(c.Nodes[0], 1)
+	slow := others(c, from)[0]
+	fault(t, slow, "delay 200ms ops=sync files=log")
+	mustOperate(t, from, "CLUSTER SET auto-split off") // a write to the map, so that the node notices its disk
+	eventually(t, "the slow node is unfit", func() bool { return showsUnfit(c, from, admin.NodeUnfit, "slow-disk", slow) })
+	mustOperate(t, from, "SHARD MOVE 1 "+from.ID()+" "+slow.ID())
+	eventually(t, "the move ends", func() bool { return onlyReplica() == slow.ID() })
+}

@@ -236,3 +236,18 @@ func TestCanElect(t *testing.T) {
 		}
 	}
 }
+
+func TestMinorityIsIsolated(t *testing.T) {
+	for _, tc := range []struct {
+		links, broken int
+		want          bool
+	}{{1, 1, false}, {2, 1, false}, {2, 2, true}, {3, 2, false}, {4, 2, false}, {4, 3, true}} {
+		tracker, now := NewTracker("self"), time.Unix(1e9, 0)
+		for i := range tc.links {
+			tracker.Link(now, "abcd"[i:i+1], i >= tc.broken)
+		}
+		if got := tracker.Isolated(now.Add(brokenAfter)); got != tc.want {
+			t.Errorf("%d of %d links are broken: isolated is %t", tc.broken, tc.links, got)
+		}
+	}
+}

@@ -173,14 +173,15 @@ func (t *Tracker) OthersAreWell() bool {
 	return false
 }
 
-// Isolated reports whether the node has several links and none of them is good, while no other node is known to fare as badly.
+// Isolated reports whether the node has bad links to a majority of the nodes, and none of those is known to fare as badly.
 func (t *Tracker) Isolated(now time.Time) bool {
-	for node, l := range t.links {
-		theirs, trouble := t.heard[node].Suspects, l.trouble(now)
-		restarts := trouble == FlappingLink && !slices.Contains(theirs, t.self)
-		if trouble == Fit || restarts || len(theirs) >= len(t.links) {
-			return false
+	suspects, lost := t.Report(now).Suspects, 0
+	for _, node := range suspects {
+		theirs := t.heard[node].Suspects
+		restarts := t.links[node].trouble(now) == FlappingLink && !slices.Contains(theirs, t.self)
+		if !restarts && len(theirs) < len(suspects) {
+			lost++
 		}
 	}
-	return len(t.links) > 1
+	return lost > (len(t.links)+1)/2
 }

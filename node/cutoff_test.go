@@ -1,0 +1,35 @@
+package node
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+)
+
+// Each character is half a second. The node is served (.), is cut off (x), or hears nobody (?); it is then ready (r) or not (N).
+func TestCutOffVerdict(t *testing.T) {
+	for _, tc := range []struct{ name, findings, want string }{
+		{"leaderships move in time", "xxxxx.xxxxx", "rrrrrrrrrrr"},
+		{"they cannot move", "xxxxxxx.", "rrrrrNNr"},
+		{"all links flap", "xxx???xxx???x.", "rrrrrrrrNNNNNr"},
+		{"the others return after an outage", "????????xx.", "rrrrrrrrrrr"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			var c cutOff
+			got := ""
+			c.judge(ctx, func(context.Context) (string, bool) {
+				finding := (tc.findings + "$")[len(got)]
+				got += map[bool]string{true: "r", false: "N"}[c.err() == nil]
+				if finding == '$' {
+					cancel()
+				}
+				return map[byte]string{'x': "cut off"}[finding], finding != '?'
+			})
+			if got[1:] != tc.want {
+				t.Errorf("%s: %s, want %s", tc.name, got[1:], tc.want)
+			}
+		})
+	}
+}
