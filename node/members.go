@@ -102,6 +102,17 @@ func (ms *members) gossipMeta() gossip.Meta {
 	return m
 }
 
+// gossipAddrs returns the gossip addresses of the map's active nodes. A node that was rolled back may have no other record of them.
+func (ms *members) gossipAddrs() map[string]string {
+	addrs := make(map[string]string)
+	for _, node := range ms.maps.Table().Nodes() {
+		if node.State == placement.Active && node.GossipAddr != "" {
+			addrs[node.ID] = node.GossipAddr
+		}
+	}
+	return addrs
+}
+
 // alive reports whether gossip reaches a node. This is a hint, except for this node itself.
 func (ms *members) alive(id string) bool {
 	if id == ms.id {

@@ -263,7 +263,7 @@ func (n *Node) startGossip() error {
 	g, err := gossip.Start(gossip.Config{
 		NodeID: n.members.id, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
 		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, peersFile),
-		Meta: n.members.gossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip,
+		Meta: n.members.gossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip, Expected: n.members.gossipAddrs,
 	})
 	if errors.Is(err, gossip.ErrHost) {
 		return fmt.Errorf("advertise: %w; set --advertise to a name that this machine can resolve, or to an IP address of it", err)

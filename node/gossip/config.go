@@ -44,6 +44,9 @@ type Config struct {
 	// Seeds lists the host:port of nodes to join. Each is contacted again and again until
 	// it is a member.
 	Seeds []string
+	// Expected returns the host:port of nodes that should be members, by their IDs. Those that are not
+	// are contacted like lost peers. It may be nil.
+	Expected func() map[string]string
 	// PeersFile is the path of a file with the nodes that this one has met, which are
 	// contacted at the next start. Empty keeps no file.
 	PeersFile string

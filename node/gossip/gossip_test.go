@@ -344,6 +344,13 @@ func TestNewAddressIsTakenAtOnce(t *testing.T) {
 	})
 }
 
+func TestExpectedNodeIsContacted(t *testing.T) {
+	noLeak(t)
+	a, c := start(t, config(1)), config(2)
+	c.Expected = func() map[string]string { return map[string]string{id(1): a.LocalAddr()} }
+	sees(t, start(t, c), 1, 2)
+}
+
 // Of two processes with one ID, the later one must not serve and the earlier one goes on.
 func TestConflict(t *testing.T) {
 	noLeak(t)

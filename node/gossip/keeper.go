@@ -98,6 +98,13 @@ func (g *Gossip) rejoin(ctx context.Context, known peers) {
 			wanted[p.Addr] = true
 		}
 	}
+	if g.cfg.Expected != nil {
+		for id, addr := range g.cfg.Expected() {
+			if _, met := g.Lookup(id); !met {
+				wanted[addr] = true
+			}
+		}
+	}
 	// memberlist's own list cannot be used, because it changes while we read it.
 	inSight := make(map[string]bool)
 	for _, m := range g.Members() {
