@@ -23,14 +23,15 @@ func (d doctor) show(ctx context.Context, _ []string) resp.Value {
 }
 
 // part answers with the findings of this node, and with the settings by which it would act otherwise than another node.
-// Status compares the cluster secrets and the settings of tiered storage.
+// Status compares the cluster secrets and the details of tiered storage.
 func (d doctor) part(context.Context, []string) resp.Value {
-	c := d.cfg
+	c, given := d.cfg, map[bool]string{true: "set", false: "not set"}
 	p := preflight.Part{
 		Findings: preflight.Node(c.DataDir, c.MemoryBytes),
 		Settings: map[string]string{
 			"leader-timeout": c.leaderTimeout().String(), "dead-after": c.DeadAfter.String(), "keyspace-scope": c.KeyspaceScope,
 			"default-db": strconv.Itoa(c.DefaultDB), "enable-flush": strconv.FormatBool(c.EnableFlush),
+			"tier": given[c.Tier != ""], "audit-log": given[c.Audit != nil],
 		},
 	}
 	if defaultRules(d.members.maps.Table().Map()) == "" { // otherwise all nodes use the cluster's password

@@ -66,7 +66,7 @@ func compare(values map[string]map[string][]string, nodes int) (all []Finding) {
 		}
 	}
 	if all == nil && nodes > 1 {
-		return []Finding{Found("settings", true, "", "the same on %d nodes", nodes)}
+		return []Finding{Found("settings", true, "", "the same on %d nodes: %s", nodes, strings.Join(slices.Sorted(maps.Keys(values)), ", "))}
 	}
 	return all
 }

@@ -87,13 +87,13 @@ func TestMerge(t *testing.T) {
 		return Part{Settings: map[string]string{"leader-timeout": timeout, "default-db": "0"}, Secrets: map[string]string{"requirepass": sum}}
 	}
 	for want, parts := range map[string]map[string]Part{
-		"{settings true the same on 2 nodes }": {"a": part("1s", "f00d"), "b": part("1s", "f00d")},
+		"{settings true the same on 2 nodes: default-db, leader-timeout, requirepass }": {"a": part("1s", "f00d"), "b": part("1s", "f00d")},
 		"{setting leader-timeout false 1s on a c, 3s on b start all nodes with the same value} {setting requirepass false none on c, secret 1 on a, secret 2 on b": {
 			"a": part("1s", "f00d"), "b": part("3s", "beef"), "c": part("1s", ""),
 		},
 	} {
 		got := fmt.Sprint(Merge(parts, []string{"old"}))
-		if !strings.Contains(got, want) || !strings.Contains(got, "{machine of old true not checked") || strings.Contains(got, "f00d") || strings.Contains(got, "default-db") {
+		if !strings.Contains(got, want) || !strings.Contains(got, "{machine of old true not checked") || strings.Contains(got, "f00d") || strings.Contains(got, "setting default-db") {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
