@@ -66,6 +66,12 @@ func (h *health) status(ctx context.Context) admin.Status {
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}
+	if h.logs.own().inConflict(h.members.id, placement.MetaShard) {
+		// This node's map is not the cluster's, so all advice that rests on it would mislead.
+		problems = nil
+		logs.problems(&problems)
+		h.ownProblems(true, &problems)
+	}
 	slices.SortStableFunc(problems, func(a, b admin.Problem) int { return cmp.Compare(a.Severity.Rank(), b.Severity.Rank()) })
 	st.Problems, st.Healthy = problems, problems.Healthy()
 	return st

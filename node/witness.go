@@ -170,7 +170,7 @@ func (all logReports) problems(to *admin.Problems) {
 		}
 		if r.Forgot != "" {
 			to.Add(admin.LogLost, admin.OfNode(r.node), "node %.8s has lost the end of its log: %s", r.node, r.Forgot)
-		} else if r.Mended != "" {
+		} else if r.Mended != "" && len(r.Conflicts) == 0 {
 			to.Add(admin.LogMended, admin.OfNode(r.node), "node %.8s had lost the end of its log: %s", r.node, r.Mended)
 		}
 	}

@@ -285,3 +285,32 @@ func TestRollBackToSingleNode(t *testing.T) {
 		t.Errorf("%d of %d entries are left, and %d new ones", old, forgotten, added)
 	}
 }
+
+// Node a is rolled back in the same way, and serves alone while the others are down. Its map then knows only itself.
+func TestOutdatedMapGivesNoAdvice(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	cl := Start(t, Options{Nodes: 1, Shards: 1})
+	a := cl.Nodes[0]
+	rollBack := keepCopy(t, cl, a)
+	cl.Restart(a)
+	b, c := cl.Add(), cl.Add()
+	waitReplicas(t, cl, 3)
+	for _, n := range []*Node{a, b, c} {
+		cl.Terminate(n)
+	}
+	rollBack()
+	cl.Restart(a)
+	addEach(t, a, "alone", 1)
+	mustOperate(t, a, "CLUSTER SET moves off")
+	cl.Restart(b)
+	cl.Restart(c)
+	awaitProblem(t, cl, a, admin.ReplicaConflict, "shard 1", a.ID()[:8])
+	awaitProblem(t, cl, a, admin.ReplicaConflict, "the cluster map", a.ID()[:8])
+	for _, k := range []admin.Kind{admin.NoLeader, admin.MovesPaused, admin.LogMended} {
+		if hasProblem(cl, a, k.Code) {
+			t.Errorf("the halted node reports %s", k.Code)
+		}
+	}
+	addEach(t, b, "new", 1)
+}
