@@ -124,7 +124,7 @@ const healthyLagBytes = 128 << 20
 
 // Healthy reports whether a replica answers and, if it votes, has caught up.
 func (r *ReplicaStatus) Healthy() bool {
-	return r.Reached && (!r.Voter || r.Lag <= HealthyLag && r.LagBytes <= healthyLagBytes)
+	return r.Reached && (!r.Voter || r.Lag <= HealthyLag && r.LagBytes <= healthyLagBytes && r.Snapshot == nil)
 }
 
 // Survives reports whether a majority of the shard's voters is healthy without node id.

@@ -27,14 +27,15 @@ const (
 )
 
 // fitnessWatch knows whether this node should lead. It feeds a fitness.Tracker, and exchanges reports with other
-// nodes, but only while something is wrong here. Open sets syncs and gatherer. After that, any goroutine may use it.
+// nodes, but only while something is wrong here. Open sets syncs, gatherer and hasOutage. After that, any goroutine may use it.
 type fitnessWatch struct {
-	log      *slog.Logger
-	members  *members
-	stalled  func() bool // whether the disk hangs
-	syncs    *raftlog.DB
-	gatherer *gatherer
-	probe    wake.Signal // asks probeDisk for a sync
+	log       *slog.Logger
+	members   *members
+	stalled   func() bool // whether the disk hangs
+	syncs     *raftlog.DB
+	gatherer  *gatherer
+	hasOutage func(shard uint32) bool
+	probe     wake.Signal // asks probeDisk for a sync
 
 	judged atomic.Value // fitness.Reason: the tracker's last verdict, which each probe of a replica reads
 
@@ -207,6 +208,11 @@ func (f *fitnessWatch) report() (r fitness.Report) {
 		r = t.Report(now)
 	})
 	r.Reason = f.reason()
+	for _, s := range f.members.maps.Table().Shards() {
+		if f.hasOutage(s.ID) {
+			r.Outages = append(r.Outages, s.ID)
+		}
+	}
 	return r
 }
 

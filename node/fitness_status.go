@@ -49,6 +49,22 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 	}
 }
 
+// outageProblems keeps a status from being healthy while clients fail, whatever the cause. It adds nothing if a cause is listed.
+func outageProblems(reports fitness.Reports, to *admin.Problems) {
+	if mutant.StatusBlind || !to.Healthy() {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		var names []string
+		for _, shard := range reports[id].Outages {
+			names = append(names, shardName(shard))
+		}
+		if len(names) > 0 {
+			to.Add(admin.ClientsFail, admin.OfNode(id), "the clients of node %.8s get no answer from %s", id, someShards(names))
+		}
+	}
+}
+
 // reconnectWithin is the time that a check of the links leaves a node that has just started to make its connections.
 const reconnectWithin = 2 * time.Second
 

@@ -66,6 +66,7 @@ func (h *health) status(ctx context.Context) admin.Status {
 	if st.Archive = h.backups.archiveStatus(); st.Archive != nil && st.Archive.Behind {
 		problems.Add(admin.ArchiveBehind, admin.OfCluster, "the archive is %v behind", st.Archive.Lag())
 	}
+	outageProblems(reports, &problems)
 	if h.logs.own().inConflict(h.members.id, placement.MetaShard) {
 		// This node's map is not the cluster's, so all advice that rests on it would mislead.
 		problems = nil

@@ -166,6 +166,9 @@ func (r *Router) listeners() []net.Listener {
 	return slices.DeleteFunc([]net.Listener{r.plain, r.tls}, func(l net.Listener) bool { return l == nil })
 }
 
+// HasOutage reports whether a command has lately waited in vain for a shard, and no leader has answered since.
+func (r *Router) HasOutage(shard uint32) bool { return r.calls.HasOutage(shard) }
+
 // ErrClosed is returned by Serve on a router that has been closed.
 var ErrClosed = errors.New("router: closed")
 

@@ -17,6 +17,8 @@ type Report struct {
 	Suspects []string `json:"suspects,omitempty"`
 	// Faults has the suspects that suspect this node too, each with BrokenLink or FlappingLink. Both ends run, so the link is at fault.
 	Faults map[string]Reason `json:"faults,omitempty"`
+	// Outages has the shards for which the commands of its clients wait in vain.
+	Outages []uint32 `json:"outages,omitempty"`
 }
 
 // Reports are the reports of several nodes, by their IDs.
