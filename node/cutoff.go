@@ -12,8 +12,18 @@ import (
 	"millrace/internal/service/fitness"
 )
 
-// cutOffAfter is the time for which a node must be cut off before it is not ready. Leaderships move sooner, if they can.
-const cutOffAfter = 3 * time.Second
+// A node is not ready after so many findings that it is cut off, one in each fitness.Interval.
+const (
+	behindLinkFindings = 6 // leaderships move sooner, if they can
+	isolatedFindings   = 2 // no move can help, and links that flap leave few chances for a finding
+)
+
+// finding is the result of one look at the links. The zero finding says that the node is served.
+type finding struct {
+	why     string // how the node is cut off
+	needs   int    // the number of findings that make it unready
+	unknown bool   // it hears nobody, as in each gap of links that flap
+}
 
 // cutOff finds out whether this node cannot reach a leader that other nodes reach. Its clients should then go elsewhere.
 // That needs evidence that the others are well, because an outage of the whole cluster must leave the nodes ready.
@@ -38,42 +48,44 @@ func (c *cutOff) watch(ctx context.Context) error {
 }
 
 // judge turns the findings of examine into a verdict, until ctx ends.
-func (c *cutOff) judge(ctx context.Context, examine func(context.Context) (why string, known bool)) {
-	for servedAt := time.Now(); tick.Sleep(ctx, tick.Until(fitness.Interval)); {
-		switch why, known := examine(ctx); {
-		case !known: // the last verdict stands, and this time does not count
-			servedAt = servedAt.Add(fitness.Interval)
-		case why == "":
-			servedAt = time.Now()
+func (c *cutOff) judge(ctx context.Context, examine func(context.Context) finding) {
+	for findings := 0; tick.Sleep(ctx, tick.Until(fitness.Interval)); {
+		switch f := examine(ctx); {
+		case f.unknown: // the last verdict stands
+		case f.why == "":
+			findings = 0
 			c.why.Store(nil)
-		case time.Since(servedAt) >= cutOffAfter:
-			c.why.Store(&why)
+		default:
+			findings++
+			if findings >= f.needs {
+				c.why.Store(&f.why)
+			}
 		}
 	}
 }
 
-// examine returns how this node is cut off now, or "". That is not known while it hears nobody, as in each gap of links that flap.
-func (c *cutOff) examine(ctx context.Context) (why string, known bool) {
+// examine returns how this node is cut off now.
+func (c *cutOff) examine(ctx context.Context) finding {
 	var own fitness.Report
 	var isolated, othersAreWell bool
 	c.fitness.track(func(t *fitness.Tracker) {
 		now := time.Now()
 		own, isolated, othersAreWell = t.Report(now), t.Isolated(now), t.OthersAreWell()
 	})
-	if isolated && c.severalAnswer(atMost(own.Suspects, maxAsked)) {
-		return "the other nodes run, but this node has no good link to most of them", true
+	if isolated && (len(own.Faults) > 1 || c.severalAnswer(atMost(own.Suspects, maxAsked))) {
+		return finding{why: "the other nodes run, but this node has no good link to most of them", needs: isolatedFindings}
 	}
 	if len(own.Faults) == 0 || !othersAreWell {
-		return "", !isolated
+		return finding{unknown: isolated}
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	for _, s := range c.shards.members.maps.Table().Shards() {
 		if leader := c.leaderOf(ctx, s.ID, own); own.Faults[leader] != fitness.Fit {
-			return fmt.Sprintf("this node has no good link to node %.8s, which leads shard %d", leader, s.ID), true
+			return finding{why: fmt.Sprintf("this node has no good link to node %.8s, which leads shard %d", leader, s.ID), needs: behindLinkFindings}
 		}
 	}
-	return "", true
+	return finding{}
 }
 
 // severalAnswer reports whether gossip gets an answer from more than one of nodes.

@@ -6,26 +6,26 @@ import (
 	"testing/synctest"
 )
 
-// Each character is half a second. The node is served (.), is cut off (x), or hears nobody (?); it is then ready (r) or not (N).
+// Each character is half a second. The node is served (.), is behind a bad link (x), is isolated (i), or hears nobody (?); it is then ready (r) or not (N).
 func TestCutOffVerdict(t *testing.T) {
 	for _, tc := range []struct{ name, findings, want string }{
 		{"leaderships move in time", "xxxxx.xxxxx", "rrrrrrrrrrr"},
 		{"they cannot move", "xxxxxxx.", "rrrrrNNr"},
-		{"all links flap", "xxx???xxx???x.", "rrrrrrrrNNNNNr"},
-		{"the others return after an outage", "????????xx.", "rrrrrrrrrrr"},
+		{"all links flap", "i????i????i.", "rrrrrNNNNNNr"},
+		{"the others return after an outage", "?????????i.", "rrrrrrrrrrr"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var c cutOff
 			got := ""
-			c.judge(ctx, func(context.Context) (string, bool) {
-				finding := (tc.findings + "$")[len(got)]
+			c.judge(ctx, func(context.Context) finding {
+				sign := (tc.findings + "$")[len(got)]
 				got += map[bool]string{true: "r", false: "N"}[c.err() == nil]
-				if finding == '$' {
+				if sign == '$' {
 					cancel()
 				}
-				return map[byte]string{'x': "cut off"}[finding], finding != '?'
+				return map[byte]finding{'x': {why: "x", needs: behindLinkFindings}, 'i': {why: "i", needs: isolatedFindings}, '?': {unknown: true}}[sign]
 			})
 			if got[1:] != tc.want {
 				t.Errorf("%s: %s, want %s", tc.name, got[1:], tc.want)

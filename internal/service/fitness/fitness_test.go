@@ -251,3 +251,18 @@ func TestMinorityIsIsolated(t *testing.T) {
 		}
 	}
 }
+
+// Links that flap may be up too briefly for a report. Only a report shows that the other end merely restarts.
+func TestIsolatedWithoutReports(t *testing.T) {
+	tracker, now := NewTracker("a"), time.Unix(1e9, 0)
+	for _, up := range []bool{true, false, true, false, true} {
+		now = now.Add(sec)
+		tracker.Link(now, "b", up)
+		tracker.Link(now, "c", up)
+	}
+	before := tracker.Isolated(now)
+	tracker.Hear(now, Report{Node: "b"})
+	if !before || tracker.Isolated(now) {
+		t.Errorf("isolated before the report: %t, and after it: %t", before, tracker.Isolated(now))
+	}
+}

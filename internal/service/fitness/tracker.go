@@ -177,9 +177,9 @@ func (t *Tracker) OthersAreWell() bool {
 func (t *Tracker) Isolated(now time.Time) bool {
 	suspects, lost := t.Report(now).Suspects, 0
 	for _, node := range suspects {
-		theirs := t.heard[node].Suspects
-		restarts := t.links[node].trouble(now) == FlappingLink && !slices.Contains(theirs, t.self)
-		if !restarts && len(theirs) < len(suspects) {
+		theirs, heard := t.heard[node]
+		restarts := t.links[node].trouble(now) == FlappingLink && heard && !slices.Contains(theirs.Suspects, t.self)
+		if !restarts && len(theirs.Suspects) < len(suspects) {
 			lost++
 		}
 	}
