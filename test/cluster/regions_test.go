@@ -47,7 +47,13 @@ func TestRegionsDrill(t *testing.T) {
 	table := "| round trip | as measured | XADD, one client | 8 clients | 1 KiB, one stream | 1 KiB, three shards | ratio to no delay |\n"
 	for i, trip := range trips {
 		c := startRegions(t, l, trip)
+		before := c.HealthyStatus(c.Nodes[0]).Shards
 		f := measureRegions(t, l, c, trip)
+		for j, s := range c.HealthyStatus(c.Nodes[0]).Shards {
+			if s.Term != before[j].Term {
+				t.Errorf("at %v, %s had a needless election", trip, s.Name())
+			}
+		}
 		if trip == 0 {
 			near = f
 		}
