@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -280,8 +281,15 @@ func (u *User) NewerRule(active uint8) (rule string, needs uint8) {
 			return name, ruleLevels[name]
 		}
 	}
+	for word := range strings.FieldsSeq(u.Rules()) {
+		if rule := strings.Trim(word, "()"); active < level.NewCommandRules && newCommandRule.MatchString(rule) {
+			return rule, level.NewCommandRules
+		}
+	}
 	return "", 0
 }
+
+var newCommandRule = regexp.MustCompile(`^[+-](sentinel(\|.*)?|millrace\|(keysizes|doctor))$`)
 
 // ruleLevels has the feature levels of the rules that not every release reads. A rule with a value is named without it.
 var ruleLevels = map[string]uint8{closeRule: level.Four, standaloneRule: level.Four, scriptRule: level.Four}

@@ -59,7 +59,7 @@ func (r *Router) newHub(cfg *Config) *pubsub.Hub {
 	memory := r.budget.account
 	return pubsub.New(pubsub.Config{
 		Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants,
-		Patience: followPatience, Idle: r.calls.Idle, Log: r.log,
+		Patience: followPatience, Idle: r.calls.Idle, Log: r.log, Forged: r.forgesSwitch,
 		// Subscriptions have as much memory again as the account. In it, they would keep it busy, and so hold up the large reads of all clients.
 		MemoryBytes: int(memory.Limit()),
 		Shards: func() (ids []uint32) {
@@ -80,6 +80,10 @@ func (r *Router) newHub(cfg *Config) *pubsub.Hub {
 func runPublish(c *conn, q *request, argv [][]byte) {
 	if e := refusalOf(q.cmd, argv); e != nil {
 		c.answer(q, *e)
+		return
+	}
+	if c.r.forgesSwitch(argv[1], argv[2]) {
+		c.refuse(q, textForgedSwitch)
 		return
 	}
 	shard, err := c.r.locateSlot(channelSlot(q.db, argv[1]))

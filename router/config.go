@@ -15,6 +15,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/account"
 	"millrace/internal/format/database"
+	"millrace/internal/service/sentinel"
 	"millrace/resp"
 )
 
@@ -95,6 +96,8 @@ type Config struct {
 	KeyspaceScope string
 	// DefaultDB is the database in which connections start, from 0 to 15.
 	DefaultDB int
+	// Sentinel has the names and masters for SENTINEL. Default: there are no names.
+	Sentinel *sentinel.Directory
 	// DataDir is shown in CONFIG GET dir.
 	DataDir string
 	// Account counts the memory of clients and bounds it. Default: one of 128 MiB.

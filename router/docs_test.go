@@ -88,7 +88,7 @@ var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
 	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "no use of them is known; ZRANGE with BYLEX names the members of a range"},
 	{"SETBIT GETBIT BITCOUNT GEOADD GEOSEARCH", "no geospatial commands; BITFIELD reads and writes bits"},
-	{"RESTORE-ASKING PFDEBUG PFSELFTEST SENTINEL", "nothing here to use them on"},
+	{"RESTORE-ASKING PFDEBUG PFSELFTEST", "nothing here to use them on"},
 }
 
 func commandsMarkdown(t *testing.T) string {

@@ -27,6 +27,7 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/pubsub"
+	"millrace/internal/service/sentinel"
 	"millrace/internal/state/pop"
 	"millrace/resp"
 )
@@ -67,7 +68,8 @@ type Router struct {
 	info       func(string) []InfoField
 	resetStats func() // may be nil
 	syntax     syntaxCheck
-	flush      bool                                            // FLUSHALL is allowed
+	flush      bool // FLUSHALL is allowed
+	sentinel   *sentinel.Directory
 	flushDB    func() bool                                     // see Config; may be nil
 	tiered     bool                                            // see Config
 	debug      func(context.Context, [][]byte) resp.Value      // nil: DEBUG is refused
@@ -126,7 +128,7 @@ func New(cfg Config) (*Router, error) {
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
 		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,
-		reviewOthers: cfg.ReviewOthers, flushDB: cfg.FlushDB,
+		reviewOthers: cfg.ReviewOthers, flushDB: cfg.FlushDB, sentinel: cmp.Or(cfg.Sentinel, sentinel.New(nil, nil)),
 	}
 	memory := cmp.Or(cfg.Account, account.New(defaultAccount))
 	r.sizes, r.sizesBeforeFour = newSizeLimits(level.Four, cfg.Limits, memory.Limit()), newSizeLimits(level.Three, cfg.Limits, memory.Limit())

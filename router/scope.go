@@ -43,6 +43,7 @@ type clusterSource interface {
 	databaseShards(db database.Number, kind call.Kind, argv [][]byte) ([]fanout.Call, error)
 	clusterView() clusterView
 	findLeaders(v clusterView)
+	isSentinelMaster() bool
 }
 
 // A scope is the way in which one connection sees the cluster. It has the same owner as the session.
@@ -213,7 +214,7 @@ func (v clusterView) master(id string) string {
 // seenRole returns the role of this node as the connection sees it: its master, if it is a
 // replica, or else its replicas.
 func (sc *scope) seenRole() (master NodeInfo, replicas []NodeInfo) {
-	if !sc.seesNode() {
+	if !sc.seesNode() || !sc.asCluster && sc.cluster.isSentinelMaster() {
 		return NodeInfo{}, nil
 	}
 	v := sc.cluster.clusterView()

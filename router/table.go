@@ -154,7 +154,7 @@ func buildTable() (command.Table, map[*command.Command]handler) {
 	for _, group := range [][]line{
 		connectionLines(), clientLines(), commandLines(), clusterLines(), infoLines(), debugLines(), nameLines(), memoryLines(),
 		transactionLines(), xpartLines(),
-		pubsubLines(),
+		pubsubLines(), sentinelLines(),
 		configLines(), serverLines(), slowlogLines(), latencyLines(), monitorLines(), aclLines(), millraceLines(), scriptLines(), waitLines(),
 	} {
 		for _, l := range group {

@@ -28,4 +28,7 @@ const (
 
 	// TakingStopsFirst lets a nearly full disk refuse the commands that take a job before those that keep one.
 	TakingStopsFirst = Five
+
+	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
+	NewCommandRules = Five
 )

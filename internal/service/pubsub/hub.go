@@ -20,6 +20,8 @@ import (
 
 // Config is the environment of a Hub. Its functions may be called from any goroutine.
 type Config struct {
+	// Forged reports whether only Announce may send a message, so that it is dropped if it comes from a shard. It may be nil.
+	Forged  func(channel, payload []byte) bool
 	Backend call.Nodes
 	Leaders call.Leaders
 	// Shards returns the IDs of the data shards on the cluster map.
@@ -429,6 +431,9 @@ func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Messag
 		h.stopFollowing()
 		return 0, false
 	}
+	if h.cfg.Forged != nil {
+		messages = slices.DeleteFunc(messages, func(m feed.Message) bool { return h.cfg.Forged(m.Channel, m.Payload) })
+	}
 	if woken = h.fanOut.deliver(messages); h.follower != f {
 		return 0, false
 	}
@@ -446,6 +451,20 @@ func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Messag
 		}
 	}
 	return woken, child == 0
+}
+
+// Announce sends a message of the node itself to its subscribers of a channel. payload has the limits of a Sink.
+func (h *Hub) Announce(channel []byte, payload func(to Sink) []byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.fanOut.match(channel, false, func(t *topic, decided bool) {
+		if !decided {
+			return
+		}
+		for s := range t.subscribers {
+			s.sink.Push([][]byte{encode(t, []feed.Message{{Channel: channel, Payload: payload(s.sink)}}, s.proto)})
+		}
+	})
 }
 
 // fail ends the period f, and closes all subscribers because they might miss messages of a shard.
