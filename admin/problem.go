@@ -175,6 +175,8 @@ var (
 		"millrace consumer list shows whether its consumers still read; start more of them")
 	QueueGrowing = kind("queue-growing", Warning, "Jobs arrive in a list faster than its workers take them.",
 		"millrace queue info shows its rates and its waiting workers; start more workers")
+	_ = kind("dead-jobs", Warning, "A job framework has given up on jobs, and keeps them in a sorted set.",
+		"read their errors in the framework's own dashboard, and retry them there")
 	QueueStuck = kind("queue-stuck", Warning, "Jobs wait in a list, and nobody takes them.",
 		"start its workers, and check that they use this database and this name; millrace queue info shows the oldest job")
 	PartitionsUncounted = kind("partitions-uncounted", Warning, "Partitions of a stream do not answer the census. The stream and its groups have no series meanwhile, so their alerts cannot fire.",

@@ -178,6 +178,14 @@ groups:
         annotations:
           summary: "{{ $labels.queue }} in database {{ $labels.db }} has {{ $value }} jobs, and nobody takes them."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#queue-stuck'
+      # The sets of Sidekiq, RQ, asynq, BullMQ and Dramatiq. Additions count, because a set at its cap keeps its size.
+      - alert: MillraceDeadJobs
+        expr: sum by (job, db, queue) (increase(millrace_queue_added_total{type="zset", queue=~"(.*:)?dead|rq:failed:.+|asynq:.+:archived|.*bull.*:failed|.+[.]XQ"}[10m])) > 0
+        for: 0s
+        labels: {severity: warning, code: dead-jobs}
+        annotations:
+          summary: "{{ $labels.queue }} in database {{ $labels.db }} gets more dead jobs."
+          runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#dead-jobs'
       - alert: MillraceFiguresOld
         expr: millrace_problems{code="figures-old"} > 0
         for: 1m

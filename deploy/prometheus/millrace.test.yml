@@ -32,6 +32,7 @@ tests:
       - {series: 'millrace_group_held{stream="s",group="g",limit="parked"}', values: '1x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
+      - {series: 'millrace_queue_added_total{db="1",queue="rq:failed:mail",type="zset"}', values: '0+1x60'}
       - {series: 'millrace_queue_depth{db="1",queue="q",type="list"}', values: '0+100x60'}
       - {series: 'millrace_problems{code="figures-old"}', values: '1x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
@@ -78,6 +79,7 @@ tests:
           - {labels: '{alertname="MillraceGroupParkedFull"}', value: 1}
           - {labels: '{alertname="MillraceQueueGrowing"}', value: 1}
           - {labels: '{alertname="MillraceQueueStuck"}', value: 1}
+          - {labels: '{alertname="MillraceDeadJobs"}', value: 1}
           - {labels: '{alertname="MillraceFiguresOld"}', value: 1}
           - {labels: '{alertname="MillracePartitionsUncounted"}', value: 1}
           - {labels: '{alertname="MillracePendingOld"}', value: 1}
@@ -152,7 +154,9 @@ tests:
       - {series: 'millrace_queue_depth{instance="a",db="1",queue="empty",type="list"}', values: '0x60'}
       - {series: 'millrace_queue_taken_total{instance="a",db="1",queue="empty",type="list"}', values: '7x60'}
       # Nobody drains these.
-      - {series: 'millrace_queue_depth{instance="a",db="1",queue="dead",type="zset"}', values: '0+100x60'}
+      - {series: 'millrace_queue_depth{instance="a",db="1",queue="schedule",type="zset"}', values: '0+100x60'}
+      - {series: 'millrace_queue_added_total{instance="a",db="1",queue="schedule",type="zset"}', values: '0+100x60'}
+      - {series: 'millrace_queue_added_total{instance="a",db="1",queue="dead",type="zset"}', values: '40x60'}
       - {series: 'millrace_queue_depth{instance="a",db="1",queue="bull:mail:active",type="list"}', values: '0+100x60'}
       - {series: 'millrace_queue_depth{instance="a",db="1",queue="bull:mail:7:logs",type="list"}', values: '0+100x60'}
       - {series: 'millrace_queue_depth{instance="a",db="1",queue="asynq:{default}:active",type="list"}', values: '0+100x60'}

@@ -2,6 +2,7 @@ package census
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -93,7 +94,11 @@ var queueTops = []ranking[admin.Queue]{
 	{"in", isLastingList},
 	{"waiting", func(q *admin.Queue) bool { return q.Waiting > 0 && !q.Expires }},
 	{"depth", func(q *admin.Queue) bool { return q.Type == admin.SortedQueue && !q.Expires }},
+	{"in", func(q *admin.Queue) bool { return q.Type == admin.SortedQueue && deadJobs.MatchString(string(q.Name)) }},
 }
+
+// deadJobs matches the sets that the alert MillraceDeadJobs watches. They are seldom among the largest.
+var deadJobs = regexp.MustCompile(`^((.*:)?dead|rq:failed:.+|asynq:.+:archived|.*bull.*:failed|.+[.]XQ)$`)
 
 // isLastingList also leaves out a list that carries one reply and is gone again.
 func isLastingList(q *admin.Queue) bool {

@@ -248,3 +248,16 @@ func TestReturnedJobCountsOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadJobsHaveSeries(t *testing.T) {
+	r := newRig(t)
+	r.fill(10, "ZADD {t}timeline%d 1 a 2 b")
+	r.do("ZADD rq:failed:mail 1 a")
+	var names []admin.Text
+	for _, q := range (&Chooser{Top: 1}).Choose(r.walked(1 << 20).Tables()).Queues {
+		names = append(names, q.Name)
+	}
+	if len(names) != 2 || names[1] != "rq:failed:mail" {
+		t.Errorf("series for %v", names)
+	}
+}
