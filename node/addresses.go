@@ -63,6 +63,7 @@ func (n *Node) advertise() error {
 	if n.members.addrs.Peer, err = advertised(n.peers.Addr().String(), n.cfg.Advertise); err != nil {
 		return err
 	}
+	n.members.oldAddress.Store(hasName(n.members.addrs.Peer))
 	if n.listeners.http != nil {
 		n.members.addrs.HTTP, err = advertised(n.listeners.http.Addr().String(), n.cfg.Advertise)
 	}
@@ -179,7 +180,8 @@ func copied(evidence error) error {
 func (ms *members) checkOriginal(dir string) error {
 	var last Addresses
 	b, err := os.ReadFile(filepath.Join(dir, AddressesFile))
-	if moved := err == nil && json.Unmarshal(b, &last) == nil && last.Peer != ms.addrs.Peer; !moved {
+	ms.moved = err == nil && json.Unmarshal(b, &last) == nil && last.Peer != ms.addrs.Peer
+	if !ms.moved {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), helloTimeout)

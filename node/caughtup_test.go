@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"millrace/admin"
 	"millrace/internal/service/witness"
@@ -16,6 +18,42 @@ import (
 // ledWith returns shard 1 with a healthy leader and one more replica.
 func ledWith(r admin.ReplicaStatus) []admin.ShardStatus {
 	return []admin.ShardStatus{{ID: 1, Leader: "a", Replicas: []admin.ReplicaStatus{{Node: "a", Voter: true, Reached: true}, r}}}
+}
+
+// onlyMe returns the node "me" of a cluster with two shards.
+func onlyMe() *members {
+	ms := &members{id: "me", maps: placement.NewHolder()}
+	ms.maps.Publish(&placement.Map{
+		Version: 1, ClusterID: testID('e'), Nodes: []placement.Node{{ID: "me", State: placement.Active}},
+		Shards: []placement.Shard{{ID: 1, Last: 99}, {ID: 2, First: 100, Last: 16383}},
+	})
+	return ms
+}
+
+func TestOnlyARestartGivesUpOnALeader(t *testing.T) {
+	for _, restarted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			ms := onlyMe()
+			ms.restarted = restarted
+			h := &health{members: ms, replicas: newReplicas(ms, nil), leaders: placement.NewLeaders()}
+			if time.Sleep(time.Hour); h.ready() == nil {
+				t.Error("ready without any leader")
+			}
+			h.leaders.Learn(1, "a", 1)
+			for _, want := range []bool{false, restarted} {
+				caughtUp := h.catchUp.check(ms, func() []admin.ShardStatus { return []admin.ShardStatus{{ID: 1, Leader: "a"}, {ID: 2}} })
+				if ready := h.ready(); (ready == nil) != want || (caughtUp == nil) != want {
+					t.Errorf("restarted %t: %v and %v, want success: %t", restarted, ready, caughtUp, want)
+				}
+				time.Sleep(leaderPatience)
+			}
+			elected := ledWith(admin.ReplicaStatus{Node: "me", Voter: true, Reached: true, Lag: 5000})
+			elected[0].ID = 2
+			if h.catchUp.check(ms, func() []admin.ShardStatus { return elected }) == nil || h.catchUp.partly.Load() {
+				t.Error("caught up, although the shard has a leader again that finds it behind")
+			}
+		})
+	}
 }
 
 func TestCatchUp(t *testing.T) {
@@ -33,12 +71,12 @@ func TestCatchUp(t *testing.T) {
 		{"another node is down", ledWith(admin.ReplicaStatus{Node: "b", Voter: true}), "<nil>"},
 	} {
 		var c catchUp
-		first := c.check("me", func() []admin.ShardStatus { return tc.shards })
+		first := c.check(onlyMe(), func() []admin.ShardStatus { return tc.shards })
 		if !strings.Contains(fmt.Sprint(first), tc.want) {
 			t.Errorf("%s: %v, want %s", tc.name, first, tc.want)
 		}
 		// Only success is remembered.
-		if later := c.check("me", func() []admin.ShardStatus { return nil }); (later == nil) != (first == nil) {
+		if later := c.check(onlyMe(), func() []admin.ShardStatus { return nil }); (later == nil) != (first == nil) {
 			t.Errorf("%s: first %v, later %v", tc.name, first, later)
 		}
 	}
@@ -47,8 +85,8 @@ func TestCatchUp(t *testing.T) {
 // TestCatchUpAsksOnce shows that requests without a password cannot multiply the questions to the leaders.
 func TestCatchUpAsksOnce(t *testing.T) {
 	var c catchUp
-	_ = c.check("me", func() []admin.ShardStatus {
-		err := c.check("me", func() []admin.ShardStatus {
+	_ = c.check(onlyMe(), func() []admin.ShardStatus {
+		err := c.check(onlyMe(), func() []admin.ShardStatus {
 			t.Error("a second request asked the leaders while the first one did")
 			return nil
 		})

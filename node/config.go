@@ -15,6 +15,7 @@ import (
 
 	"millrace/internal/base/version"
 	"millrace/internal/format/database"
+	"millrace/internal/service/sentinel"
 	"millrace/internal/service/tier"
 	"millrace/internal/state/streams"
 	"millrace/node/census"
@@ -120,6 +121,11 @@ type Config struct {
 	// DeadAfter is how long a node must be silent before other nodes get its replicas; 0: for ever.
 	// The node that leads the meta group applies its own value.
 	DeadAfter time.Duration
+	// AutoReplace lets a new node take the place of a silent one that had its peer address, as millrace node replace
+	// would. It waits until each shard of that node has a healthy majority without it.
+	AutoReplace bool
+	// SentinelNames are the names of masters for clients of Redis Sentinel, each as NAME or NAME=DATABASE.
+	SentinelNames []string
 
 	// StreamPolicies are rules for the cluster's parameter stream-policies. They count only with StreamPoliciesGiven,
 	// and replace only the rules that this node was given at its last start, or none.
@@ -189,6 +195,7 @@ func DefaultConfig() Config {
 		TierCacheBytes:  1 << 30,
 		KeyspaceScope:   router.Scopes[0],
 		LeaderTimeout:   minLeaderTimeout,
+		SentinelNames:   []string{sentinel.DefaultName},
 		DeadAfter:       15 * time.Minute,
 		Console:         "on",
 		MetricsTop:      50,
@@ -237,6 +244,9 @@ func (c Config) Validate() error {
 	}
 	if c.DefaultDB < 0 || c.DefaultDB >= database.Count {
 		return badSetting("default-db", "%d is not between 0 and %d", c.DefaultDB, database.Count-1)
+	}
+	if _, err := sentinel.ParseNames(c.SentinelNames, c.DefaultDB); err != nil {
+		return badSetting("sentinel-names", "%v", err)
 	}
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policiesName, "%v", err)

@@ -61,7 +61,11 @@ func (f *fitnessWatch) reason() fitness.Reason {
 	case ms.drained():
 		return fitness.Drained
 	}
-	return f.judged.Load().(fitness.Reason)
+	judged := f.judged.Load().(fitness.Reason)
+	if judged == fitness.Fit && f.members.oldAddress.Load() {
+		return fitness.OldAddress
+	}
+	return judged
 }
 
 // takesFrom reports whether this node accepts the leadership of a shard from the node leader. A replica that

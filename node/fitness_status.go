@@ -31,6 +31,8 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 		switch {
 		case r.Reason == fitness.Recovering:
 			to.Add(admin.NodeRecovering, admin.OfNode(id), "node %.8s was unfit to lead, and waits for its leaderships", id)
+		case r.Reason == fitness.OldAddress:
+			to.Add(withRemedy(admin.NodeRecovering, "wait for the caches of DNS, a minute at most"), admin.OfNode(id), "node %.8s waits until its name leads to it", id)
 		case r.Reason == fitness.SlowDisk:
 			to.Add(admin.NodeUnfit, admin.OfNode(id), "node %.8s is unfit to lead: %s, a sync takes %v", id, r.Reason, r.Sync.Round(time.Millisecond))
 		case r.Reason == fitness.HungDisk, r.Reason.Grade() == fitness.Impaired:

@@ -36,7 +36,6 @@ type gatherer struct {
 	members *members
 	caller  *leaderCaller
 	slots   chan struct{} // holds a value for each gather that runs
-	queue   <-chan waitingPart
 	parts   subcommands
 }
 
@@ -53,20 +52,24 @@ type waitingPart struct {
 
 // queuePart hands c to gatherer.serve, or refuses it.
 func (r *replicas) queuePart(c *call.Call) {
+	queue := r.parts
+	if string(c.Cmds[0][1]) == sentinelPart {
+		queue = r.quickParts
+	}
 	select {
-	case r.parts <- waitingPart{c, time.Now().Add(partTimeout)}:
+	case queue <- waitingPart{c, time.Now().Add(partTimeout)}:
 	default:
 		c.Done(call.Result{Err: call.ErrOverloaded})
 	}
 }
 
-// serve answers requests for parts until ctx ends.
-func (g *gatherer) serve(ctx context.Context) error {
+// serve answers the requests for parts in a queue until ctx ends.
+func (g *gatherer) serve(ctx context.Context, queue <-chan waitingPart) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case p := <-g.queue:
+		case p := <-queue:
 			ctx, cancel := context.WithDeadline(ctx, p.deadline)
 			res := call.Result{Err: call.ErrTimeout}
 			if v := g.parts.run(ctx, partRequest, p.call.Cmds[0][1:]); ctx.Err() == nil {

@@ -34,6 +34,10 @@ type members struct {
 	peers   *peer.Peers
 	gossip  *gossip.Gossip
 
+	restarted bool // the directory belonged to a cluster at the start
+	moved     bool // it was last used under another peer address
+
+	oldAddress  atomic.Bool              // this node's name is not known to lead to it yet; see nameCheck
 	lowest      atomic.Value             // string: the node that should create a cluster, as seen from here; see placement.Greeting
 	waitsFor    atomic.Pointer[string]   // why this node is in no cluster yet; nil at first
 	secretsMark atomic.Uint64            // markOf the cluster secrets in use
@@ -121,6 +125,9 @@ func (ms *members) alive(id string) bool {
 	m, ok := ms.gossip.Lookup(id)
 	return ok && m.Alive
 }
+
+// linked reports whether the connection to a node works.
+func (ms *members) linked(id string) bool { return ms.peers.Connected(id) && !ms.peers.Lost(id) }
 
 // resolve returns the address to dial for a node. Gossip's address comes before that of
 // the map, because it is newer after the node has restarted under another address.

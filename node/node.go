@@ -14,6 +14,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/repeat"
 	"millrace/internal/base/wake"
+	"millrace/internal/service/sentinel"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -50,6 +51,7 @@ type Node struct {
 	peers     *peer.Peers
 	members   *members
 	fitness   *fitnessWatch
+	sentinels sentinels
 
 	replicas    *replicas
 	shards      *shardClient
@@ -110,7 +112,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	if dir.ClusterID() != "" {
 		n.space.ledger.Restarted()
 	}
-	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now()}
+	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now(), restarted: dir.ClusterID() != ""}
 	n.members.lowest.Store(id)
 	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
 	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() })
@@ -351,12 +353,14 @@ func (n *Node) shardFailed(id uint32, err error) {
 // startRouter makes the router, which takes over the listeners for clients, and the parts that need it.
 func (n *Node) startRouter() (err error) {
 	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes}
+	names, _ := sentinel.ParseNames(n.cfg.SentinelNames, n.cfg.DefaultDB) // Open has checked them
+	n.sentinels.directory = sentinel.New(names, &n.sentinels)
 	rc := router.Config{
 		NodeID: n.members.id, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.delivery, Topology: n.members.topology, Leaders: routerLeaders{n.shards.leaders},
 		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
 		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Probe: n.shards.delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
-		Tiered:  n.tier != nil,
+		Tiered: n.tier != nil, Sentinel: n.sentinels.directory,
 		FlushDB: func() bool { return n.members.maps.Table().Map().Settings.FlushDB },
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
 			return n.services.commands.run(ctx, "MILLRACE", argv)
@@ -443,7 +447,7 @@ func (n *Node) Ready() error { return n.services.health.ready() }
 
 // CaughtUp returns nil once the leaders of all shards have reached this node's replicas and found them
 // up to date. From then on it always returns nil, so that a burst of writes does not take the node
-// out of a load balancer.
+// out of a load balancer. A node under the address of a lost one also waits until the shards have their copies back.
 //
 // Ready does not wait for that, because a node that is behind can forward commands. But a program that
 // restarts one node after the other must wait: until then, the next node's shards have no majority without it.

@@ -130,6 +130,8 @@ func (s *services) parts() subcommands {
 		"password":     {min: 1, max: 2, run: s.password.history.part},
 		"reach":        {run: s.health.reaches.part},
 		"fitness":      {min: 2, max: 2, run: s.health.fitness.part},
+		"greet":        {min: 1, max: 1, run: s.name.part},
+		sentinelPart:   {min: 1, max: 1, run: s.sentinels.part},
 		"review":       {min: 2, max: 1 + placement.MaxUsers, run: reviewPart(s.exporter.router)},
 		"pubsub":       {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 

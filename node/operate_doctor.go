@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"millrace/acl"
+	"millrace/internal/service/sentinel"
 	"millrace/internal/tool/preflight"
 	"millrace/resp"
 )
@@ -14,6 +16,7 @@ type doctor struct {
 	cfg      *Config
 	members  *members
 	gatherer *gatherer
+	names    []sentinel.Name
 }
 
 func (d doctor) show(ctx context.Context, _ []string) resp.Value {
@@ -31,7 +34,7 @@ func (d doctor) part(context.Context, []string) resp.Value {
 		Settings: map[string]string{
 			"leader-timeout": c.leaderTimeout().String(), "dead-after": c.DeadAfter.String(), "keyspace-scope": c.KeyspaceScope,
 			"default-db": strconv.Itoa(c.DefaultDB), "enable-flush": strconv.FormatBool(c.EnableFlush),
-			"tier": given[c.Tier != ""], "audit-log": given[c.Audit != nil],
+			"tier": given[c.Tier != ""], "audit-log": given[c.Audit != nil], "sentinel-names": fmt.Sprint(d.names),
 		},
 	}
 	if defaultRules(d.members.maps.Table().Map()) == "" { // otherwise all nodes use the cluster's password

@@ -40,8 +40,9 @@ type replicas struct {
 	counts     counters
 	changeLogs sync.Map // a *changes.Log for each shard's ID; see changeLog
 
-	parts  chan waitingPart // see gather.go
-	tracer *tracing.Tracer  // nil: nothing is traced
+	parts      chan waitingPart // see gather.go
+	quickParts chan waitingPart // those that clients wait for, and that must not stand behind a backup
+	tracer     *tracing.Tracer  // nil: nothing is traced
 
 	unattended wake.Signal // a replica has committed an intent that no router drives; see couriers
 }
@@ -59,7 +60,7 @@ type counters struct {
 }
 
 func newReplicas(ms *members, s *space) *replicas {
-	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
+	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), quickParts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
 	r.counts.scripts, r.counts.keys = usage.NewScripts(), usage.NewKeys()
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	r.floors.Store(&map[uint32]uint64{})

@@ -43,6 +43,8 @@ func (n *Node) tasks() []func(context.Context) error {
 		n.leaderships.watch,       // hands leaderships over while this node should have none
 		n.leaderships.findLeaders, // this node is not ready before it knows them
 		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness
+		s.name.run,                // this node leads nothing before its name leads to it
+		s.sentinels.directory.Run, // tells clients of Sentinel when their node is gone
 		s.credentials.watchFiles,  // takes new certificates and secrets into use
 		s.password.run,            // gives a new requirepass to the cluster; saves the history of passwords
 		s.digests.watch,           // finds replicas with other data
@@ -53,7 +55,11 @@ func (n *Node) tasks() []func(context.Context) error {
 		s.mirrors.run,             // copies streams from other clusters
 	}
 	for range partWorkers {
-		tasks = append(tasks, s.gatherer.serve)
+		tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.parts) })
+	}
+	tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.quickParts) })
+	if n.cfg.AutoReplace {
+		tasks = append(tasks, succession{s.health}.run)
 	}
 	if c := &n.cfg; c.StreamPoliciesGiven {
 		tasks = append(tasks, startPolicies{n.log, c.StreamPolicies, filepath.Join(c.DataDir, policiesFile), n.shards.askShards}.run)

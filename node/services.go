@@ -31,6 +31,8 @@ type services struct {
 	keySizes    *keySizes
 	exporter    *exporter
 	doctor      doctor
+	name        nameCheck
+	sentinels   *sentinels
 	password    startPassword
 	commands    subcommands // of MILLRACE
 }
@@ -38,7 +40,7 @@ type services struct {
 // newServices makes the services, and gives each one the parts that it needs.
 func (n *Node) newServices() *services {
 	cfg, ms, replicas, shards, caller := &n.cfg, n.members, n.replicas, n.shards, n.shards.caller
-	g := &gatherer{members: ms, caller: caller, queue: replicas.parts, slots: make(chan struct{}, maxGathers)}
+	g := &gatherer{members: ms, caller: caller, slots: make(chan struct{}, maxGathers)}
 	s := &services{gatherer: g, upgrades: n.meta.upgrades, events: &eventLog{&n.logged, g}}
 	s.credentials = &credentials{log: n.log, certs: &n.certs, members: ms, machine: n.meta.machine, readSecrets: cfg.ReadSecrets}
 	s.credentials.useForSessions(cfg.Secret)
@@ -72,7 +74,9 @@ func (n *Node) newServices() *services {
 		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect, s.tier.collect},
 	}
 	s.exporter.more = append(s.exporter.more, s.scripts.collect, s.databases.collect, cfg.HTTPTLS.collectScheme)
-	s.doctor, s.password = doctor{cfg, ms, g}, newStartPassword(cfg, n.log, n.meta.passwords, g)
+	s.doctor, s.password = doctor{cfg, ms, g, n.sentinels.directory.Names()}, newStartPassword(cfg, n.log, n.meta.passwords, g)
+	s.name, s.sentinels = nameCheck{ms, g, n.fitness.others}, &n.sentinels
+	n.sentinels.health, n.sentinels.gatherer, n.sentinels.router = s.health, g, n.router
 	s.commands, g.parts = s.operations(), s.parts()
 	return s
 }

@@ -38,6 +38,8 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("locality", "", "`places` of this node, the largest first: region=eu,zone=a; the replicas of a shard are spread over them")
 	fs.Duration("leader-timeout", d.LeaderTimeout, "about the `time` for which a leader may be silent before it is replaced, from 1s to 5s; raise it for long links; must be the same on all nodes")
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
+	fs.Bool("auto-replace", false, "after a start on an empty directory, take the place of the silent node that had this peer address, if its shards have a majority without it")
+	fs.StringSlice("sentinel-names", d.SentinelNames, "`names` of masters for clients of Redis Sentinel, each with the database that its clients select, as in mymaster=1,cache=2; a bare name has --default-db, or else 1")
 	fs.String("stream-policies", "", "`rules` of retention for the whole cluster, such as 'log:* TRIM-MAXAGE 30d'; they replace only those of this node's last start, not those of CONFIG SET")
 	fs.String("stream-policies-file", "", "`file` with these rules, one in each line")
 	fs.String("tier", "", "`bucket` for the entries beyond a stream's local limits: a directory that all nodes share, or s3://BUCKET/PREFIX")
@@ -99,6 +101,8 @@ func loadServerSettings(fs *pflag.FlagSet) (serverSettings, error) {
 		return serverSettings{}, usageError("leader-timeout: 0 is too short, and a silent leader is always replaced; give a time from 1s to 5s")
 	}
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
+	c.AutoReplace, _ = fs.GetBool("auto-replace")
+	c.SentinelNames, _ = fs.GetStringSlice("sentinel-names")
 	c.EnableShutdown, _ = fs.GetBool("enable-shutdown")
 	c.Console, c.MetricsTop, c.Tracing.Endpoint = strings.ToLower(str("console")), num("metrics-top"), str("otlp-endpoint")
 	c.MetricsStreams, _ = fs.GetStringSlice("metrics-streams")

@@ -2,7 +2,7 @@
 // fill up, and against a Redis with a replica for comparison. The tests need -installed, as in `make frameworks`.
 // With it, a missing package is a failure.
 //
-// Each framework has a small application in testdata. It finds the server in REDIS_URL and a directory in RUNS:
+// Each framework has a small application in testdata. It finds the server in REDIS_URL, or through the addresses in SENTINELS, and a directory in RUNS:
 //
 //   - Its producer reads lines such as "17 failing 2": a number, a kind, and a delay in seconds. It enqueues that job with
 //     the contents of RUNS/17.data, if there is such a file, and prints "acked 17" or "refused 17" and the error.

@@ -10,7 +10,8 @@ type Reason string
 // The reasons, from the mildest to the gravest.
 const (
 	Fit        Reason = ""
-	Recovering Reason = "recovering" // a fault of its disk or of a link has ended, and the pause after it has not
+	Recovering Reason = "recovering"  // a fault of its disk or of a link has ended, and the pause after it has not
+	OldAddress Reason = "old-address" // its name may still lead to the address that it had before its start
 
 	SlowDisk     Reason = "slow-disk"
 	BrokenLink   Reason = "broken-link"
@@ -28,7 +29,7 @@ type Grade int
 // The grades.
 const (
 	Good     Grade = iota
-	Doubtful       // the node works, but was impaired a short while ago
+	Doubtful       // the node works, but was impaired or has started a short while ago
 	Impaired       // the node can lead, but some clients would suffer
 	Barred         // the node takes no leadership at all
 )
@@ -38,7 +39,7 @@ func (r Reason) Grade() Grade {
 	switch r {
 	case Fit:
 		return Good
-	case Recovering:
+	case Recovering, OldAddress:
 		return Doubtful
 	case Drained, DiskFull, HungDisk, Stopping:
 		return Barred

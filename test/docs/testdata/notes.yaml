@@ -283,6 +283,10 @@ log:
     "The settings of the watchdog in the environment cannot be read. Look at `WatchdogSec=` in the unit."
   "this node does not reach itself at the address that it advertises, so other nodes may not either":
     "Correct [`--advertise`](../how-to/cluster.md#run-behind-other-addresses), or open the firewall."
+  "this node replaces the one that had its address":
+    "It has started on an empty directory with `--auto-replace`. `millrace status` shows the progress of the copies."
+  "this node cannot replace the one that had its address yet":
+    "Start the other nodes, or bring the old directory back. If a majority is lost for good, see [recovery](../how-to/recovery.md)."
   "this node is unfit to lead":
     "Its disk is much slower than the others, or a link is bad. [Better voters take over](../design/fitness.md), and `millrace status` has the details."
   "too many peer connections are in their handshake":

@@ -6,9 +6,11 @@ from celery import Celery, chord
 
 from job import payload, run
 
-app = Celery("celery_jobs", broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
+url = os.environ["REDIS_URL"] or ";".join(f"sentinel://{addr}/1" for addr in os.environ["SENTINELS"].split(","))
+app = Celery("celery_jobs", broker=url, backend=url)
 # By default, a job that a worker has fetched and then dropped returns only after an hour.
-app.conf.broker_transport_options = {"visibility_timeout": 20}
+app.conf.broker_transport_options = {"visibility_timeout": 20, "master_name": "mymaster"}
+app.conf.result_backend_transport_options = {"master_name": "mymaster"}
 
 
 @app.task(name="work", autoretry_for=(RuntimeError,), default_retry_delay=1)

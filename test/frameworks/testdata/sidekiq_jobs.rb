@@ -3,6 +3,11 @@ require "sidekiq"
 
 Sidekiq.options[:poll_interval_average] = 1 # so that the scheduler is at work when a leader is killed
 
+if ENV["SENTINELS"]
+  sentinels = ENV["SENTINELS"].split(",").map { |addr| %i[host port].zip(addr.split(":")).to_h }
+  Sidekiq.redis = {url: "redis://mymaster/1", sentinels: sentinels, size: 10}
+end
+
 def payload(number)
   file = "#{ENV["RUNS"]}/#{number}.data"
   File.exist?(file) ? File.read(file) : ""

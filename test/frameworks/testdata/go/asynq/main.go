@@ -12,8 +12,15 @@ import (
 	"millrace/test/frameworks/apps/job"
 )
 
+func findServer() (asynq.RedisConnOpt, error) {
+	if addrs := os.Getenv("SENTINELS"); addrs != "" {
+		return asynq.RedisFailoverClientOpt{MasterName: "mymaster", SentinelAddrs: strings.Split(addrs, ","), DB: 1}, nil
+	}
+	return asynq.ParseRedisURI(os.Getenv("REDIS_URL"))
+}
+
 func main() {
-	server, err := asynq.ParseRedisURI(os.Getenv("REDIS_URL"))
+	server, err := findServer()
 	job.Check(err)
 	if job.IsWorker() {
 		worker := asynq.NewServer(server, asynq.Config{

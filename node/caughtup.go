@@ -1,0 +1,134 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/base/tick"
+)
+
+// Bounds of the time between two checks of awaitCatchUp.
+const (
+	minCatchUpPause = 100 * time.Millisecond
+	maxCatchUpPause = 5 * time.Second
+)
+
+// catchUp remembers how far this node has come since the process started.
+type catchUp struct {
+	knewLeaders atomic.Bool               // it has known a leader of every shard at the same time, or has stopped waiting for that
+	firstLeader atomic.Pointer[time.Time] // since when it knows the leaders of only some shards
+	done        atomic.Bool               // the leaders have found its replicas up to date
+	partly      atomic.Bool               // they have, except for shards that have long been without a leader
+	asking      sync.Mutex                // held while the leaders are asked, because everybody may request /readyz
+	current     map[uint32]bool           // guarded by asking; the shards that have once found this node up to date
+	unledSince  map[uint32]time.Time      // guarded by asking; the shards that had no leader at the last question
+}
+
+// awaitCatchUp checks the node until it has caught up or ctx ends, so that its readiness in a later outage does
+// not depend on whether somebody has asked before. The pauses grow, because a catch-up can take hours.
+func (h *health) awaitCatchUp(ctx context.Context) error {
+	for asked := 0; ; {
+		if h.ready() == nil {
+			if h.askLeaders(ctx) == nil && h.catchUp.done.Load() {
+				return nil
+			}
+			asked++
+		}
+		if !tick.Sleep(ctx, min(time.Duration(1+asked/4)*minCatchUpPause, maxCatchUpPause)) {
+			return nil
+		}
+	}
+}
+
+// caughtUp is Node.CaughtUp.
+func (h *health) caughtUp(ctx context.Context) error {
+	if h.catchUp.partly.Load() { // awaitCatchUp goes on asking, which takes longer than a probe may
+		return nil
+	}
+	return h.askLeaders(ctx)
+}
+
+func (h *health) askLeaders(ctx context.Context) error {
+	return h.catchUp.check(h.members, func() []admin.ShardStatus {
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+		defer cancel()
+		return h.shards.shardStatuses(ctx, h.members.maps.Table())
+	})
+}
+
+// check returns why this node has not caught up yet, or nil. ask returns the shards as their leaders see them.
+func (c *catchUp) check(ms *members, ask func() []admin.ShardStatus) error {
+	if c.done.Load() {
+		return nil
+	}
+	if !c.asking.TryLock() {
+		return fmt.Errorf("%w: the leaders are being asked whether this node has caught up", errNotReady)
+	}
+	defer c.asking.Unlock()
+	shards, m := ask(), ms.maps.Table().Map()
+	if len(shards) == 0 || m.Node(ms.id) == nil {
+		return fmt.Errorf("%w: the node is in no cluster yet", errNotReady)
+	}
+	c.noteUnled(shards)
+	why := c.lacks(ms, shards)
+	c.partly.Store(why == "")
+	if why != "" {
+		return fmt.Errorf("%w: %s", errNotReady, why)
+	}
+	c.done.Store(!slices.ContainsFunc(shards, func(s admin.ShardStatus) bool { return !c.current[s.ID] }))
+	return nil
+}
+
+// lacks returns why the next node must not stop yet, or "". It passes over a shard that has long been without a leader.
+func (c *catchUp) lacks(ms *members, shards []admin.ShardStatus) string {
+	if ms.oldAddress.Load() { // the next node might have to hand its shards to this one
+		return "other nodes do not reach this one under its name yet"
+	}
+	current := make(map[uint32]bool)
+	for i := range shards {
+		s := &shards[i]
+		lost, late := lostCopy(ms.maps.Table().Map(), s, ms), behind(s, ms.id)
+		current[s.ID] = c.current[s.ID] || lost == "" && late == ""
+		givenUp := lost == "" && ms.restarted && s.Leader == "" && time.Since(c.unledSince[s.ID]) >= leaderPatience
+		if !current[s.ID] && !givenUp {
+			return s.Name() + ": " + cmp.Or(lost, late)
+		}
+	}
+	c.current = current
+	return ""
+}
+
+func (c *catchUp) noteUnled(shards []admin.ShardStatus) {
+	since := make(map[uint32]time.Time)
+	for i := range shards {
+		if s := &shards[i]; s.Leader == "" {
+			since[s.ID] = cmp.Or(c.unledSince[s.ID], time.Now())
+		}
+	}
+	c.unledSince = since
+}
+
+// behind returns why a shard cannot count on its replica on node id, or "" if it can or has none there.
+func behind(s *admin.ShardStatus, id string) string {
+	if s.Leader == "" {
+		return "no leader answers"
+	}
+	for _, r := range s.Replicas {
+		switch {
+		case r.Node != id:
+		case r.Halted:
+			return "the replica on this node has halted"
+		case !r.Reached:
+			return "the leader does not reach this node"
+		case !r.Healthy():
+			return fmt.Sprintf("the replica on this node is %d records behind", r.Lag)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/internal/format/database"
+	"millrace/internal/service/sentinel"
+	"millrace/placement"
+	"millrace/resp"
+	"millrace/router"
+)
+
+const (
+	sentinelPart = "sentinel"
+	// sentinelTimeout limits an exchange of reports. A node that is later keeps its names.
+	sentinelTimeout = 400 * time.Millisecond
+)
+
+// sentinels connects this node's sentinel.Directory to the cluster. It implements sentinel.Cluster.
+type sentinels struct {
+	directory *sentinel.Directory
+	health    *health
+	gatherer  *gatherer
+	router    *router.Router
+}
+
+// Report implements sentinel.Cluster.
+func (s *sentinels) Report() sentinel.Report {
+	ms := s.health.members
+	t := ms.maps.Table()
+	self := t.Node(ms.id)
+	r := sentinel.Report{Node: ms.id, Ready: self != nil && self.State == placement.Active && s.health.ready() == nil && !ms.oldAddress.Load()}
+	for _, node := range t.Nodes() {
+		if node.ID != ms.id && ms.linked(node.ID) {
+			r.Links = append(r.Links, node.ID)
+		}
+	}
+	r.Quorate = len(r.Links)+1 > len(t.Map().Active())/2
+	for db := range database.Number(database.Count) {
+		if shard := t.Shard(db.Slot()); shard != nil {
+			if leader, _ := s.health.leaders.Get(shard.ID); leader == ms.id {
+				r.Leads = append(r.Leads, db)
+			}
+		}
+	}
+	return r
+}
+
+// Exchange implements sentinel.Cluster. It waits for no new connection, so that a dead node delays no client.
+func (s *sentinels) Exchange(ctx context.Context, own sentinel.Report) []sentinel.Report {
+	for _, node := range s.health.fitness.others() {
+		s.health.members.peers.Connect(node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, sentinelTimeout)
+	defer cancel()
+	request := []string{sentinelPart, string(operated(own, nil).Str)}
+	answers := make([]sentinel.Report, len(own.Links))
+	var wg sync.WaitGroup
+	for i, node := range own.Links {
+		wg.Go(func() { _ = json.Unmarshal(s.gatherer.askPart(ctx, node, request).Str, &answers[i]) }) // an error leaves it empty
+	}
+	wg.Wait()
+	return slices.DeleteFunc(answers, func(r sentinel.Report) bool { return r.Node == "" })
+}
+
+// Switched implements sentinel.Cluster.
+func (s *sentinels) Switched(name, from, to string) {
+	s.health.members.log.Info("clients of Sentinel go to another node", "name", name, "from", from[:8], "to", to[:8])
+	s.router.SwitchMaster(name, from, to)
+}
+
+// Deposed implements sentinel.Cluster. A worker's blocking pop would otherwise wait on a node that is cut off.
+// A node that is drained or leaves still serves, and its operator decides when its clients go.
+func (s *sentinels) Deposed() {
+	ms := s.health.members
+	self := ms.maps.Table().Node(ms.id)
+	if planned := self == nil || self.Drained || self.State == placement.Leaving || ms.draining.Load(); !planned {
+		s.router.CloseStandalone()
+	}
+}
+
+// part answers the report of another node with this node's. It does not block.
+func (s *sentinels) part(_ context.Context, words []string) resp.Value {
+	var from sentinel.Report
+	if err := json.Unmarshal([]byte(words[0]), &from); err != nil {
+		return errSyntax
+	}
+	return operated(s.directory.Hear(from), nil)
+}
