@@ -32,7 +32,7 @@ tests:
       - {series: 'millrace_group_held{stream="s",group="g",limit="parked"}', values: '1x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_stream_partitions_uncounted{stream="p"}', values: '2x60'}
-      - {series: 'millrace_queue_added_total{db="1",queue="rq:failed:mail",type="zset"}', values: '0+1x60'}
+      - {series: 'millrace_queue_depth{db="1",queue="rq:failed:mail",type="zset"}', values: '0+1x60'}
       - {series: 'millrace_queue_depth{db="1",queue="q",type="list"}', values: '0+100x60'}
       - {series: 'millrace_problems{code="figures-old"}', values: '1x60'}
       - {series: 'millrace_dead_letters_total', values: '0+1x60'}
@@ -187,3 +187,15 @@ tests:
           - exp_labels: {db: "1", queue: "queue:notify", severity: warning, code: queue-stuck}
             exp_annotations: {summary: "queue:notify in database 1 has 1500 jobs, and nobody takes them.", runbook_url: "https://b:9646/runbook#queue-stuck"}
       - {eval_time: 16m, alertname: MillraceQueueStuck}
+  - name: the first dead job fires, and so does a set at its cap, but an old set does not
+    interval: 1m
+    input_series:
+      - {series: 'millrace_queues', values: '3x30'}
+      - {series: 'millrace_queue_depth{db="1",queue="dead",type="zset"}', values: '_x25 1x5'}
+      - {series: 'millrace_queue_depth{db="2",queue="dead",type="zset"}', values: '10000x30'}
+      - {series: 'millrace_queue_added_total{db="2",queue="dead",type="zset"}', values: '0+1x30'}
+      - {series: 'millrace_queue_depth{db="3",queue="dead",type="zset"}', values: '7x30'}
+    promql_expr_test:
+      - expr: count by (db) (count_over_time(ALERTS{alertname="MillraceDeadJobs"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{db="1"}', value: 1}, {labels: '{db="2"}', value: 1}]

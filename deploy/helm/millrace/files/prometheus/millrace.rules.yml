@@ -32,3 +32,6 @@ groups:
         expr: |
           max by (job, db, queue) (millrace_queue_depth{type="list",
             queue!~".*(bull|asynq).*:(active|paused|logs)|.*queues:.+:notify|rq:queue:.+:intermediate|.*celery[.]pidbox.*|celeryev[.].+"})
+      # The sets in which Sidekiq, RQ, asynq, BullMQ and Dramatiq keep the jobs that they have given up.
+      - record: millrace:dead_jobs:max
+        expr: max by (job, db, queue) (millrace_queue_depth{type="zset", queue=~"(.*:)?dead|rq:failed:.+|asynq:.+:archived|.*bull.*:failed|.+[.]XQ"})
