@@ -37,6 +37,7 @@ nav:
       - how-to/applications.md
       - how-to/clients.md
       - how-to/frameworks.md
+      - how-to/framework-production.md
       - how-to/pipelines.md
       - how-to/go-tests.md
       - how-to/load.md
@@ -66,6 +67,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/databases.md
+      - reference/sentinel.md
       - reference/queues.md
       - reference/partitions.md
       - reference/scripts.md
