@@ -180,10 +180,7 @@ groups:
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#queue-stuck'
       # The set is larger than before, or is new, or gets additions at its cap.
       - alert: MillraceDeadJobs
-        expr: |
-          millrace:dead_jobs:max > last_over_time(millrace:dead_jobs:max[1h] offset 10m)
-          or (millrace:dead_jobs:max > 0 unless last_over_time(millrace:dead_jobs:max[1h] offset 10m)) and on (job) millrace_queues offset 15m
-          or millrace:dead_jobs:max and on (job, db, queue) increase(millrace_queue_added_total{type="zset"}[10m]) > 0
+        expr: millrace:dead_jobs:max > last_over_time(millrace:dead_jobs:max[1h] offset 10m) or (millrace:dead_jobs:max > 0 unless last_over_time(millrace:dead_jobs:max[1h] offset 10m)) and on (job) millrace_queues offset 15m or millrace:dead_jobs:max and on (job, db, queue) increase(millrace_queue_added_total{type="zset"}[10m]) > 0
         for: 0s
         labels: {severity: warning, code: dead-jobs}
         annotations:
