@@ -95,10 +95,17 @@ func occasionally() func(format string, args ...any) {
 
 func backupInitCommand() *cobra.Command {
 	var recipients []string
+	var ifMissing bool
 	cmd := &cobra.Command{Use: "init REPOSITORY", Short: "Make a repository", Args: argsOfUse, RunE: func(cmd *cobra.Command, args []string) error {
 		store, err := backup.OpenStore(args[0])
 		if err != nil {
 			return usageError("%v", err)
+		}
+		if ifMissing {
+			if _, err := backup.Open(cmd.Context(), store); err == nil { // Init reports any other failure, and overwrites nothing
+				cmd.PrintErrln("The repository exists already. Its encryption stays as it is.")
+				return nil
+			}
 		}
 		r, err := backup.Init(cmd.Context(), store, recipients)
 		if err == nil {
@@ -107,6 +114,7 @@ func backupInitCommand() *cobra.Command {
 		return err
 	}}
 	cmd.Flags().StringArrayVar(&recipients, "recipient", nil, "public `key` of age for which all data is encrypted; may be given several times")
+	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "succeed without a change if the repository exists")
 	return cmd
 }
 

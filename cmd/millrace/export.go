@@ -1,13 +1,16 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +30,7 @@ func exportCommand() *cobra.Command {
 			return err
 		}
 		switch _, err := os.Lstat(args[0]); {
-		case err == nil:
+		case err == nil && args[0] != standardOutput:
 			return usageError("%s exists already, and an export overwrites nothing", args[0])
 		case from == "" && at != "latest":
 			return usageError("--at needs --from-backup: the cluster has only its present state")
@@ -57,7 +60,7 @@ func exportCommand() *cobra.Command {
 			return err
 		}
 		var counts []migrate.Count
-		if err := durable.Write(args[0], func(w io.Writer) (err error) {
+		if err := writeExport(cmd, args[0], func(w io.Writer) (err error) {
 			ofDatabase := database.Number(o.database).Key([]byte(match))
 			counts, err = export(ctx, r, p, migrate.Pattern(ofDatabase), w)
 			return err
@@ -65,14 +68,32 @@ func exportCommand() *cobra.Command {
 			return adviseOnLostSegment(cmd, err)
 		}
 		defer warnOfNoKeys(cmd, counts, migrate.Pattern(match))
-		return cmp.Or(o.printCounts(cmd.OutOrStdout(), counts), leftOut(counts))
+		summary := cmd.OutOrStdout()
+		if args[0] == standardOutput {
+			summary = cmd.ErrOrStderr()
+		}
+		return cmp.Or(o.printCounts(summary, counts), leftOut(counts))
 	})))))
-	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
+	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nThe FILE - is the standard output, which gets JSON lines, or with --target an RDB file."+
+		"\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
 	atFlag(cmd, &at)
 	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")
 	cmd.Flags().StringVar(&match, "match", "*", "`pattern` for the keys")
 	cmd.Flags().StringVar(&target, "target", "", "`server` that is to load FILE.rdb: "+exportTargets+"; without it, redis-7.0")
 	return cmd
+}
+
+// standardOutput is the FILE that gets an export out of a container, which has no program to copy a file with.
+const standardOutput = "-"
+
+// writeExport lets write fill a new file, or the standard output.
+func writeExport(cmd *cobra.Command, file string, write func(io.Writer) error) error {
+	if file != standardOutput {
+		return durable.Write(file, write)
+	}
+	signal.Ignore(syscall.SIGPIPE) // otherwise a closed pipe would end the process, and leave the data in TMPDIR
+	w := bufio.NewWriter(cmd.OutOrStdout())
+	return cmp.Or(write(w), w.Flush())
 }
 
 const exportTargets = "redis-7.0, redis-latest, valkey-7.2 or valkey-9.1"
@@ -82,10 +103,17 @@ type exporter func(context.Context, *backup.Repository, *backup.Point, migrate.P
 
 // exporterFor chooses the format by the name of a file and the value of --target.
 func exporterFor(file, target string) (exporter, error) {
-	export := func(ctx context.Context, r *backup.Repository, p *backup.Point, match migrate.Pattern, w io.Writer) ([]migrate.Count, error) {
-		return migrate.Export(ctx, r, p, match, filepath.Ext(file) == ".rdb", w)
+	ending := filepath.Ext(file)
+	switch {
+	case file == standardOutput && target == "":
+		ending = ".jsonl"
+	case file == standardOutput:
+		ending = ".rdb"
 	}
-	switch ending := filepath.Ext(file); {
+	export := func(ctx context.Context, r *backup.Repository, p *backup.Point, match migrate.Pattern, w io.Writer) ([]migrate.Count, error) {
+		return migrate.Export(ctx, r, p, match, ending == ".rdb", w)
+	}
+	switch {
 	case ending == ".jsonl" && target == "":
 		return export, nil
 	case ending == ".jsonl":
