@@ -219,7 +219,9 @@ func checkPod(t *testing.T, r *release, pod *corev1.PodSpec, claims ...string) {
 		}
 	}
 	for _, from := range c.EnvFrom {
-		named[*corev1.ConfigMap](t, r, from.ConfigMapRef.Name)
+		if from.ConfigMapRef != nil {
+			named[*corev1.ConfigMap](t, r, from.ConfigMapRef.Name)
+		}
 	}
 	p, s := pod.SecurityContext, c.SecurityContext
 	if !*p.RunAsNonRoot || p.SeccompProfile.Type != corev1.SeccompProfileTypeRuntimeDefault ||
@@ -274,6 +276,10 @@ func TestWrongValues(t *testing.T) {
 		"locality: {pods: [a, b, c]}":                            "/locality/pods",
 		"locality: {pods: [zone=a, zone=b]}":                     "2 places for 3 pods",
 		"locality: {fromLabels: perhaps}":                        "/locality/fromLabels",
+		"offline: true":                                          "updateStrategy=OnDelete",
+		"backup: {schedule: '@daily'}":                           "needs a repository",
+		"backup: {repository: /tmp/a}":                           "/backup/repository",
+		"restore: {from: /backups/a}":                            "restore.from: a directory needs",
 		"antiAffinity: hard":                                     "/antiAffinity",
 		"terminationGracePeriodSeconds: 30":                      "/terminationGracePeriodSeconds",
 		"tls: {enable: true}":                                    "'enable'",

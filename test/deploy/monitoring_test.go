@@ -89,21 +89,58 @@ tests:
 `
 
 func TestRulesInPrometheus(t *testing.T) {
-	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Fatal("promtool is missing: install the package prometheus")
-	}
 	r := fresh().with(t, "monitoring-values.yaml", `monitoring: {prometheusRule: {runbookBase: "https://example.com/"}}`)
 	spec := one[*promv1.PrometheusRule](t, r).Spec
 	runbook := spec.Groups[1].Rules[0].Annotations["runbook_url"]
 	if !strings.HasPrefix(runbook, "https://example.com/docs/") {
 		t.Errorf("the runbook is at %s", runbook)
 	}
+	checkRules(t, spec, fmt.Sprintf(ruleTest, runbook))
+}
+
+// backupRuleTest has a CronJob that succeeds once after ten hours, one that never does, and one without series.
+const backupRuleTest = `
+rule_files: [rules.yml]
+evaluation_interval: 5m
+tests:
+  - interval: 5m
+    input_series:
+      - &created {series: 'kube_cronjob_created{namespace="shop",cronjob="orders-millrace-backup"}', values: 18000x480}
+      - {series: 'kube_cronjob_status_last_successful_time{namespace="shop",cronjob="orders-millrace-backup"}', values: _x120 36000x360}
+    alert_rule_test:
+      - {eval_time: 35h, alertname: MillraceBackupMissing}
+      - eval_time: 37h
+        alertname: MillraceBackupMissing
+        exp_alerts: &fires
+          - exp_labels: {job: millrace/shop/orders-millrace, namespace: shop, severity: warning}
+            exp_annotations: {summary: No backup of the last 26 h is known. Read the logs of the CronJob orders-millrace-backup.}
+  - interval: 5m
+    input_series: [*created]
+    alert_rule_test:
+      - {eval_time: 30h, alertname: MillraceBackupMissing}
+      - {eval_time: 32h, alertname: MillraceBackupMissing, exp_alerts: *fires}
+  - interval: 5m
+    alert_rule_test:
+      - {eval_time: 27h, alertname: MillraceBackupMissing, exp_alerts: *fires}
+`
+
+func TestBackupAlert(t *testing.T) {
+	r := fresh().with(t, "monitoring-values.yaml", dailyBackups)
+	checkRules(t, one[*promv1.PrometheusRule](t, r).Spec, backupRuleTest)
+}
+
+// checkRules runs a test of promtool.
+func checkRules(t *testing.T, spec promv1.PrometheusRuleSpec, test string) {
+	t.Helper()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Fatal("promtool is missing: install the package prometheus")
+	}
 	rules, err := yaml.Marshal(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for name, content := range map[string][]byte{"rules.yml": rules, "test.yml": fmt.Appendf(nil, ruleTest, runbook)} {
+	for name, content := range map[string][]byte{"rules.yml": rules, "test.yml": []byte(test)} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -43,11 +43,11 @@ func takesSecondPod(ready []bool) bool {
 	return false
 }
 
-// TestUpgradeWithUnreadyPods shows, for each state of three pods, that the chart refuses exactly those rolling
-// updates that would stop a second pod.
+// TestUpgradeWithUnreadyPods shows, for each state of three pods of which one or more are ready,
+// that the chart refuses exactly those rolling updates that would stop a second pod.
 func TestUpgradeWithUnreadyPods(t *testing.T) {
 	installed, refusals := fresh().with(t), 0
-	for bits := range 8 {
+	for bits := 1; bits < 8; bits++ {
 		ready := []bool{bits&1 != 0, bits&2 != 0, bits&4 != 0}
 		live := installed.withPods(ready...)
 		_, err := live.render(values(t, "image: {tag: next}"))
@@ -65,4 +65,12 @@ func TestUpgradeWithUnreadyPods(t *testing.T) {
 	if refusals != 4 {
 		t.Errorf("%d refusals, want 4", refusals)
 	}
+}
+
+// TestUpgradeWithoutReadyPod shows that the chart refuses an update that would never end. A single pod needs no others to get ready.
+func TestUpgradeWithoutReadyPod(t *testing.T) {
+	failed := fresh().with(t).withPods(false, false, false)
+	failed.refuses(t, "kubectl -n shop delete statefulset orders-millrace", "image: {tag: next}")
+	failed.with(t, "updateStrategy: OnDelete")
+	fresh().with(t, "replicaCount: 1").withPods(false).with(t, "replicaCount: 1", "image: {tag: next}")
 }

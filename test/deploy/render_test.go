@@ -20,6 +20,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/engine"
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -39,7 +40,7 @@ const chartDir = "../../deploy/helm/millrace"
 // decoder refuses unknown kinds, unknown fields, fields in the wrong case, and fields that occur twice.
 var decoder = func() runtime.Decoder {
 	s := runtime.NewScheme()
-	types := runtime.NewSchemeBuilder(corev1.AddToScheme, appsv1.AddToScheme, policyv1.AddToScheme,
+	types := runtime.NewSchemeBuilder(corev1.AddToScheme, appsv1.AddToScheme, batchv1.AddToScheme, policyv1.AddToScheme,
 		networkingv1.AddToScheme, promv1.AddToScheme, certv1.AddToScheme)
 	if err := types.AddToScheme(s); err != nil {
 		panic(err)
@@ -124,6 +125,14 @@ func (r *release) with(t *testing.T, layers ...string) *release {
 	return next
 }
 
+// refuses checks that the next revision fails with a text.
+func (r *release) refuses(t *testing.T, text string, layers ...string) {
+	t.Helper()
+	if _, err := r.render(values(t, layers...)); !strings.Contains(fmt.Sprint(err), text) {
+		t.Errorf("%v: %v, want an error with %q", layers, err, text)
+	}
+}
+
 // withPods returns r together with the pods of its StatefulSet, of which ready has one value each.
 func (r *release) withPods(ready ...bool) *release {
 	live := *r
@@ -204,7 +213,7 @@ func (r *release) GetClientFor(apiVersion, kind string) (dynamic.NamespaceableRe
 
 // lookup answers Helm's function lookup from the objects of a release.
 type lookup struct {
-	dynamic.NamespaceableResourceInterface // nil: Helm calls only the two methods below
+	dynamic.NamespaceableResourceInterface // nil: Helm calls only the methods below
 
 	in        *release
 	kind      schema.GroupVersionKind
@@ -224,6 +233,20 @@ func (l lookup) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...st
 		}
 	}
 	return nil, apierrors.NewNotFound(schema.GroupResource{Resource: l.kind.Kind}, name)
+}
+
+func (l lookup) List(context.Context, metav1.ListOptions) (*unstructured.UnstructuredList, error) {
+	var list unstructured.UnstructuredList
+	for _, o := range l.in.objects {
+		if o.GetObjectKind().GroupVersionKind() == l.kind && o.GetNamespace() == l.namespace {
+			fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(o)
+			if err != nil {
+				return nil, err
+			}
+			list.Items = append(list.Items, unstructured.Unstructured{Object: fields})
+		}
+	}
+	return &list, nil
 }
 
 func TestDecoderIsStrict(t *testing.T) {

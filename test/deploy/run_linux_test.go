@@ -223,13 +223,10 @@ func TestFailures(t *testing.T) {
 		k.awaitReady()
 		k.awaitNodes(3)
 
-		lost := k.idOf(1)
 		k.pods[1].end(syscall.SIGKILL)
 		k.must(os.Rename(k.volume(k.pods[1].name), k.volume("lost")))
 		k.create(1)
 		k.awaitReady()
-		_, err := k.pods[1].exec(entrypoint, "node", "replace", lost, "self", "--wait", "--timeout=2m")
-		k.must(err)
 		k.awaitNodes(3)
 	})
 }

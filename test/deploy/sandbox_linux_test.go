@@ -66,15 +66,20 @@ func (s *sandbox) bind(from, name string) {
 	s.k.mounts = append(s.k.mounts, to)
 }
 
-// mount provides a Secret, or else the pod's persistent volume.
+// mount provides a Secret, an empty directory, or else the pod's persistent volume.
 func (s *sandbox) mount(m corev1.VolumeMount) {
 	dir, group := filepath.Join(s.root, m.MountPath), int(*s.spec.SecurityContext.FSGroup)
 	s.k.must(os.MkdirAll(dir, 0o755))
 	for _, v := range s.spec.Volumes {
-		if v.Name == m.Name {
-			s.mountSecret(dir, v.Secret, group)
-			return
+		if v.Name != m.Name {
+			continue
 		}
+		if v.EmptyDir != nil {
+			s.k.must(os.Chmod(dir, 0o777))
+		} else {
+			s.mountSecret(dir, v.Secret, group)
+		}
+		return
 	}
 	volume := s.k.volume(s.name)
 	s.k.must(os.MkdirAll(filepath.Join(volume, "lost+found"), 0o700))

@@ -8,6 +8,9 @@ scaleInTo: 0
 # RollingUpdate replaces the pods from the highest number down, without a look at the lower ones. So the chart
 # refuses it while a pod is not ready and a higher one is. With OnDelete, only the pods that you delete are replaced.
 updateStrategy: RollingUpdate
+# With true, a pod that you delete comes back without a server, for `millrace recover`, `doctor --data` and `dump`.
+# It needs updateStrategy=OnDelete.
+offline: false
 
 # These two shape the cluster only when it is founded. Later, use `millrace shard split` and
 # `millrace cluster set replicas`. A replicationFactor of 3 or more also adds the preStop hook.
@@ -40,6 +43,44 @@ auth:
   # A Secret of your own with the keys password, cluster-secret and metrics-token. Without one, the chart
   # makes random values and keeps them. Tools that use `helm template`, such as Argo CD, need this value.
   existingSecret: ""
+  # A Secret whose key users.acl is an ACL file of Redis. Each installation and upgrade loads these users.
+  usersSecret: ""
+
+backup:
+  # When to take backups, such as "0 3 * * *", in UTC. Empty: never. It needs an image of 1.1 or later.
+  schedule: ""
+  # s3://BUCKET/PREFIX, or /backups/NAME on existingClaim. The first backup creates it. Each cluster needs its own.
+  repository: ""
+  # Public keys of age that encrypt the data. They count only when the repository is created.
+  recipients: []
+  # The MiB that a backup reads in a second.
+  rate: 64
+  # After each backup, all are deleted but the newest keepLast, and the last one of each of keepDaily days.
+  keepLast: 3
+  keepDaily: 7
+  # A backup that takes longer is ended, so that the next one can start.
+  timeoutHours: 12
+  # With monitoring.prometheusRule, MillraceBackupMissing fires when the last backup is older.
+  alertAfterHours: 26
+  # The remaining values apply to a restore too.
+  # A Secret whose keys become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  existingSecret: ""
+  # A PersistentVolumeClaim to mount at /backups.
+  existingClaim: ""
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+
+restore:
+  # A repository, for a new release. While it is set, no node runs, and a job fills the volume of the first one.
+  from: ""
+  # The ID of a backup, a time or an age.
+  at: latest
+  # For an encrypted repository: a Secret whose key identity has the private key of age.
+  identitySecret: ""
+  # Further flags of `millrace backup restore`. The job also gets extraEnv and extraVolumes, which --tier may need.
+  extraArgs: []
 
 tls:
   enabled: false
@@ -63,6 +104,7 @@ extraHosts: []
 clusterDomain: cluster.local
 
 # Further flags of `millrace server`, without the dashes: {log-level: debug, metrics-streams: ["orders:*"]}.
+# auto-replace is on unless image.tag is a version before 1.1. Set it to false if such an image has another name.
 settings: {}
 
 service:

@@ -6,6 +6,61 @@
 {{- mulf $number (get $units (trimPrefix $number $text) | default 0) | int64 -}}
 {{- end }}
 
+{{/* "true" if a pod exists and is ready. */}}
+{{- define "millrace.podReady" -}}
+{{- range dig "status" "conditions" list . }}
+  {{- if and (eq .type "Ready") (eq .status "True") (not $.metadata.deletionTimestamp) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Refuses a rolling update if several of the first .count pods exist and none is ready, as after a failed installation.
+Kubernetes would replace the highest pod and wait for ever, because that pod cannot get ready without the others.
+*/}}
+{{- define "millrace.checkStuck" -}}
+{{- $name := include "millrace.fullname" .root }}
+{{- $namespace := .root.Release.Namespace }}
+{{- $pods := 0 }}
+{{- $anyReady := false }}
+{{- range until (int .count) }}
+  {{- with lookup "v1" "Pod" $namespace (printf "%s-%d" $name .) }}
+    {{- $pods = add1 $pods }}
+    {{- $anyReady = or $anyReady (include "millrace.podReady" .) }}
+  {{- end }}
+{{- end }}
+{{- if and (gt $pods 1) (not $anyReady) }}
+  {{- fail (printf "updateStrategy: no pod is ready, so a rolling update would never end: run `kubectl -n %s delete statefulset %s --cascade=foreground`, which keeps the volumes, and repeat this upgrade" $namespace $name) }}
+{{- end }}
+{{- end }}
+
+{{/*
+Refuses to create the StatefulSet beside volumes that do not fit it. Nodes without a pod may hold the majority of a
+shard, and old nodes beside a restored one would be a second cluster behind the same Service.
+*/}}
+{{- define "millrace.checkVolumes" -}}
+{{- $prefix := printf "data-%s-" (include "millrace.fullname" .) }}
+{{- $highest := 0 }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+  {{- if and (regexMatch (printf "^%s[0-9]+$" $prefix) .metadata.name) .spec.volumeName }}
+    {{- $highest = max $highest (trimPrefix $prefix .metadata.name | atoi) }}
+  {{- end }}
+{{- end }}
+{{- if and (.Values.restore).from (gt $highest 0) }}
+  {{- fail (printf "restore.from: the volume %s%d belongs to an earlier cluster: give the new release another name" $prefix $highest) }}
+{{- else if ge $highest (int .Values.replicaCount) }}
+  {{- fail (printf "replicaCount: the kept volume %s%d would have no pod: set replicaCount=%d, or delete that PersistentVolumeClaim if its node was decommissioned or never ran" $prefix $highest (add1 $highest)) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses to start the nodes before a restore has succeeded, because they would found an empty cluster. */}}
+{{- define "millrace.checkRestored" -}}
+{{- with lookup "batch/v1" "Job" .Release.Namespace (printf "%s-restore" (include "millrace.fullname" .)) }}
+  {{- if not (or ($.Values.restore).from (dig "status" "succeeded" 0 .)) }}
+    {{- fail (printf "restore.from: the restore has not succeeded: see `kubectl -n %s logs job/%s`" .metadata.namespace .metadata.name) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/*
 Refuses a rolling update while one of the first .count pods is not ready and a higher one is. Kubernetes would stop the
 higher pod first, and the two may hold the majority of a shard. Unready pods at the top are replaced before any other.
@@ -14,14 +69,7 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
 {{- $unready := "" }}
 {{- range until (int .count) }}
   {{- $name := printf "%s-%d" (include "millrace.fullname" $.root) . }}
-  {{- $pod := lookup "v1" "Pod" $.root.Release.Namespace $name }}
-  {{- $ready := false }}
-  {{- range dig "status" "conditions" list $pod }}
-    {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}
-      {{- $ready = true }}
-    {{- end }}
-  {{- end }}
-  {{- if not $ready }}
+  {{- if not (include "millrace.podReady" (lookup "v1" "Pod" $.root.Release.Namespace $name)) }}
     {{- $unready = $name }}
   {{- else if $unready }}
     {{- fail (printf "updateStrategy: %s is not ready, and a rolling update would stop %s too: wait for the pod, or set updateStrategy=OnDelete and delete it first, as docs/how-to/kubernetes.md describes" $unready $name) }}
@@ -60,6 +108,19 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
   {{- end }}
 {{- end }}
 
+{{- if and (.Values.backup).schedule (not .Values.backup.repository) }}
+  {{- fail "backup.repository: a schedule needs a repository" }}
+{{- end }}
+{{- range $value, $repository := dict "backup.repository" (.Values.backup).repository "restore.from" (.Values.restore).from }}
+  {{- if and (hasPrefix "/" (toString $repository)) (not ($.Values.backup).existingClaim) }}
+    {{- fail (printf "%s: a directory needs backup.existingClaim" $value) }}
+  {{- end }}
+{{- end }}
+
+{{- if and .Values.offline (ne .Values.updateStrategy "OnDelete") }}
+  {{- fail "offline: set updateStrategy=OnDelete too, so that only the pods that you delete stop their server" }}
+{{- end }}
+
 {{- $taken := list "config" "data" "advertise" "join" "bootstrap-expect" "shards" "replicas" "memory"
   "client-addr" "peer-addr" "gossip-addr" "http-addr" "http-hosts" "port" "tls-port" "peer-tls" "http-tls"
   "requirepass" "requirepass-file" "cluster-secret-file" "http-token-file"
@@ -71,6 +132,12 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millrace.fullname" .) }}
+  {{- if ($.Values.restore).from }}
+    {{- fail "restore.from: this release has nodes already: restore into a new release" }}
+  {{- end }}
+  {{- if eq $.Values.updateStrategy "RollingUpdate" }}
+    {{- include "millrace.checkStuck" (dict "root" $ "count" .spec.replicas) }}
+  {{- end }}
   {{- $wanted := int $.Values.replicaCount }}
   {{- if and (lt $wanted (int .spec.replicas)) (ne $wanted (int $.Values.scaleInTo)) }}
     {{- fail (printf "replicaCount: %d is less than the %d nodes that run: decommission the others, then set scaleInTo=%d too" $wanted (int .spec.replicas) $wanted) }}
@@ -78,6 +145,9 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
   {{- if eq $.Values.updateStrategy "RollingUpdate" }}
     {{- include "millrace.checkPods" (dict "root" $ "count" (min $wanted (int .spec.replicas))) }}
   {{- end }}
+{{- else }}
+  {{- include "millrace.checkVolumes" . }}
+  {{- include "millrace.checkRestored" . }}
 {{- end }}
 {{- if and (gt (int .Values.scaleInTo) 0) (gt (int .Values.replicaCount) (int .Values.scaleInTo)) }}
   {{- fail "scaleInTo: set it to 0 when the cluster grows, or it would let a later upgrade remove nodes that have replicas" }}

@@ -49,6 +49,45 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ .Values.auth.existingSecret | default (include "millrace.fullname" .) }}
 {{- end }}
 
+{{/*
+The data of that Secret as JSON: the present values, and random ones where the chart's own Secret has none yet.
+They are kept in the root, so that all templates see the same random values.
+*/}}
+{{- define "millrace.secrets" -}}
+{{- if not (hasKey . "secrets") }}
+  {{- $data := dig "data" dict (lookup "v1" "Secret" .Release.Namespace (include "millrace.authSecret" .)) }}
+  {{- if not .Values.auth.existingSecret }}
+    {{- range list "password" "cluster-secret" "metrics-token" }}
+      {{- $_ := set $data . (get $data . | default (randAlphaNum 43 | b64enc)) }}
+    {{- end }}
+  {{- end }}
+  {{- $_ := set . "secrets" (pick $data "password" "cluster-secret" "metrics-token") }}
+{{- end }}
+{{- toJson .secrets }}
+{{- end }}
+
+{{/* The sum of the secrets that a node reads only at its start. It lets `helm upgrade` restart the pods after a change. */}}
+{{- define "millrace.secretsSum" -}}
+{{ pick (include "millrace.secrets" . | fromJson) "password" "metrics-token" | toJson | sha256sum }}
+{{- end }}
+
+{{/* "true" if the nodes get --auto-replace. Releases before 1.1 refuse that flag, even with the value false. */}}
+{{- define "millrace.autoReplace" -}}
+{{- $tooOld := regexMatch "^v?(0[.][0-9]+|1[.]0)([.-]|$)" (toString .Values.image.tag) -}}
+{{ if dig "auto-replace" (not $tooOld) .Values.settings }}true{{ end }}
+{{- end }}
+
+{{/* The claim of a node's volume. */}}
+{{- define "millrace.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ . | quote }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.persistence.size }}
+{{- end }}
+
 {{- define "millrace.tlsSecret" -}}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "millrace.fullname" .)) }}
 {{- end }}
@@ -128,7 +167,7 @@ pod's fsGroup. The mode is 0440, because the server refuses a secret that everyb
 {{- end }}
 {{- end }}
 
-{{/* The fields that the nodes and the pod of `helm test` share. */}}
+{{/* The fields that all pods share. */}}
 {{- define "millrace.podBasics" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false

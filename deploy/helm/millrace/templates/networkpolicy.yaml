@@ -19,7 +19,7 @@ spec:
         - {port: gossip}
         - {port: gossip-udp, protocol: UDP}
     - from:
-        # Subcommands in the nodes' pods, and the pod of `helm test`.
+        # Subcommands in the nodes' pods, the jobs, and the pod of `helm test`.
         - podSelector:
             matchLabels: {{- include "millrace.releaseLabels" . | nindent 14 }}
         {{- with .Values.networkPolicy.clientsFrom }}

@@ -43,4 +43,17 @@ spec:
           annotations:
             summary: "Prometheus finds {{ "{{ $value }}" }} of {{ .Values.replicaCount }} pods."
             runbook_url: {{ $nodeDown.annotations.runbook_url | quote }}
+        {{- if (.Values.backup).schedule }}
+        {{- $name := include "millrace.backupName" . }}
+        {{- $cronJob := printf "{namespace=%q,cronjob=%q}" .Release.Namespace $name }}
+        # The series come from kube-state-metrics. Without them the alert fires, because the age is unknown.
+        - alert: MillraceBackupMissing
+          expr: >-
+            time() - (max(kube_cronjob_status_last_successful_time{{ $cronJob }}) or max(kube_cronjob_created{{ $cronJob }}) or vector(0))
+            > {{ .Values.backup.alertAfterHours }} * 3600
+          for: 15m
+          labels: {severity: warning, job: {{ include "millrace.job" . | quote }}, namespace: {{ .Release.Namespace | quote }}}
+          annotations:
+            summary: No backup of the last {{ .Values.backup.alertAfterHours }} h is known. Read the logs of the CronJob {{ $name }}.
+        {{- end }}
 {{- end }}

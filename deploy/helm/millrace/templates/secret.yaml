@@ -14,8 +14,5 @@ metadata:
     # The volumes outlive `helm uninstall`, and so does the password for their data.
     helm.sh/resource-policy: keep
 type: Opaque
-data:
-  {{- range list "password" "cluster-secret" "metrics-token" }}
-  {{ . }}: {{ get $kept . | default (randAlphaNum 43 | b64enc) | quote }}
-  {{- end }}
+data: {{- include "millrace.secrets" . | fromJson | toYaml | nindent 2 }}
 {{- end }}

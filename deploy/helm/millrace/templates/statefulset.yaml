@@ -1,4 +1,5 @@
 {{- include "millrace.check" . }}
+{{- if not (.Values.restore).from }}
 {{- $name := include "millrace.fullname" . }}
 {{- $self := printf "$(POD_NAME).%s" (include "millrace.podDomain" .) }}
 {{- $tlsOnly := include "millrace.tlsOnly" . }}
@@ -8,6 +9,14 @@
 {{- if eq $locality "labels" }}
 {{- /* Kubernetes overwrites these with the labels of the machine. If it has none, the flag stays valid. */}}
 {{- $places = dict "topology.kubernetes.io/region" "unknown" "topology.kubernetes.io/zone" "unknown" }}
+{{- end }}
+{{- $annotations := dict "checksum/secrets" (include "millrace.secretsSum" .) }}
+{{- $needsTmp := true }}
+{{- range .Values.extraVolumeMounts }}
+{{- $needsTmp = and $needsTmp (ne (clean .mountPath) "/tmp") }}
+{{- end }}
+{{- if $needsTmp }}
+{{- $_ := set $annotations "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "millrace-tmp" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -28,9 +37,7 @@ spec:
   template:
     metadata:
       labels: {{- merge (include "millrace.selector" . | fromYaml) .Values.podLabels $places | toYaml | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      annotations: {{- merge dict (.Values.podAnnotations | default dict) $annotations | toYaml | nindent 8 }}
     spec:
       {{- include "millrace.podBasics" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
@@ -63,6 +70,10 @@ spec:
         - name: millrace
           image: {{ include "millrace.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if .Values.offline }}
+          # The image has no sleep. This command waits for a server that never starts, and leaves the volume alone.
+          args: [status, --wait, --timeout=8760h]
+          {{- else }}
           args:
             - server
             # A subdirectory, because the root of a volume belongs to root and may hold files of the storage system.
@@ -99,7 +110,10 @@ spec:
             - --peer-tls=optional
             {{- end }}
             {{- end }}
-            {{- range $flag, $value := .Values.settings }}
+            {{- if include "millrace.autoReplace" . }}
+            - --auto-replace
+            {{- end }}
+            {{- range $flag, $value := omit .Values.settings "auto-replace" }}
             {{- if kindIs "slice" $value }}
             {{- $value = join "," $value }}
             {{- else if not (kindIs "string" $value) }}
@@ -107,6 +121,7 @@ spec:
             {{- end }}
             - {{ printf "--%s=%s" $flag $value | quote }}
             {{- end }}
+          {{- end }}
           envFrom:
             - configMapRef:
                 name: {{ $name }}-members
@@ -140,6 +155,13 @@ spec:
             - {name: peer, containerPort: 7947}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          # An update and the disruption budget stop the next pod when this one is ready. So it must have caught up.
+          readinessProbe:
+            httpGet: {path: "/readyz?caught-up", port: http, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 3
+          {{- if not .Values.offline }}
           startupProbe:
             httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
@@ -150,12 +172,6 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # An update and the disruption budget stop the next pod when this one is ready. So it must have caught up.
-          readinessProbe:
-            httpGet: {path: "/readyz?caught-up", port: http, scheme: {{ $scheme }}}
-            periodSeconds: 2
-            timeoutSeconds: 5
-            failureThreshold: 3
           {{- if and (ge (int .Values.replicaCount) 3) (ge (int .Values.replicationFactor) 3) }}
           # A drain is kept in the cluster map and outlives the pod, so --for ends it. --wait holds this pod
           # while another one is drained or behind. If the hook fails, SIGTERM still hands the leaderships over.
@@ -164,11 +180,16 @@ spec:
               exec:
                 command: [/millrace, node, drain, self, --wait, --timeout=20s, --for=15s, --close-clients=5s]
           {{- end }}
+          {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/millrace}
+            {{- if $needsTmp }}
+            # For export and import. It is not on the data volume, which they could fill.
+            - {name: millrace-tmp, mountPath: /tmp}
+            {{- end }}
             {{- if eq $locality "pods" }}
             - {name: localities, mountPath: /etc/millrace/locality.yaml, subPathExpr: $(POD_NAME), readOnly: true}
             {{- end }}
@@ -178,6 +199,9 @@ spec:
             {{- end }}
       volumes:
         {{- include "millrace.secretVolumes" (dict "root" . "keys" (list "password" "cluster-secret" "metrics-token")) | nindent 8 }}
+        {{- if $needsTmp }}
+        - {name: millrace-tmp, emptyDir: {}}
+        {{- end }}
         {{- if eq $locality "pods" }}
         - {name: localities, configMap: {name: {{ $name }}-localities}}
         {{- end }}
@@ -191,11 +215,5 @@ spec:
         name: data
         # No label has a version, because Kubernetes refuses every change of this template.
         labels: {{- include "millrace.selector" . | nindent 10 }}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . | quote }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.persistence.size }}
+      spec: {{- include "millrace.claimSpec" . | nindent 8 }}
+{{- end }}

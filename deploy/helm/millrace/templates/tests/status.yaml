@@ -15,11 +15,9 @@ spec:
   restartPolicy: Never
   containers:
     - name: status
-      image: {{ include "millrace.image" . | quote }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      {{- include "millrace.toolContainer" . | nindent 6 }}
       args: [status, --wait, --timeout=2m]
       env: {{- include "millrace.cliEnv" (dict "root" . "host" (include "millrace.host" .)) | nindent 8 }}
-      securityContext: {{- toYaml .Values.securityContext | nindent 8 }}
       resources:
         requests: {cpu: 10m, memory: 64Mi}
         limits: {memory: 64Mi}

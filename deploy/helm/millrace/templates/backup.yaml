@@ -1,0 +1,51 @@
+{{- if and (.Values.backup).schedule (not (.Values.restore).from) }}
+{{- $backup := .Values.backup }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "millrace.backupName" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "millrace.labels" . | nindent 4 }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      activeDeadlineSeconds: {{ mul $backup.timeoutHours 3600 }}
+      template:
+        metadata:
+          labels:
+            {{- include "millrace.releaseLabels" . | nindent 12 }}
+            app.kubernetes.io/component: backup
+        spec:
+          {{- include "millrace.podBasics" . | nindent 10 }}
+          restartPolicy: Never
+          # The image has no shell, so each step is a container. Nothing is pruned unless the backup has succeeded.
+          initContainers:
+            - name: init
+              args:
+                - backup
+                - init
+                - {{ quote $backup.repository }}
+                - --if-missing
+                {{- range $backup.recipients }}
+                - --recipient={{ . }}
+                {{- end }}
+              {{- include "millrace.repositoryContainer" . | nindent 14 }}
+            - name: create
+              args: [backup, create, {{ quote $backup.repository }}, --rate={{ int $backup.rate }}]
+              env: {{- include "millrace.cliEnv" (dict "root" . "host" (include "millrace.host" .)) | nindent 16 }}
+              {{- include "millrace.repositoryContainer" . | nindent 14 }}
+                {{- include "millrace.secretMounts" . | nindent 16 }}
+          containers:
+            - name: prune
+              args: [backup, prune, {{ quote $backup.repository }}, --keep-last={{ int $backup.keepLast }}, --keep-daily={{ int $backup.keepDaily }}, --yes]
+              {{- include "millrace.repositoryContainer" . | nindent 14 }}
+          volumes:
+            {{- include "millrace.secretVolumes" (dict "root" . "keys" (list "password")) | nindent 12 }}
+            {{- with $backup.existingClaim }}
+            - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+            {{- end }}
+{{- end }}
