@@ -289,6 +289,10 @@ compose-test: image ## Three containers: write, kill the leader, check
 helm-test: build ## Lint and render the Helm chart, then run its pods and roll them under load; needs root and promtool (ARGS=-short: no pods)
 	cd test/deploy && $(GO) test -count=1 -v -parallel 8 -timeout 20m . $(ARGS)
 
+kube-test: build ## Run the Helm chart in a real Kubernetes, which it builds first; needs root, Debian and cgroup v1 (ARGS="-run Upgrade")
+	./test/kube/build.sh
+	cd test/kube && $(GO) test -exec ./isolate.sh -count=1 -v -parallel 4 -timeout 40m . $(ARGS)
+
 unit-check: ## Let systemd-analyze judge the unit of systemd
 	$(GO) test ./test/packages -count=1 -run TestUnit -systemd
 

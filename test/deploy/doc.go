@@ -7,5 +7,5 @@
 // with a new address, a root directory with nothing but the binary and its volumes, the pod's user, and a
 // name service that lags behind. It runs the probes and the preStop hook, and updates a StatefulSet in the order
 // of the real controller. It does not schedule, admit or enforce policies. These tests need Linux and root;
-// -short leaves them out.
+// -short leaves them out. The tests in test/kube take longer, and use a real Kubernetes.
 package deploy

@@ -1,0 +1,37 @@
+package kube
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestMend corrects a failed installation with helm upgrade, and the command that its refusal names.
+func TestMend(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ name, wrong, sign, right string }{
+		{"image", "image.tag=missing", "ErrImageNeverPull", "image.tag=dev"},
+		{"domain", "clusterDomain=wrong.test", "advertise:", "clusterDomain=cluster.local"},
+		{"machines", "replicaCount=5", "anti-affinity", "replicaCount=3"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newRelease(t)
+			r.refused(r.installLine("--wait --timeout=20s --set "+tc.wrong), "not ready")
+			r.await("get pods -o jsonpath={.items[*].status}", tc.sign)
+			refusal := r.refused(r.upgradeLine("--set "+tc.right), "`kubectl ")
+			r.pipe("", "%s", strings.Split(refusal, "`")[1])
+			r.upgrade("--wait --set " + tc.right)
+			r.underLoad(r.admin(), r.helmTest)
+		})
+	}
+}
+
+// TestKeptVolumes shows that a new installation must have a pod for each kept volume, and then finds its data.
+func TestKeptVolumes(t *testing.T) {
+	r := newRelease(t)
+	r.install("--wait")
+	written := r.underLoad(r.admin(), r.helmTest)
+	r.pipe("", "helm uninstall millrace --wait --cascade=foreground")
+	r.refused(r.installLine("--set replicaCount=1"), "set replicaCount=3")
+	r.install("--wait")
+	r.hasWrites(r.admin(), written)
+}
