@@ -237,7 +237,7 @@ func (l afterStore) StoreLogs(logs []*raft.Log) error {
 }
 
 func TestOnlyVoterWaitsForItsCircle(t *testing.T) {
-	const never, patience = 0, 5 * time.Second
+	const never, patience = -1, 5 * time.Second
 	silent := witness.Circle{Nodes: []string{"b"}, Awaited: []string{"b"}}
 	for name, tc := range map[string]struct {
 		cause  witness.Cause
@@ -245,9 +245,9 @@ func TestOnlyVoterWaitsForItsCircle(t *testing.T) {
 		after  time.Duration
 	}{
 		"single node":                {witness.Stopped, witness.Circle{}, testHeartbeat * 3 / 2},
-		"single node after a crash":  {witness.Crashed, witness.Circle{}, time.Nanosecond},
-		"single node with a loss":    {witness.Forgot, witness.Circle{}, time.Nanosecond},
-		"silent node, no replica":    {witness.Crashed, witness.Circle{Nodes: silent.Nodes}, time.Nanosecond},
+		"single node after a crash":  {witness.Crashed, witness.Circle{}, 0},
+		"single node with a loss":    {witness.Forgot, witness.Circle{}, 0},
+		"silent node, no replica":    {witness.Crashed, witness.Circle{Nodes: silent.Nodes}, 0},
 		"silent replica":             {witness.Crashed, silent, patience},
 		"silent address":             {witness.Stopped, witness.Circle{Partial: true}, patience},
 		"unconfirmed map":            {witness.Crashed, witness.Circle{Unplaced: true}, patience},
