@@ -156,8 +156,8 @@ func withoutForeign(v resp.Value) resp.Value {
 	}), "notes")
 }
 
-// ownCommands are Millrace's own.
-var ownCommands = []string{"millrace", "xackadd", "xfence", "xgroup|cfgset", "xpart", "xreplay", "xsched"}
+// ownCommands are Millrace's own, and SENTINEL, which a Redis with data lacks.
+var ownCommands = []string{"millrace", "sentinel", "xackadd", "xfence", "xgroup|cfgset", "xpart", "xreplay", "xsched"}
 
 // TestCommandInfo compares the reply to COMMAND for each command that both have.
 func TestCommandInfo(t *testing.T) {
