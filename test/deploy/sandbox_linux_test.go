@@ -83,6 +83,7 @@ func (s *sandbox) mount(m corev1.VolumeMount) {
 	}
 	volume := s.k.volume(s.name)
 	s.k.must(os.MkdirAll(filepath.Join(volume, "lost+found"), 0o700))
+	s.k.must(os.MkdirAll(filepath.Join(volume, m.SubPath), 0o700))
 	// Some storage drivers apply fsGroup to every file at each start, whatever fsGroupChangePolicy says.
 	s.k.must(filepath.Walk(volume, func(path string, info fs.FileInfo, err error) error {
 		if err != nil {
@@ -94,7 +95,7 @@ func (s *sandbox) mount(m corev1.VolumeMount) {
 		}
 		return cmp.Or(os.Chown(path, -1, group), os.Chmod(path, mode))
 	}))
-	s.bind(volume, m.MountPath)
+	s.bind(filepath.Join(volume, m.SubPath), m.MountPath)
 }
 
 // mountSecret writes files as the kubelet does: they belong to root and the group, and lie behind two links.

@@ -71,6 +71,7 @@ func (r *release) backUpAndRestore(repository, access string) {
 	restored.await("get pods -l job-name=millrace-new-restore", "Error")
 	restored.refused(restored.upgradeLine("--set restore.from="), "has not succeeded")
 	restored.kubectl("delete job millrace-new-restore")
+	restored.refused(restored.upgradeLine("--set restore.from="), "has not succeeded")
 	restored.upgrade("--wait --wait-for-jobs --set restore.from=" + repository)
 	restored.upgrade("--wait --set restore.from=")
 	restored.helmTest()

@@ -19,7 +19,7 @@ func TestLostVolumes(t *testing.T) {
 		for i := range 3 {
 			pod := fmt.Sprint("millrace-", i)
 			machine := r.kubectl("get pod %s -o jsonpath={.spec.nodeName}", pod)
-			r.kubectl("drain %s --delete-emptydir-data", machine)
+			r.kubectl("drain %s", machine)
 			r.dropVolume(pod)
 			r.kubectl("uncordon %s", machine)
 		}

@@ -54,9 +54,10 @@ shard, and old nodes beside a restored one would be a second cluster behind the 
 
 {{/* Refuses to start the nodes before a restore has succeeded, because they would found an empty cluster. */}}
 {{- define "millrace.checkRestored" -}}
-{{- with lookup "batch/v1" "Job" .Release.Namespace (printf "%s-restore" (include "millrace.fullname" .)) }}
-  {{- if not (or ($.Values.restore).from (dig "status" "succeeded" 0 .)) }}
-    {{- fail (printf "restore.from: the restore has not succeeded: see `kubectl -n %s logs job/%s`" .metadata.namespace .metadata.name) }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-restore" (include "millrace.fullname" .)) }}
+  {{- $job := lookup "batch/v1" "Job" .metadata.namespace .metadata.name }}
+  {{- if not (or ($.Values.restore).from (dig "status" "succeeded" 0 $job)) }}
+    {{- fail (printf "restore.from: the restore has not succeeded: see `kubectl -n %s logs job/%s`, or set restore.from again if that job is gone" .metadata.namespace .metadata.name) }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -13,6 +13,14 @@ metadata:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
 spec: {{- include "millrace.claimSpec" . | nindent 2 }}
 ---
+# Tells the next upgrade that a restore has begun, also if its job was deleted.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-restore
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "millrace.labels" . | nindent 4 }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:

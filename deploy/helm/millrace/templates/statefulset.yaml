@@ -15,9 +15,6 @@
 {{- range .Values.extraVolumeMounts }}
 {{- $needsTmp = and $needsTmp (ne (clean .mountPath) "/tmp") }}
 {{- end }}
-{{- if $needsTmp }}
-{{- $_ := set $annotations "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "millrace-tmp" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -187,8 +184,8 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/millrace}
             {{- if $needsTmp }}
-            # For export and import. It is not on the data volume, which they could fill.
-            - {name: millrace-tmp, mountPath: /tmp}
+            # For export and import. With an emptyDir, a plain `kubectl drain` would refuse the pod.
+            - {name: data, mountPath: /tmp, subPath: tmp}
             {{- end }}
             {{- if eq $locality "pods" }}
             - {name: localities, mountPath: /etc/millrace/locality.yaml, subPathExpr: $(POD_NAME), readOnly: true}
@@ -199,9 +196,6 @@ spec:
             {{- end }}
       volumes:
         {{- include "millrace.secretVolumes" (dict "root" . "keys" (list "password" "cluster-secret" "metrics-token")) | nindent 8 }}
-        {{- if $needsTmp }}
-        - {name: millrace-tmp, emptyDir: {}}
-        {{- end }}
         {{- if eq $locality "pods" }}
         - {name: localities, configMap: {name: {{ $name }}-localities}}
         {{- end }}
