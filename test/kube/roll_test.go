@@ -50,8 +50,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// TestSecrets loads users from a Secret. It then changes them and the password of the user default while an application writes.
-func TestSecrets(t *testing.T) {
+// TestChangedSecrets loads users from a Secret. It then changes them and the password of the user default while an application writes.
+func TestChangedSecrets(t *testing.T) {
 	const app = "user app on >first ~load:* +@stream +@connection +cluster|slots\n"
 	r := newRelease(t)
 	r.setSecret("users", "users.acl", app)
