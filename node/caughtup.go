@@ -11,6 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
+	"millrace/placement"
 )
 
 // Bounds of the time between two checks of awaitCatchUp.
@@ -93,7 +94,11 @@ func (c *catchUp) lacks(ms *members, shards []admin.ShardStatus) string {
 	current := make(map[uint32]bool)
 	for i := range shards {
 		s := &shards[i]
-		lost, late := lostCopy(ms.maps.Table().Map(), s, ms), behind(s, ms.id)
+		m := ms.maps.Table().Map()
+		lost, late := lostCopy(m, s, ms), behind(s, ms.id)
+		if !ms.restarted {
+			late = cmp.Or(late, lacksCopies(m, s))
+		}
 		current[s.ID] = c.current[s.ID] || lost == "" && late == ""
 		givenUp := lost == "" && ms.restarted && s.Leader == "" && time.Since(c.unledSince[s.ID]) >= leaderPatience
 		if !current[s.ID] && !givenUp {
@@ -112,6 +117,20 @@ func (c *catchUp) noteUnled(shards []admin.ShardStatus) {
 		}
 	}
 	c.unledSince = since
+}
+
+// lacksCopies returns why a shard has yet to get the copies for which there are nodes, or "". After a restore,
+// one node has the only copy, so it must not be stopped as soon as the others have joined.
+func lacksCopies(m *placement.Map, s *admin.ShardStatus) string {
+	placed := m.Shard(s.ID)
+	if placed == nil || m.Settings.MovesPaused {
+		return ""
+	}
+	_, voters := votersWithout(s, "")
+	if len(placed.Replicas) < min(m.Settings.Replicas, len(m.Active())) || voters < m.RequiredVoters(s.ID) {
+		return "it does not have all its copies yet"
+	}
+	return ""
 }
 
 // behind returns why a shard cannot count on its replica on node id, or "" if it can or has none there.

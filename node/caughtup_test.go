@@ -82,6 +82,36 @@ func TestCatchUp(t *testing.T) {
 	}
 }
 
+func TestNewNodeWaitsForCopies(t *testing.T) {
+	for _, tc := range []struct {
+		name              string
+		placed, voters    int
+		restarted, paused bool
+		want              bool
+	}{
+		{name: "just restored", placed: 1, voters: 1},
+		{name: "placed", placed: 3, voters: 1},
+		{name: "half copied", placed: 3, voters: 2},
+		{name: "copied", placed: 3, voters: 3, want: true},
+		{name: "moves are paused", placed: 1, voters: 1, paused: true, want: true},
+		{name: "a restart", placed: 3, voters: 1, restarted: true, want: true},
+	} {
+		ids := []string{"a", "b", "me"}
+		m := &placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 16383, Replicas: ids[:tc.placed]}}}
+		m.Settings.Replicas, m.Settings.MovesPaused = 3, tc.paused
+		shard := admin.ShardStatus{ID: 1, Leader: "a"}
+		for i, id := range ids {
+			m.Nodes = append(m.Nodes, placement.Node{ID: id, State: placement.Active})
+			shard.Replicas = append(shard.Replicas, admin.ReplicaStatus{Node: id, Voter: i < tc.voters, Reached: true})
+		}
+		ms := &members{id: "me", maps: placement.NewHolder(), restarted: tc.restarted}
+		ms.maps.Publish(m)
+		if err := new(catchUp).check(ms, func() []admin.ShardStatus { return []admin.ShardStatus{shard} }); (err == nil) != tc.want {
+			t.Errorf("%s: %v", tc.name, err)
+		}
+	}
+}
+
 // TestCatchUpAsksOnce shows that requests without a password cannot multiply the questions to the leaders.
 func TestCatchUpAsksOnce(t *testing.T) {
 	var c catchUp
