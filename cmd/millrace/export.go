@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"millrace/backup"
@@ -24,7 +25,7 @@ import (
 func exportCommand() *cobra.Command {
 	var o operator
 	var from, at, match, target string
-	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+	run := func(ctx context.Context, cmd *cobra.Command, args []string) error {
 		export, err := exporterFor(args[0], target)
 		if err != nil {
 			return err
@@ -73,6 +74,9 @@ func exportCommand() *cobra.Command {
 			summary = cmd.ErrOrStderr()
 		}
 		return cmp.Or(o.printCounts(summary, counts), leftOut(counts))
+	}
+	cmd := rateFlag(tierFlags(identityFlag(o.endless(o.command("export FILE", "Write all keys at one moment to FILE.rdb, which Redis loads, or to FILE.jsonl", argsOfUse, func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		return leavingRoom(ctx, vfs.Default, func(ctx context.Context) error { return run(ctx, cmd, args) })
 	})))))
 	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nThe FILE - is the standard output, which gets JSON lines, or with --target an RDB file."+
 		"\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
