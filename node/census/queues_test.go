@@ -2,6 +2,7 @@ package census
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -259,5 +260,13 @@ func TestDeadJobsHaveSeries(t *testing.T) {
 	}
 	if len(names) != 2 || names[1] != "rq:failed:mail" {
 		t.Errorf("series for %v", names)
+	}
+}
+
+func TestRulesWatchTheSameDeadJobs(t *testing.T) {
+	rules, err := os.ReadFile("../../deploy/prometheus/millrace.rules.yml")
+	pattern := strings.TrimSuffix(strings.TrimPrefix(deadJobs.String(), "^("), ")$")
+	if err != nil || !strings.Contains(string(rules), `queue=~"`+pattern+`"`) {
+		t.Errorf("the rules lack the pattern %s: %v", pattern, err)
 	}
 }
