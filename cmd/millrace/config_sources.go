@@ -18,6 +18,10 @@ import (
 // envPrefix is the prefix of settings in the environment.
 const envPrefix = "MILLRACE_"
 
+// optionalPrefix goes before envPrefix for a setting that a release ignores if it does not have it. So
+// one deployment can start servers of several releases.
+const optionalPrefix = "OPTIONAL_"
+
 // serviceLink matches the variables that Kubernetes sets in every pod for a Service whose name begins with
 // "millrace", such as MILLRACE_SERVICE_HOST=10.96.0.7 and MILLRACE_PORT=tcp://10.96.0.7:6379. They are no settings.
 var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_(HOST|PORT\w*)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)\w*=)`)
@@ -25,7 +29,7 @@ var serviceLink = regexp.MustCompile(`^\w+_(SERVICE_(HOST|PORT\w*)=|PORT=(tcp|ud
 // mergeSettings sets each flag that was not given on the command line to its value in the
 // environment, or otherwise in the file that --config or MILLRACE_CONFIG names.
 func mergeSettings(fs *pflag.FlagSet) error {
-	if err := setFlags(fs, environmentSettings()); err != nil {
+	if err := setFlags(fs, environmentSettings(fs)); err != nil {
 		return usageError("environment (MILLRACE_…): %v", err)
 	}
 	path := fs.Lookup("config").Value.String()
@@ -57,10 +61,14 @@ func mergeSettings(fs *pflag.FlagSet) error {
 }
 
 // environmentSettings returns the settings in the environment. They have no line.
-func environmentSettings() (settings []configfile.Setting) {
+func environmentSettings(fs *pflag.FlagSet) (settings []configfile.Setting) {
 	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
 		key, value, _ := strings.Cut(variable, "=")
+		key, optional := strings.CutPrefix(key, optionalPrefix)
 		name, ours := strings.CutPrefix(key, envPrefix)
+		if optional && fs.Lookup(configfile.Name(name)) == nil {
+			continue
+		}
 		forTools := key == passwordEnv || strings.HasPrefix(key, toolEnvPrefix)
 		if ours && name != "" && !forTools && !serviceLink.MatchString(variable) {
 			settings = append(settings, configfile.Setting{Name: configfile.Name(name), Text: value})

@@ -233,3 +233,12 @@ func TestServiceLinks(t *testing.T) {
 		t.Errorf("with a port: address %q, %v", s.node.ClientAddr, err)
 	}
 }
+
+func TestOptionalSettings(t *testing.T) {
+	s, err := load(t, nil, map[string]string{
+		"OPTIONAL_MILLRACE_AUTO_REPLACE": "true", "OPTIONAL_MILLRACE_OF_A_LATER_RELEASE": "1", "OPTIONAL_MILLRACE_SHARDS": "7", "MILLRACE_SHARDS": "8",
+	}, "")
+	if err != nil || !s.node.AutoReplace || s.node.Shards != 8 {
+		t.Errorf("auto-replace %t, %d shards, %v", s.node.AutoReplace, s.node.Shards, err)
+	}
+}

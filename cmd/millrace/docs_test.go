@@ -39,7 +39,8 @@ func settingsPage() string {
 		"3. the YAML file that `--config` names: `client-addr: 10.0.0.1:6379`\n" +
 		"4. the default\n\n" +
 		"An unknown name or a wrong value ends the start with exit code 2. `millrace config check` finds such mistakes without a start, and\n" +
-		"`millrace config print` shows the result of all four places. [Parameters](parameters.md) can change while a node runs.\n")
+		"`millrace config print` shows the result of all four places. [Parameters](parameters.md) can change while a node runs.\n\n" +
+		"A variable such as `OPTIONAL_MILLRACE_AUTO_REPLACE` is ignored by a release that lacks the setting, so it suits a deployment that may be rolled back.\n")
 	fs := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	serverFlags(fs)
 	writeFlags(&b, fs, func(*pflag.Flag) bool { return true })

@@ -22,19 +22,12 @@ func nodePod(t *testing.T, r *release) corev1.PodTemplateSpec {
 	return one[*appsv1.StatefulSet](t, r).Spec.Template
 }
 
+// No release before 1.1 starts with the flag.
 func TestAutoReplace(t *testing.T) {
-	for layer, want := range map[string]bool{
-		"{}":                              true,
-		"image: {tag: dev}":               true,
-		"image: {tag: 1.10.0}":            true,
-		"image: {tag: 1.0.0}":             false,
-		"image: {tag: v0.2.0}":            false,
-		"settings: {auto-replace: false}": false,
-		"{image: {tag: 1.0.7}, settings: {auto-replace: true}}": true,
-	} {
-		args := nodePod(t, fresh().with(t, layer)).Spec.Containers[0].Args
-		if strings.Contains(fmt.Sprint(args), "--auto-replace") != want {
-			t.Errorf("%s: %q", layer, args)
+	for layer, want := range map[string]string{"{}": "true", "settings: {auto-replace: true}": "true", "settings: {auto-replace: false}": "false"} {
+		c := nodePod(t, fresh().with(t, layer)).Spec.Containers[0]
+		if !slices.Contains(c.Env, corev1.EnvVar{Name: "OPTIONAL_MILLRACE_AUTO_REPLACE", Value: want}) || strings.Contains(fmt.Sprint(c.Args), "auto-replace") {
+			t.Errorf("%s: %q, %v", layer, c.Args, c.Env)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestLostVolumes(t *testing.T) {
 	}
 }
 
-// TestUpgrade goes from the chart and the image of 1.0.0 to the present chart, and then to the present image.
+// TestUpgrade goes from the chart and the image of 1.0.0 to the present chart, and then to the present image. A rolling restart follows.
 func TestUpgrade(t *testing.T) {
 	r := newRelease(t)
 	r.pipe("", "helm install millrace %s/old/chart -f testdata/values.yaml --set image.tag=1.0.0 --wait", built)
@@ -42,6 +42,10 @@ func TestUpgrade(t *testing.T) {
 	r.pipe("", "helm upgrade millrace %s --reuse-values --wait", chart)
 	r.underLoad(r.admin(), func() {
 		r.upgrade("--set image.tag=dev --wait")
+		r.helmTest()
+	})
+	r.underLoad(r.admin(), func() {
+		r.upgrade("--set settings.log-level=info --wait")
 		r.helmTest()
 	})
 	r.hasWrites(r.admin(), before)

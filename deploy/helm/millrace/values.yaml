@@ -104,7 +104,7 @@ extraHosts: []
 clusterDomain: cluster.local
 
 # Further flags of `millrace server`, without the dashes: {log-level: debug, metrics-streams: ["orders:*"]}.
-# auto-replace is on unless image.tag is a version before 1.1. Set it to false if such an image has another name.
+# auto-replace is on unless you set it to false.
 settings: {}
 
 service:

@@ -71,12 +71,6 @@ They are kept in the root, so that all templates see the same random values.
 {{ pick (include "millrace.secrets" . | fromJson) "password" "metrics-token" | toJson | sha256sum }}
 {{- end }}
 
-{{/* "true" if the nodes get --auto-replace. Releases before 1.1 refuse that flag, even with the value false. */}}
-{{- define "millrace.autoReplace" -}}
-{{- $tooOld := regexMatch "^v?(0[.][0-9]+|1[.]0)([.-]|$)" (toString .Values.image.tag) -}}
-{{ if dig "auto-replace" (not $tooOld) .Values.settings }}true{{ end }}
-{{- end }}
-
 {{/* The claim of a node's volume. */}}
 {{- define "millrace.claimSpec" -}}
 accessModes: [ReadWriteOnce]

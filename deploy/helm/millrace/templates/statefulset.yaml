@@ -107,9 +107,6 @@ spec:
             - --peer-tls=optional
             {{- end }}
             {{- end }}
-            {{- if include "millrace.autoReplace" . }}
-            - --auto-replace
-            {{- end }}
             {{- range $flag, $value := omit .Values.settings "auto-replace" }}
             {{- if kindIs "slice" $value }}
             {{- $value = join "," $value }}
@@ -137,6 +134,8 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
+            # Releases before 1.1 would refuse a flag, or a variable without OPTIONAL_.
+            - {name: OPTIONAL_MILLRACE_AUTO_REPLACE, value: {{ dig "auto-replace" true .Values.settings | quote }}}
             {{- include "millrace.cliEnv" (dict "root" . "host" $self) | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
