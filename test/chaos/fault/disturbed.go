@@ -18,6 +18,7 @@ type Disturbed struct {
 	until  map[int]time.Duration // by node: the end of its last fault, and grace
 	clocks int                   // number of clocks that are wrong now
 	ahead  time.Duration         // until then, idle times by a shard's clock may be wrong
+	slow   time.Duration         // until then, a disk is very slow
 }
 
 // NewDisturbed returns an empty record. now is the run's clock.
@@ -49,6 +50,24 @@ func (d *Disturbed) Calm(node int, from, _ time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.depth[node] == 0 && d.until[node] < from
+}
+
+// slowDiskUntil records until when a disk takes slowSync for a sync.
+func (d *Disturbed) slowDiskUntil(at time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.slow = at
+}
+
+// DiskWait returns how much longer a blocked read that began at a time may take, because it waits for its turn at a slow disk.
+// That is two records, each of which finds a sync under way and then needs its own.
+func (d *Disturbed) DiskWait(from time.Duration) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if from < d.slow {
+		return 4 * slowSync
+	}
+	return 0
 }
 
 func (d *Disturbed) beginClock() {

@@ -126,6 +126,9 @@ func TestDisturbed(t *testing.T) {
 	if d.Calm(1, at, at) || !d.Calm(1, at+grace+1, at+grace+2) {
 		t.Error("calm at the end of the second fault, or disturbed after its grace")
 	}
+	if d.slowDiskUntil(at); d.DiskWait(at-1) == 0 || d.DiskWait(at) != 0 {
+		t.Error("a read may not wait for a slow disk, or still may after its time")
+	}
 	d.beginClock()
 	if d.Clocks() {
 		t.Error("the clocks count as right while one is wrong")

@@ -118,6 +118,7 @@ func slowDisk(w *World, rng *rand.Rand) (*injury, error) {
 		return nil, err
 	}
 	w.Count("lasting: slow disks", 1)
+	w.Disturbed.slowDiskUntil(w.Disturbed.now() + ProgressAfter) // by then a better node must lead
 	return &injury{what: fmt.Sprintf("syncs of %v on node %d", slowSync, n+1), heal: func() error { return w.recover(n, "slow disk") }}, nil
 }
 

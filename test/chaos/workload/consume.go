@@ -92,11 +92,12 @@ func (k *consumer) takeOrClaim(c *client.Conn, st *check.Stream) bool {
 // them. It returns false after a failure.
 func (k *consumer) taken(c *client.Conn, how check.Hand, minIdle, block time.Duration, streams []*check.Stream, words []string) bool {
 	began := k.env.Book.Now()
-	c.SetTimeout(block + hangSlack + k.slack + time.Second)
+	c.SetTimeout(block + hangSlack + k.slack + 2*time.Second)
 	r, o, err := k.do(c, words...)
 	c.SetTimeout(k.opt.Reply)
 	ended := k.env.Book.Now()
-	if block > 0 && ended-began > block+hangSlack+k.slack && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
+	most := block + hangSlack + k.slack + k.env.Faults.DiskWait(began)
+	if block > 0 && ended-began > most && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
 		k.env.Book.Add("G9", "XREADGROUP BLOCK %d took %v through node %d, which was never disturbed: %v %v", block.Milliseconds(), ended-began, c.Node+1, o, err)
 	}
 	if o != client.Replied {
