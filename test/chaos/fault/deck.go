@@ -53,6 +53,7 @@ type card struct {
 // cards are all kinds of faults.
 var cards = []card{
 	{name: "kill leader", copies: 7, inject: killed(oneLeader), single: true},
+	{name: "kill leader alone", copies: 2, inject: killed(oneLeader), single: true, alone: true}, // the others nearly always join a partition
 	{name: "kill one", copies: 4, inject: killed(anyOne), single: true},
 	{name: "kill majority", copies: 4, inject: killed(majority)},
 	{name: "kill all", copies: 2, inject: killed(everyone)},

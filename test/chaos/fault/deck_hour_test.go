@@ -26,6 +26,7 @@ const (
 
 var yields = map[string]yield{
 	"kill leader":            {took: 20 * tenth, kills: 1},
+	"kill leader alone":      {took: 20 * tenth, kills: 1},
 	"kill one":               {took: 15 * tenth, kills: 1},
 	"kill majority":          {took: 15 * tenth, kills: 3},
 	"kill all":               {took: 20 * tenth, kills: 5},
