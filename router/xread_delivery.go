@@ -12,6 +12,7 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 )
 
 // A delivery gets new entries of a partitioned stream for a consumer:
@@ -19,6 +20,7 @@ import (
 //  1. It tries the shard whose turn it is, with one XREADGROUP for all its partitions. On a busy stream that is all.
 //  2. It asks all shards which partitions are ready. That takes no record.
 //  3. It reads from the first shard that names some. If others were faster, it goes back to 2.
+//  4. If none does, but entries are withheld, a read without BLOCK goes back to 2 until the partitions have told each other their news.
 //
 // Only one shard is read at a time, so COUNT holds and no entry is delivered that the reply has no room for.
 type delivery struct {
@@ -31,6 +33,51 @@ type delivery struct {
 	ahead  round          // the try, if sendAhead has made it
 	missed error          // the error of a shard that may have entries, but did not answer
 	cold   error          // the error of a shard whose only entries for the call are cold, and out of reach
+
+	outlook streams.Outlook // of all partitions at the last look
+	settle  settling
+}
+
+// settling is the state of step 4.
+type settling struct {
+	until  int64 // when it is given up; zero: it has not begun
+	pauses int
+	quiet  bool // the look before has found no news under way, and neither has the root since
+}
+
+// maxSettling bounds step 4, because a busy group may never be at rest.
+const maxSettling = 2 * time.Second
+
+// looksAgain reports whether a look that has found no ready partition is to be repeated, and pauses if it is too early for that. A look
+// asks the shards at different moments, so only the second quiet one in a row counts.
+func (d *delivery) looksAgain() bool {
+	s := &d.settle
+	if d.Blocks || d.missed != nil || d.outlook&streams.Withheld == 0 {
+		return false
+	}
+	if d.hurries {
+		d.withheld = true
+		return false
+	}
+	if s.until == 0 {
+		s.until = d.r.now() + int64(maxSettling)
+	}
+	moving := d.outlook&streams.Moving != 0
+	if s.quiet && !moving || d.r.now() >= s.until {
+		return false
+	}
+	if !moving && d.outlook&streams.Limited != 0 {
+		v, err := fanout.Ask(requestCluster{d.q, s.until}, d.layout.Name, call.Read, op.XSettled(d.layout.Name, d.Group))
+		if d.missed = errorOf(call.Read, err); err != nil {
+			return false
+		}
+		moving = v.Int == 0
+	}
+	if s.quiet = !moving; s.quiet {
+		return true
+	}
+	s.pauses++
+	return d.q.c.pipe.sleep(changePause(s.pauses), nil)
 }
 
 const (
@@ -91,9 +138,16 @@ func (d *delivery) run() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if g.Partitions == nil {
+		if g.Partitions == nil && !d.looksAgain() {
 			break
 		}
+		if d.r.now() < d.settle.until { // a partition that only has to ask counts as ready too
+			rounds++
+		}
+		if g.Partitions == nil {
+			continue
+		}
+		d.settle.quiet = false
 		d.turn = g.Partitions[(turn+n)%len(g.Partitions)]
 		shards := len(d.shards)
 		if reply, err := d.take(d.readOf(g), readyTimeout); reply != nil || err != nil {
@@ -294,6 +348,7 @@ func entriesOfStreams(reply []byte) (total int, pieces [][]byte, err error) {
 // ends at the first answer.
 func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
 	p, began := d.q.c.pipe, d.r.now()
+	d.outlook = 0
 	r := d.q.newRound(newCalls(call.Read, len(d.shards), func(i int) (uint32, [][]byte) {
 		return d.shards[i].Shard, partitionWords(op.NameXReady, d.args, d.layout, d.shards[i].Partitions, newEntries)
 	})...)
@@ -317,7 +372,7 @@ func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
 		j := &r[at]
 		if !d.heard(j) && !errors.Is(j.res.Err, call.ErrMoved) {
 			d.missed = j.err()
-		} else if ready, err = readyOf(d.shards[at], j); err != nil || ready.Partitions != nil || firstAnswer {
+		} else if ready, err = d.readyOf(d.shards[at], j); err != nil || ready.Partitions != nil || firstAnswer {
 			return ready, err
 		}
 	}
@@ -352,12 +407,14 @@ func (d *delivery) unanswered(r round, overdue bool) {
 }
 
 // readyOf reads the answer to _XREADY for the partitions g.
-func readyOf(g fanout.Group, j *job) (ready fanout.Group, err error) {
+func (d *delivery) readyOf(g fanout.Group, j *job) (ready fanout.Group, err error) {
 	answers, err := j.array(len(g.Partitions))
 	ready.Shard = g.Shard
 	for i, v := range answers {
-		if v.Int != 0 {
+		if v.Int > 0 {
 			ready.Partitions = append(ready.Partitions, g.Partitions[i])
+		} else {
+			d.outlook |= streams.Outlook(-v.Int)
 		}
 	}
 	return ready, err

@@ -26,6 +26,9 @@ type mixedRead struct {
 	pass   readPass
 	waited bool   // the keys and groups were found in order before
 	held   []bool // for each key: a mirror's copy has entries that it cannot show yet
+
+	// While hurries is set, a delivery does not wait for entries that are withheld, because other streams may have some. It sets withheld.
+	hurries, withheld bool
 }
 
 // readPass tells a read of a group where to begin, and what follows if it finds nothing.
@@ -184,6 +187,16 @@ func (m *mixedRead) readSpans() ([]byte, error) {
 	if len(spans) == 1 {
 		return m.readSpan(spans[0], m.Read)
 	}
+	m.hurries, m.withheld = true, false
+	reply, err := m.readEachSpan(spans)
+	if m.hurries = false; err == nil && m.withheld && isNull(reply) {
+		return m.readEachSpan(spans)
+	}
+	return reply, err
+}
+
+// readEachSpan is readSpans for several spans that were checked.
+func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 	var found readSum
 	var first error
 	claims, reviews := m.Claims, m.reviews()

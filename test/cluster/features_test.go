@@ -246,7 +246,7 @@ var features = []feature{
 		name: "ordered",
 		before: `XGROUP CREATE KEY workers 0 ORDERED kind
 			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
-		shows: `XINFO GROUPS KEY POLICY => .*,ordered,kind,parked,1
+		shows: `XINFO GROUPS KEY POLICY => .*,ordered,kind,parked,1(,max-pending,.*)?
 			XPENDING KEY workers - + 9 => 1-0,ann,\d+,1,2-0,ann,\d+,1`,
 		works: `XACK KEY workers 2-0 => 1
 			XREADGROUP GROUP workers bob STREAMS KEY > => ()
@@ -288,7 +288,7 @@ var features = []feature{
 			XADD KEY * k a n 2 => \d+-\d*3
 			XADD KEY * k d n 3`,
 		shows: `XPART INFO KEY => field,k,version,2,state,ready,.*,number,3,.*
-			XINFO GROUPS KEY POLICY => .*,ordered,k,parked,0
+			XINFO GROUPS KEY POLICY => .*,ordered,k,parked,0(,max-pending,.*)?
 			XLEN KEY => 3`,
 		works: `XADD KEY * k a n 4 => \d+-\d*3
 			until XREADGROUP GROUP workers ann COUNT 1 STREAMS KEY > => KEY,\d+-1,k,a,n,1

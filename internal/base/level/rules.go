@@ -29,6 +29,33 @@ const (
 	// TakingStopsFirst lets a nearly full disk refuse the commands that take a job before those that keep one.
 	TakingStopsFirst = Five
 
+	// GroupLedger lets MAX-PENDING and RATE follow the work among the partitions of a stream, in place of fixed shares and loans.
+	GroupLedger = Five
+
+	// CausesKeepTheClock lets a step from a shard with a faster clock run without a jump of its own shard's clock.
+	CausesKeepTheClock = Five
+
+	// PlacesAreJobs makes a retry or a claim wait for a place of MAX-PENDING, and frees a place at the end of ACK-TIMEOUT.
+	PlacesAreJobs = Five
+
+	// HeldKeysInPages opens a new partition to an ordered or fair group however many keys are busy in the old one.
+	HeldKeysInPages = Five
+
+	// HeldByNamesAll lets held-by name a pause, and the busy keys of an ordered group.
+	HeldByNamesAll = Five
+
+	// NullMeansNothing lets a partition tell a reader that entries are about to be released.
+	NullMeansNothing = Five
+
+	// DeclarationsAreNoChanges lets any number of workers declare a partitioned stream's options and their own names at once.
+	DeclarationsAreNoChanges = Five
+
+	// CapsReachTheOrigin removes the entries from before a CONVERT once a cap removes later ones.
+	CapsReachTheOrigin = Five
+
+	// HandoversMerge keeps the delayed entries of a key in order across more than one CONVERT or SCALE.
+	HandoversMerge = Five
+
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
 	NewCommandRules = Five
 )

@@ -17,6 +17,7 @@ const (
 	NameXReady      = "_XREADY"
 	NameXRetake     = "_XRETAKE"
 	NameXReviewed   = "_XREVIEWED"
+	NameXSettled    = "_XSETTLED"
 	NameXStatus     = "_XSTATUS"
 	NameXSummary    = "_XSUMMARY"
 	NameXSurvey     = "_XSURVEY"
@@ -26,6 +27,9 @@ const (
 func XChange(root []byte, change [][]byte) Command {
 	return with(Command{[]byte(NameXChange), root}, change)
 }
+
+// XSettled asks whether the limits of a group of the partitioned stream root are at rest.
+func XSettled(root, group []byte) Command { return Command{[]byte(NameXSettled), root, group} }
 
 // XGroupCheck asks for each key whether it is a stream with the group.
 func XGroupCheck(group []byte, keys [][]byte) Command {

@@ -38,7 +38,7 @@ type System struct {
 	Partitioned bool
 	Partitions  uint64 // number of the keys that are partitions, which clients do not see
 	Tiered      bool   // whether a stream has ever asked for an upload; until then no call can need a cold block
-	// CountsJumps says that a group has had a RATE. From then on, JumpedMS is the sum of all jumps of the shard's clock.
+	// CountsJumps says that a limit of a group has needed a steady clock. From then on, JumpedMS is the sum of all jumps of the shard's clock.
 	CountsJumps bool
 	JumpedMS    uint64
 	Dirty       bool // whether Flush has to write it

@@ -75,7 +75,7 @@ func (tx *Tx) fewRecords(h *Head) ([][]byte, error) {
 	}
 	members := uint64(0)
 	for _, g := range groups {
-		if g.order.scattered() {
+		if g.scattered() {
 			return nil, keyspace.ErrManyRecords
 		}
 		members += g.consumers

@@ -41,8 +41,10 @@ var commands = []*keyspace.Command{
 	&xack, &xackadd, &xackdel, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
 	&xreviewed, &xsched, &cleanupCmd,
 	// partitions
-	&xapply, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xready, &xretake,
-	&xstatus, &xstep, &xsummary, &xsurvey, &xtake,
+	&xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xready, &xretake,
+	&xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold,
+	// the limits of a partitioned stream's groups
+	&xallow, &xallowed, &xsettled, &xwant,
 	// cold entries
 	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
 	// mirrors

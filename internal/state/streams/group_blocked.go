@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -165,7 +166,11 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 		return 0, err
 	case refusal != nil || g == nil:
 		return math.MaxInt32, nil
-	case g.withholdsAll(h):
+	}
+	if _, must, err := tx.mustAsk(h, g); must || err != nil || tx.mustRecount(h, g) { // one read is enough for that
+		return 1, err
+	}
+	if tx.withholdsAll(h, g) {
 		return 0, nil
 	}
 	retries := 0
@@ -174,13 +179,9 @@ func (tx *Tx) Stock(key []byte, group string) (int, error) {
 			return 0, err
 		}
 	}
-	fresh := g.readyParked(h)
-	if (&groupRead{h: h, g: g}).hasNew() {
-		n, ok := g.unread(h)
-		if !ok {
-			n = int64(h.Length)
-		}
-		fresh += int(max(n, 1))
+	fresh := g.countFresh(h)
+	if g.waits() && tx.Level >= level.GroupLedger {
+		fresh = 0
 	}
 	return tx.allowed(h, g, retries, fresh), nil
 }

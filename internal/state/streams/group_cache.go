@@ -135,7 +135,7 @@ func (tx *Tx) scanHot(lo, hi []byte, f func(key, value []byte) (bool, error)) (e
 // changedGroup marks g as changed, so that FlushKeys writes it.
 func (tx *Tx) changedGroup(h *Head, g *group) {
 	tx.dirty(h)
-	if g.wait.owed > 0 {
+	if g.wait.owed > 0 || tx.hasAllowances(h, g) {
 		tx.noteDebtor(h, g)
 	}
 	if !g.dirty {

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -27,14 +28,12 @@ import (
 // The limits are a part of the group's rules, so they go wherever a retry policy goes. group_rate.go counts the deliveries,
 // and ordered_fair.go applies KEY-PENDING.
 //
-// Partitions share no state, so each keeps to its share of a limit. The code relies on these invariants:
+// The partitions of a stream divide each limit through a ledger (partition_ledger.go). The code relies on these invariants:
 //
 //   - Tx.Stock and readyXReadGroup apply the same limits as Tx.deliver. Otherwise a blocked reader would spin or oversleep.
 //   - Whatever takes an entry from a consumer wakes the readers of a group with MAX-PENDING.
 //   - While RATE allows no delivery, the stream is on the due queue.
-//   - The share of a partition before a SCALE is the sum of the shares that it and its children have afterwards. The children
-//     wait until it is within its new share (Tx.aboveShare), so the total holds during the SCALE too.
-//   - After a CONVERT the partitions divide what the origin has not borrowed; see partition_loan.go.
+//   - Each delivery of an entry without an owner needs a place, also a retry or a claim; see group_timeouts.go.
 
 // The bounds of the limits.
 const (
@@ -73,13 +72,78 @@ func (l groupLimits) valid() bool {
 
 // limitUsage says how much of its limits a group has used. It is stored only if the group has limits.
 //
-//	+-------------------+------------------------------+---------------------------+
-//	| ownerless uvarint | window (group_rate.go)       | loans (partition_loan.go) |
-//	+-------------------+------------------------------+---------------------------+
+//	+-------------------+------------------------+---------------------------+------------+
+//	| ownerless uvarint | window (group_rate.go) | loans (partition_loan.go) | present u8 |
+//	+----------+--------+---+--------+-----------+-------+-------------------+------------+
+//	| timeouts | allowances | ledger | recountMS uvarint |
+//	+----------+------------+--------+-------------------+
+//
+// present has a bit for each part in the second row that is set and follows it. It is left out if it is zero, as it is below level 5.
 type limitUsage struct {
 	ownerless uint64     // pending entries that are with no consumer; zero without MAX-PENDING
 	window    rateWindow // empty without RATE
-	loans     loans      // zero unless the stream has an origin
+	loans     loans      // zero unless the stream has had an origin below level.GroupLedger
+
+	timeouts   timeouts   // see group_timeouts.go
+	allowances allowances // of a partition; an ordinary stream uses only claimedMS
+	ledger     ledger     // of a root
+	recountMS  int64      // the time from which ownerless may be counted again, because it may be too low; or countIsExact
+}
+
+const hasTimeouts, hasAllowances, hasLedger, hasRecount = 1, 2, 4, 8
+
+const (
+	countIsExact = math.MaxInt64
+	// recountPauseMS is the pause after a count that has met too many consumers with entries.
+	recountPauseMS = 5000
+)
+
+func (u *limitUsage) append(b []byte) []byte {
+	b = append(u.loans.append(u.window.append(binary.AppendUvarint(b, u.ownerless))), 0)
+	present := len(b) - 1
+	if u.timeouts.nextMS != 0 {
+		b[present] |= hasTimeouts
+		b = u.timeouts.append(b)
+	}
+	if u.allowances != (allowances{}) {
+		b[present] |= hasAllowances
+		b = u.allowances.append(b)
+	}
+	if !u.ledger.empty() {
+		b[present] |= hasLedger
+		b = u.ledger.append(b)
+	}
+	if u.recountMS != 0 {
+		b[present] |= hasRecount
+		b = binary.AppendUvarint(b, uint64(u.recountMS))
+	}
+	if b[present] == 0 {
+		return b[:present]
+	}
+	return b
+}
+
+// readLimitUsage reads the rest of r.
+func readLimitUsage(r *keyspace.Reader) limitUsage {
+	u := limitUsage{ownerless: r.Uvarint(), window: readRateWindow(r), loans: readLoans(r)}
+	if len(r.Rest) == 0 {
+		return u
+	}
+	present := r.U8()
+	r.Require(present > 0 && present <= hasTimeouts|hasAllowances|hasLedger|hasRecount)
+	if present&hasTimeouts != 0 {
+		u.timeouts = readTimeouts(r)
+	}
+	if present&hasAllowances != 0 {
+		u.allowances = readAllowances(r)
+	}
+	if present&hasLedger != 0 {
+		u.ledger = readLedger(r)
+	}
+	if present&hasRecount != 0 {
+		u.recountMS = int64(r.Uvarint())
+	}
+	return u
 }
 
 // limits returns the limits of g.
@@ -164,14 +228,15 @@ func (tx *Tx) refuseLimits(h *Head, fair bool, options [][]byte) *resp.Value {
 	case given.limits.keyPending != 0 && !fair:
 		return &errNotFair
 	case h.isRoot():
-		return given.limits.refuseOver(h.part.count)
+		return tx.refuseOver(given.limits, h.part.count)
 	}
 	return nil
 }
 
 // refuseOver returns the refusal to divide l over so many partitions, or nil. A partition without a share would never deliver.
-func (l groupLimits) refuseOver(partitions int) *resp.Value {
+func (tx *Tx) refuseOver(l groupLimits, partitions int) *resp.Value {
 	switch n := uint64(partitions); {
+	case tx.Level >= level.GroupLedger:
 	case l.maxPending != 0 && l.maxPending < n:
 		return new(resp.Err(fmt.Sprintf("ERR MAX-PENDING %d is too low for %d partitions, because each needs a share", l.maxPending, n)))
 	case l.rate != 0 && l.rate < n:
@@ -189,7 +254,7 @@ func (tx *Tx) refuseShares(roots []*Head, partitions int) (*resp.Value, error) {
 			return nil, err
 		}
 		for _, g := range groups {
-			refusal := g.limits().refuseOver(partitions)
+			refusal := tx.refuseOver(g.limits(), partitions)
 			if refusal != nil {
 				return new(resp.Err(string(refusal.Str) + " (group '" + keyspace.InText(g.name) + "')")), nil
 			}
@@ -208,25 +273,33 @@ func (h *Head) share(limit uint64) int64 {
 
 // aboveShare reports whether g uses more of a limit than the partition h may since its last SCALE.
 func (tx *Tx) aboveShare(h *Head, g *group) (bool, error) {
-	if h.isOrigin() { // it has a loan instead
+	if h.isOrigin() || tx.Level >= level.GroupLedger { // it has a loan or an allowance instead
 		return false, nil
 	}
-	above := g.pendingLeft(h) < 0 || tx.rateLeft(h, g) < 0
+	above := tx.pendingLeft(h, g) < 0 || tx.rateLeft(h, g) < 0
 	return above, tx.awaitRate(h, g) // the smaller share may be used up without a delivery
 }
 
 // pendingLeft returns how many more entries may be with the consumers of g. It is negative if there are too many.
-func (g *group) pendingLeft(h *Head) int64 {
+func (tx *Tx) pendingLeft(h *Head, g *group) int64 {
 	if g.limits().maxPending == 0 {
 		return unlimited
 	}
-	return g.share(h, ofMaxPending) - int64(g.pending-g.retry.usage.ownerless)
+	return tx.permitted(h, g, ofMaxPending) - int64(g.pending-g.retry.usage.ownerless)
 }
 
 // allowed returns how many entries the limits let g deliver now, out of some retries and some entries that were never delivered.
 func (tx *Tx) allowed(h *Head, g *group, retries, fresh int) int {
-	n := int64(retries) + min(int64(fresh), max(g.pendingLeft(h), 0))
+	n := int64(retries) + min(int64(fresh), max(tx.roomForNew(h, g), 0))
+	if tx.Level >= level.PlacesAreJobs {
+		n = min(n, max(tx.pendingLeft(h, g), 0))
+	}
 	return int(min(n, max(tx.rateLeft(h, g), 0)))
+}
+
+// lacksPlace reports whether MAX-PENDING keeps a pending entry without an owner from getting one.
+func (tx *Tx) lacksPlace(h *Head, g *group) bool {
+	return tx.Level >= level.PlacesAreJobs && tx.pendingLeft(h, g) <= 0
 }
 
 // noteOwnerless counts n more pending entries of g without an owner. n may be negative.
@@ -237,6 +310,9 @@ func (tx *Tx) noteOwnerless(h *Head, g *group, n int) {
 	u := &g.retry.usage
 	u.ownerless = uint64(max(int64(u.ownerless)+int64(n), 0)) // it may have begun too low; see Tx.countOwnerless
 	tx.changedGroup(h, g)
+	if u.ownerless == 0 && tx.claimWaitsFor(g, ofMaxPending) { // its place is free for new entries again
+		tx.TouchKey(&h.Key)
+	}
 }
 
 // noteDisowned wakes the blocked readers of a group with MAX-PENDING, because a consumer has lost an entry.
@@ -247,7 +323,7 @@ func (tx *Tx) noteDisowned(h *Head, g *group) {
 }
 
 // countOwnerless returns how many pending entries of g are with no consumer. If it has too many consumers to ask, the answer is
-// zero. MAX-PENDING then counts these entries too, until they have left the group.
+// zero. MAX-PENDING then counts these entries too, until they have left the group, or until Tx.recountOwnerless.
 func (tx *Tx) countOwnerless(h *Head, g *group) (uint64, error) {
 	if g.pending == 0 || g.released == 0 || g.consumers > maxCountedConsumers {
 		return 0, nil
@@ -263,6 +339,43 @@ func (tx *Tx) countOwnerless(h *Head, g *group) (uint64, error) {
 	return n, err
 }
 
+// mustRecount reports whether g may lack a place only because Tx.countOwnerless has given up. Then no retry could ever free one.
+func (tx *Tx) mustRecount(h *Head, g *group) bool {
+	return tx.lacksPlace(h, g) && g.released > 0 && g.retry.usage.recountMS <= tx.NowMS
+}
+
+// recountOwnerless is countOwnerless for a group that has collected the names of many workers. It asks only those that have entries.
+func (tx *Tx) recountOwnerless(h *Head, g *group) error {
+	u := &g.retry.usage
+	u.recountMS = tx.NowMS + recountPauseMS
+	tx.changedGroup(h, g)
+	n, next := g.pending, uint64(1)
+	end := appendOwnedKey(nil, h.Prefix, g.gid, g.nextCID, ID{})
+	for range maxCountedConsumers + 1 {
+		cid := uint64(0)
+		err := tx.scanRuns(h, g, appendOwnedKey(nil, h.Prefix, g.gid, next, ID{}), end, nil, func(key, _ []byte) (bool, error) {
+			cid = binary.BigEndian.Uint64(key[len(key)-idBytes-8:])
+			return false, nil
+		})
+		if err != nil {
+			return err
+		}
+		if cid == 0 {
+			u.ownerless, u.recountMS = n, countIsExact
+			return nil
+		}
+		if next = cid + 1; g.hides(pendingEntry{cid: cid}) {
+			continue
+		}
+		c, err := tx.consumerByCID(h, g, cid)
+		if err != nil {
+			return err
+		}
+		n -= c.pending
+	}
+	return tx.wakeGroups(h, u.recountMS)
+}
+
 // usageUnder returns the usage of g once it has the limits l. A limit that stays on keeps its usage, so that a program may set
 // its limits at each start.
 func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err error) {
@@ -275,12 +388,27 @@ func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err er
 	if l.rate != 0 && old.rate != 0 {
 		u.window = g.retry.usage.window
 	}
+	switch sameShared := l.maxPending == old.maxPending && l.rate == old.rate && l.periodMS == old.periodMS; {
+	case !l.shared():
+	case sameShared:
+		u.timeouts, u.allowances, u.ledger = g.retry.usage.timeouts, g.retry.usage.allowances, g.retry.usage.ledger
+	case h.isPartition() && tx.Level >= level.GroupLedger: // the root begins a new ledger
+		u.allowances.since = h.part.change
+		for k := range limitKinds { // that needs all shards, so the work goes on meanwhile where the old allowance is safe
+			if old.of(k) != 0 && old.of(k) <= l.of(k) && (k != ofRate || l.periodMS == old.periodMS) {
+				u.allowances.of[k] = g.retry.usage.allowances.of[k]
+			}
+		}
+	}
 	switch {
 	case l.maxPending == 0:
 	case old.maxPending != 0:
-		u.ownerless = g.retry.usage.ownerless
+		u.ownerless, u.recountMS = g.retry.usage.ownerless, g.retry.usage.recountMS
 	default:
 		u.ownerless, err = tx.countOwnerless(h, g)
+		if mayHaveGivenUp := u.ownerless == 0 && g.pending > 0 && g.released > 0; !mayHaveGivenUp && tx.Level >= level.PlacesAreJobs {
+			u.recountMS = countIsExact
+		}
 	}
 	return u, err
 }
@@ -289,31 +417,45 @@ func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err er
 func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 	unread := h.Length > 0 && g.delivered.Less(h.LastEntry)
 	waiting := unread || g.parked() > 0
-	rateSpent := tx.rateLeft(h, g) <= 0
+	rateSpent, placesSpent := tx.rateLeft(h, g) <= 0, tx.roomForNew(h, g) <= 0
+	if tx.hasAllowances(h, g) { // otherwise the partition only has to ask
+		rateSpent, placesSpent = rateSpent && tx.wantsInVain(g, ofRate), placesSpent && tx.wantsInVain(g, ofMaxPending)
+	}
+	namesAll := tx.Level >= level.HeldByNamesAll
 	switch {
+	case g.paused() && waiting && namesAll:
+		return "paused", nil
 	case g.withholds():
 	case unread && g.order.stopped():
 		return "parked", nil
 	case waiting && rateSpent:
 		return "rate", nil
-	case waiting && g.pendingLeft(h) <= 0:
+	case waiting && placesSpent:
 		return "max-pending", nil
-	case waiting && g.fair() && !unread && g.order.ready == 0:
+	case waiting && (g.fair() || g.ordered() && namesAll) && !unread && g.order.ready == 0:
 		return "key-pending", nil
-	case rateSpent:
-		retries, err := tx.countReady(h, g)
-		if retries > 0 {
+	case rateSpent || placesSpent && tx.Level >= level.PlacesAreJobs:
+		switch retries, err := tx.countReady(h, g); {
+		case retries == 0:
+			return "", err
+		case rateSpent:
 			return "rate", err
+		default:
+			return "max-pending", err
 		}
-		return "", err
 	}
 	return "", nil
 }
 
-// withLimits adds the limits of g to its policy in a reply, if it has any.
+// showsHeldBy reports whether XINFO and the census name what keeps entries from the consumers of g.
+func (tx *Tx) showsHeldBy(g *group) bool {
+	return !g.limits().none() || g.ordered() && tx.Level >= level.HeldByNamesAll
+}
+
+// withLimits adds the limits of g to its policy in a reply, if it has any or is ordered.
 func (tx *Tx) withLimits(h *Head, g *group, policy resp.Value) (resp.Value, error) {
 	l := g.limits()
-	if l.none() {
+	if !tx.showsHeldBy(g) {
 		return policy, nil
 	}
 	held, err := tx.heldBy(h, g)

@@ -138,17 +138,21 @@ func TestLimitsAgainstModel(t *testing.T) {
 		r.Do(set)
 		var times []int64
 		last := 3 // the greatest entry so far
+		kept := 0 // the places that the group may keep free for a claim
 		for range 400 {
 			id, consumer, delivered := last-rnd.IntN(min(last, 6)), "c"+strconv.Itoa(rnd.IntN(3)), 0
 			switch p := rnd.IntN(20); {
 			case p < 6:
-				last, delivered = limitedRead(r, consumer, last, maxPending)
+				last, delivered = limitedRead(r, consumer, last, maxPending, kept)
 			case p < 11:
 				r.Do(fmt.Sprintf("XACK s g %d-0", id))
 			case p < 13:
 				r.Do(fmt.Sprintf("XNACK s g FAIL IDS 1 %d-0", id))
 			case p < 15:
 				delivered = len(r.Do(fmt.Sprintf("XCLAIM s g %s 0 %d-0", consumer, id)).Elems)
+				if options == "" {
+					kept = 1 - delivered
+				}
 			case p == 15:
 				r.Do("XGROUP DELCONSUMER s g " + consumer)
 			case p == 16:
@@ -171,7 +175,7 @@ func TestLimitsAgainstModel(t *testing.T) {
 }
 
 // limitedRead reads a group whose new entries come after last, and checks the reply against MAX-PENDING.
-func limitedRead(r *statetest.Rig, consumer string, last, maxPending int) (newLast, delivered int) {
+func limitedRead(r *statetest.Rig, consumer string, last, maxPending, kept int) (newLast, delivered int) {
 	r.T.Helper()
 	line := "XREADGROUP GROUP g " + consumer + " STREAMS s >"
 	group, _, _ := r.State.Block(statetest.Argv(strings.Fields(line)...)).Takes()
@@ -184,7 +188,7 @@ func limitedRead(r *statetest.Rig, consumer string, last, maxPending int) (newLa
 	}
 	newLast = slices.Max(append(got, last))
 	heldByRate := strings.Contains(changeText(r.Do("XINFO GROUPS s POLICY")), "held-by rate")
-	if err != nil || (stock > 0) != (len(got) > 0) || newLast > last && owned > maxPending || owned < maxPending && !heldByRate {
+	if err != nil || (stock > 0) != (len(got) > 0) || newLast > last && owned > maxPending || owned < maxPending-kept && !heldByRate {
 		r.T.Fatalf("the stock is %d, the read answers %v after %d, and consumers have %d; error %v", stock, got, last, owned, err)
 	}
 	return newLast, len(got)
@@ -255,7 +259,7 @@ func (r *changeRig) readAll() (ids [][]string, total int) {
 
 // scaleAtLimit lets two partitions use up a limit of 7 with all their entries. Then it gives each of four partitions five more.
 func scaleAtLimit(t *testing.T, limit string) (r *changeRig, delivered [][]string) {
-	r = newChangeRig(t)
+	r = newSharesRig(t)
 	r.change("XPART CREATE s 2 BY k", "XGROUP CREATE s g 0 "+limit, "XPART SCALE s 8 -> ERR "+limit+" is too low for 8 partitions")
 	for i := range 7 {
 		r.add(keyIn(i%2, 2))
@@ -296,7 +300,7 @@ func TestRateHoldsDuringScale(t *testing.T) {
 
 // convertAtLimit converts a stream with three entries, of which the group has one. Then it adds ten for each of two partitions.
 func convertAtLimit(t *testing.T, limit string) *changeRig {
-	r := newChangeRig(t)
+	r := newSharesRig(t)
 	r.plain("XGROUP CREATE s g 0 MKSTREAM "+limit, "XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s 3-0 k a", "XREADGROUP GROUP g c COUNT 1 STREAMS s >")
 	r.change("XPART CONVERT s 9 BY k -> ERR CONVERT is not possible, because 's' has the group 'g', whose", "XPART CONVERT s 2 BY k")
 	for i := range 20 {

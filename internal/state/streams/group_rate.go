@@ -93,6 +93,13 @@ func (tx *Tx) jumpedMS() int64 {
 	return int64(sys.JumpedMS)
 }
 
+// countJumps starts the steady clock of the shard, unless it runs already.
+func (tx *Tx) countJumps() {
+	if sys := tx.Store.Sys; !sys.CountsJumps {
+		sys.CountsJumps, sys.Dirty = true, true
+	}
+}
+
 // recentDeliveries returns the deliveries of g that still count against its RATE.
 func (tx *Tx) recentDeliveries(g *group) rateWindow {
 	return g.retry.usage.window.after(tx.NowMS - tx.jumpedMS() - int64(g.limits().periodMS))
@@ -104,7 +111,7 @@ func (tx *Tx) rateLeft(h *Head, g *group) int64 {
 	if l.rate == 0 {
 		return unlimited
 	}
-	return g.share(h, ofRate) - tx.recentDeliveries(g).count()
+	return tx.permitted(h, g, ofRate) - tx.recentDeliveries(g).count()
 }
 
 // rateBelowMS returns the time, by the clock of the records, from which fewer than most deliveries count against the RATE of g.
@@ -123,7 +130,7 @@ func (tx *Tx) nextTokenMS(h *Head, g *group) int64 {
 	if l.rate == 0 {
 		return 0
 	}
-	return tx.rateBelowMS(g, g.share(h, ofRate))
+	return tx.rateBelowMS(g, tx.permitted(h, g, ofRate))
 }
 
 // spendRate counts n deliveries of g.
@@ -132,9 +139,7 @@ func (tx *Tx) spendRate(h *Head, g *group, n int) error {
 	if l.rate == 0 || n == 0 {
 		return nil
 	}
-	if sys := tx.Store.Sys; !sys.CountsJumps {
-		sys.CountsJumps, sys.Dirty = true, true
-	}
+	tx.countJumps()
 	u := &g.retry.usage
 	u.window = u.window.with(int64(n), tx.NowMS-tx.jumpedMS(), int64(l.periodMS))
 	tx.changedGroup(h, g)
@@ -157,11 +162,6 @@ func (tx *Tx) tendRate(h *Head, g *group) (nextMS int64) {
 		tx.TouchKey(&h.Key)
 	}
 	return nextMS
-}
-
-// rateBars reports whether RATE forbids a claim for now. JUSTID delivers nothing, so heartbeats go on.
-func (tx *Tx) rateBars(h *Head, g *group, a *claimArgs) bool {
-	return !a.justID && tx.rateLeft(h, g) <= 0
 }
 
 // spendClaim counts a claimed entry as a delivery, unless the claim has JUSTID.

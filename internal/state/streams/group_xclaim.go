@@ -196,8 +196,11 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 		}
 		return v, outcome == claimTaken, err
 	}
-	if !a.force || !e.exists || tx.rateBars(h, g, a) {
+	if !a.force || !e.exists {
 		return v, false, nil
+	}
+	if barred, err := tx.barsClaim(h, g, a, false); err != nil || barred {
+		return v, false, err
 	}
 	if ok, err := tx.mayForce(h, g, e, a); err != nil || !ok {
 		return v, false, err
@@ -243,8 +246,11 @@ func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claim
 	}
 	if r := tx.claimRuling(g, c, e.pending, a); r == rulingUsedUp {
 		return resp.Value{}, claimGivenUp, tx.giveUp(h, g, e.id, a.counted(e.pending))
-	} else if r != rulingDeliver || tx.rateBars(h, g, a) {
+	} else if r != rulingDeliver {
 		return resp.Value{}, claimYoung, nil
+	}
+	if barred, err := tx.barsClaim(h, g, a, e.pending.cid != 0); err != nil || barred {
+		return resp.Value{}, claimYoung, err
 	}
 	if err := keyspace.FirstError(tx.movePending(h, g, e.id, c, a.apply(e.pending)), tx.spendClaim(h, g, a)); err != nil {
 		return resp.Value{}, claimYoung, err

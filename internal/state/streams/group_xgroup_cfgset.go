@@ -266,7 +266,7 @@ func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
 func (tx *Tx) changeRetry(h *Head, g *group, p *retryPolicy) error {
 	p.stuckUntilMS, p.stuckMS = 0, 0
 	if !p.sameRules(g.retry) {
-		p.walking, p.walk = g.pending > 0, ID{}
+		p.walking, p.walk, p.usage.timeouts = g.pending > 0, ID{}, timeouts{}
 	}
 	return tx.setRetry(h, g, p)
 }

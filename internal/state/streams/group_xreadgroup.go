@@ -84,6 +84,7 @@ type groupRead struct {
 	g     *group
 	fresh bool // whether the ID is ">", which asks for new entries
 	after ID   // otherwise the history is read after this ID
+	owned bool // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
 	cut   bool // whether the read has ended at an absent cold block; see cold_miss.go
 
 	absent  []cold.Ref  // the blocks whose entries it passes over; see cold_pass.go
@@ -134,8 +135,21 @@ func (r *groupRead) hasNew() bool {
 }
 
 // hasFresh reports whether the group has new or ready entries, and MAX-PENDING allows one.
-func (r *groupRead) hasFresh() bool {
-	return (r.hasNew() || r.g.readyParked(r.h) > 0) && r.g.pendingLeft(r.h) > 0
+func (tx *Tx) hasFresh(r *groupRead) bool {
+	return (r.hasNew() || r.g.readyParked(r.h) > 0) && tx.roomForNew(r.h, r.g) > 0
+}
+
+// countFresh returns the number of new and ready entries of g. If that is not known, it counts all entries of h as new.
+func (g *group) countFresh(h *Head) int {
+	fresh := g.readyParked(h)
+	if (&groupRead{h: h, g: g}).hasNew() {
+		n, ok := g.unread(h)
+		if !ok {
+			n = int64(h.Length)
+		}
+		fresh += int(max(n, 1))
+	}
+	return fresh
 }
 
 func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
@@ -273,8 +287,11 @@ func (t *readTake) addNew(id ID, raw []byte, extra int) error {
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.Value, error) {
 	c, err := tx.attend(r.h, r.g, a.Consumer)
+	if err == nil {
+		err = tx.prepareLimits(r, a)
+	}
 	tokens := tx.rateLeft(r.h, r.g)
-	if err != nil || r.g.withholdsAll(r.h) || tokens <= 0 {
+	if err != nil || tx.withholdsAll(r.h, r.g) || tokens <= 0 {
 		return nil, err
 	}
 	take := newReadTake(r.h.Name, a, limit)
@@ -283,19 +300,49 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	return take.entries, keyspace.FirstError(tx.spendRate(r.h, r.g, len(take.entries)), err)
 }
 
+// prepareLimits frees the places of entries that have timed out, and lets a partition ask for what the read will lack.
+func (tx *Tx) prepareLimits(r *groupRead, a *command.Read) error {
+	_, _, err := tx.endTimedOut(r.h, r.g)
+	if err == nil && tx.mustRecount(r.h, r.g) {
+		err = tx.recountOwnerless(r.h, r.g)
+	}
+	if err != nil || !tx.hasAllowances(r.h, r.g) {
+		return err
+	}
+	tx.noteDebtor(r.h, r.g)
+	refused, err := tx.claimLacksAllowance(r, a)
+	if err != nil || !refused {
+		return err
+	}
+	return tx.noteRefusedClaim(r.h, r.g, [limitKinds]bool{ofMaxPending: tx.lacksPlace(r.h, r.g), ofRate: tx.rateLeft(r.h, r.g) <= 0})
+}
+
+// claimLacksAllowance reports whether a read with CLAIM could take an entry but for the allowances of its partition, and has yet to say so.
+func (tx *Tx) claimLacksAllowance(r *groupRead, a *command.Read) (bool, error) {
+	claims := a.Claims && tx.hasAllowances(r.h, r.g) && !r.g.retry.on() && !r.g.paused()
+	if !claims || tx.claimWaits(r.g) || tx.rateLeft(r.h, r.g) > 0 && !tx.lacksPlace(r.h, r.g) {
+		return false, nil
+	}
+	return tx.canClaim(&groupRead{h: r.h, g: r.g}, claimableBelow(tx.NowMS, a.MinIdleMS))
+}
+
 // fill is deliver for the consumer c, once RATE has bounded take.
 func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (err error) {
 	extra, limit := 0, take.limit
 	if a.Claims {
 		extra = 2
 	}
-	switch {
+	switch r.owned = tx.lacksPlace(r.h, r.g); {
+	case r.g.retry.on() && r.owned:
 	case r.g.retry.on() && !a.NoAck:
+		if tx.Level >= level.PlacesAreJobs {
+			take.left = min(take.left, tx.pendingLeft(r.h, r.g))
+		}
 		err = tx.deliverRetries(r, c, extra, take)
 	case a.Claims && !r.g.retry.on():
 		err = tx.deliverClaimed(r, c, a.MinIdleMS, take)
 	}
-	room := r.g.pendingLeft(r.h)
+	room := tx.roomForNew(r.h, r.g)
 	if err != nil || r.cut || room <= 0 || r.g.waits() {
 		return err
 	}
@@ -364,7 +411,7 @@ func (tx *Tx) deliverNew(r *groupRead, c *consumer, id ID) error {
 func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *readTake) error {
 	gone := maxGoneRetries
 	next, err := tx.eachClaimable(r, claimableBelow(tx.NowMS, minIdleMS), &take.limit.skips, func(id ID, raw []byte, p pendingEntry) (bool, error) {
-		if take.full() || gone == 0 {
+		if take.full() || gone == 0 || p.cid == 0 && tx.lacksPlace(r.h, r.g) {
 			return false, nil
 		}
 		if raw == nil {
@@ -377,6 +424,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 		}
 		v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
 		take.add(v)
+		tx.forgetRefusedClaim(r.h, r.g)
 		p.time = uint64(tx.NowMS)
 		p.delivered()
 		c.activeMS = tx.NowMS
@@ -385,7 +433,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 	if err != nil && tx.passOver(r, take.limit, err) {
 		err = nil
 	}
-	if err = tx.cutAt(r, take.limit, err); err == nil {
+	if err = tx.cutAt(r, take.limit, err); err == nil && !r.owned {
 		tx.skippedTo(r.h, r.g, next)
 	}
 	return err
@@ -399,15 +447,18 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 	}
 	for i := range reads {
 		r := &reads[i]
-		switch {
+		if asks, err := tx.readAsks(r, a); asks || err != nil {
+			return asks, err
+		}
+		switch r.owned = tx.lacksPlace(r.h, r.g); {
 		case !r.fresh:
 			return true, nil
-		case r.g.withholdsAll(r.h), tx.rateLeft(r.h, r.g) <= 0:
+		case tx.withholdsAll(r.h, r.g), tx.rateLeft(r.h, r.g) <= 0:
 			continue
-		case r.hasFresh():
+		case tx.hasFresh(r) && (!r.g.waits() || tx.Level < level.GroupLedger):
 			return true, nil
 		case r.g.retry.on():
-			if a.NoAck {
+			if a.NoAck || r.owned {
 				continue
 			}
 			if n, err := tx.countReady(r.h, r.g); n > 0 || err != nil {
@@ -423,6 +474,17 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// readAsks reports whether a read would make its partition ask for another allowance, or its group count its places again.
+func (tx *Tx) readAsks(r *groupRead, a *command.Read) (bool, error) {
+	if tx.mustRecount(r.h, r.g) {
+		return true, nil
+	}
+	if _, must, err := tx.mustAsk(r.h, r.g); must || err != nil {
+		return must, err
+	}
+	return tx.claimLacksAllowance(r, a)
 }
 
 // canClaim reports whether a pending entry that still exists in the stream lies below a place in the order of

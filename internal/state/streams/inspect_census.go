@@ -213,7 +213,7 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 		ordered, fair = "", ordered
 	}
 	row.Elems = append(row.Elems, resp.BulkString(ordered), countValue(g.parked()), resp.Int(waits), resp.Bulk(hashes))
-	if err != nil || l.none() && !g.order.stopped() {
+	if err != nil || !c.tx.showsHeldBy(g) && !g.order.stopped() {
 		return row, err
 	}
 	held, err := c.tx.heldBy(h, g)

@@ -348,7 +348,7 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 		return nil
 	}
 	switch c.Name {
-	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared": // an intent that has begun must end
+	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
 		return nil
 	}
 	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // no mirror copies delayed entries, and they may be in its way

@@ -30,7 +30,7 @@ import (
 // The code relies on these invariants:
 //
 //   - A busy key has exactly one entry that is pending or ready. Only a busy key has a queue. The exception is a key that is
-//     busy in an ancestor of the partition: its first entry is not ready yet (partition_hold.go).
+//     busy in an ancestor of the partition: its first entry is not ready yet (partition_relay.go).
 //   - Each pending entry has a busy key of its own. So each removal of a pending entry calls Tx.freeKeys, and NOACK and
 //     FORCE are refused.
 //   - A parked ID is not pending, and not after the position. Outside this family, ready entries count as parked.
@@ -173,7 +173,7 @@ func (tx *Tx) dropParked(h *Head, g *group) error {
 	if g.ordered() {
 		g.order.turns = keyTurns{}
 	}
-	if g.parked() == 0 {
+	if g.parked()+g.wait.relay.records() == 0 {
 		return nil
 	}
 	b, err := tx.busyKeys(h, g)
@@ -217,8 +217,10 @@ func (b busyKeys) admit(hash keyHash, id ID) (bool, error) {
 	return true, b.occupy(hash, id, 0)
 }
 
-// scattered reports whether there are other records than the pages of the table. Many tombstones may lie between those. o may be nil.
-func (o *ordering) scattered() bool { return o != nil && o.parked+o.spiltPending > 0 }
+// scattered reports whether there are other records than the pages of the table. Many tombstones may lie between those.
+func (g *group) scattered() bool {
+	return g.ordered() && g.order.parked+g.order.spiltPending+g.wait.relay.records() > 0
+}
 
 // orderSpans is Tx.groupSpans for the records that only an ordered group has.
 func (tx *Tx) orderSpans(h *Head, g *group, one func(key []byte) error, span func(lo, hi []byte) error) error {
@@ -233,7 +235,7 @@ func (tx *Tx) orderSpans(h *Head, g *group, one func(key []byte) error, span fun
 	if o.spiltPending > 0 && err == nil {
 		err = span(appendEpochKey(nil, h.Prefix, g.gid, 0), appendPageKey(nil, h.Prefix, g.gid, 0))
 	}
-	if o.parked > 0 && err == nil {
+	if o.parked+g.wait.relay.records() > 0 && err == nil {
 		lo := appendEpochKey(nil, h.Prefix, g.gid, o.epoch)
 		err = span(lo, keyspace.After(lo))
 	}
@@ -242,7 +244,7 @@ func (tx *Tx) orderSpans(h *Head, g *group, one func(key []byte) error, span fun
 
 // clearOrder deletes the records that only an ordered group has.
 func (tx *Tx) clearOrder(h *Head, g *group) error {
-	if !g.order.scattered() {
+	if !g.scattered() {
 		return tx.orderSpans(h, g, tx.Batch.Delete, nil)
 	}
 	h.held.letGo(g.order.first, g.order.last)
@@ -258,7 +260,7 @@ func (g *group) orderBytes() uint64 {
 	if o == nil {
 		return 0
 	}
-	return (g.pending+o.ready)*busy + o.parked*2*(key+idBytes) + o.spiltPending*(2*key+idBytes) + o.spiltReady*key
+	return (g.pending+o.ready)*busy + o.parked*2*(key+idBytes) + o.spiltPending*(2*key+idBytes) + (o.spiltReady+g.wait.relay.records())*key
 }
 
 // withOrder adds the field and the number of parked entries to the policy of g in a reply, if g is ordered.

@@ -37,6 +37,8 @@ type orderFound struct {
 	ranks                    map[uint64]keyHash
 	pages                    uint64
 	spiltPending, spiltReady uint64
+	held                     map[keyHash]uint64
+	stale                    uint64
 
 	// Of a fair group:
 	counted map[ID]keyHash     // the pending entries in the table
@@ -47,7 +49,7 @@ type orderFound struct {
 func (c *orderCheck) decode(err *keyspace.Findings, o *ordering, fair bool) orderFound {
 	f := orderFound{
 		busy: map[keyHash]busyKey{}, pending: map[ID]keyHash{}, parked: map[ID]keyHash{}, queues: map[keyHash][]ID{}, ranks: map[uint64]keyHash{},
-		counted: map[ID]keyHash{}, counts: map[keyHash]uint64{},
+		counted: map[ID]keyHash{}, counts: map[keyHash]uint64{}, held: map[keyHash]uint64{},
 	}
 	addBusy := func(k busyKey) {
 		if fair && !k.isParked() {
@@ -84,6 +86,10 @@ func (c *orderCheck) decode(err *keyspace.Findings, o *ordering, fair bool) orde
 			n, _ := storedCount(r.value)
 			err.That(fair, "the key %x has a count, and the group is not fair", r.rest)
 			epoch, f.counts[keyHash(r.rest)], f.spiltPending = 0, n, f.spiltPending+n
+		case orderHeld:
+			f.held[keyHash(r.rest)], _ = storedCount(r.value)
+		case orderStale:
+			f.stale++
 		case orderParked:
 			f.parked[idOfKey(r.rest)] = keyHash(r.value)
 		case orderQueue:
@@ -117,7 +123,7 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 			if k.slot == noSlot {
 				spiltFull++
 			}
-			err.That(counts[hash]+g.group.wait.held.count(hash) > 0, "the key %x is out of the line, and has no pending entry", hash)
+			err.That(counts[hash]+f.held[hash]+g.group.wait.held.count(hash) > 0, "the key %x is out of the line, and has no pending entry", hash)
 			err.That(f.parked[k.id] == hash, "%v waits and is not parked", k.id)
 		case k.isParked():
 			ready++
@@ -150,6 +156,8 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 	}
 	err.That(first == o.first, "the first parked entry is %v, not %v", first, o.first)
 	err.That(f.pages == o.pages, "the table has the pages %#x, not %#x", f.pages, o.pages)
+	err.Count("held keys", g.group.wait.relay.held, uint64(len(f.held)))
+	err.Count("keys to relay", g.group.wait.relay.stale(), f.stale)
 	err.Count("queues of free keys", 0, uint64(len(f.queues)))
 	if !g.group.fair() {
 		err.Count("keys with a pending entry", uint64(len(g.pending)), uint64(len(f.busy))-ready-full)

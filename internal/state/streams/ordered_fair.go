@@ -62,11 +62,11 @@ func (l groupLimits) shownKeyPending() uint64 {
 }
 
 // isFull reports whether the key with this hash has all the pending entries that a fair group allows. Those in the
-// ancestors of a partition count too, and make the key of an ordered group full as well; see partition_hold.go.
+// ancestors of a partition count too, and make the key of an ordered group full as well; see partition_relay.go.
 func (b busyKeys) isFull(hash keyHash) (bool, error) {
-	held := b.g.wait.held.count(hash)
-	if !b.table.fair() || held == heldWholly {
-		return held > 0, nil
+	held, err := b.inAncestors(hash)
+	if err != nil || !b.table.fair() || held == heldWholly {
+		return held > 0, err
 	}
 	spilt, err := b.spiltCount(hash)
 	return held+b.table.counts[hash]+spilt >= b.g.limits().keyPending, err
@@ -115,7 +115,7 @@ func (b busyKeys) unspillFair(k *busyKey) error {
 // beginFair is begin in a fair group. If k has further entries, it goes to the back of the line.
 func (b busyKeys) beginFair(k *busyKey) error {
 	b.returnRank()
-	err := keyspace.FirstError(b.occupy(k.hash, k.id, 0), b.unlist(k.id))
+	err := keyspace.FirstError(b.occupy(k.hash, k.id, 0), b.unlist(k.hash, k.id))
 	if k.queued == 0 {
 		return keyspace.FirstError(err, b.free(k))
 	}

@@ -22,6 +22,8 @@ import (
 //	            from 1      'p'    ID 16                the hash of a parked or ready entry's key
 //	            from 1      'q'    hash 16, ID 16       nothing: an entry in the queue of its key, behind the first
 //	            from 1      'r'    rank u64             the hash of a key outside the table, by its rank
+//	            from 1      'h'    hash 16              the count of a key in the ancestors of a partition, uvarint (partition_relay.go)
+//	            from 1      's'    number u64           the hash of a key whose count the children must get again
 //
 // Epoch 0 holds what is known about pending entries, and the group's present epoch all about parked ones. XGROUP SETID begins
 // the next epoch, and so drops a million parked IDs with one range tombstone.
@@ -33,6 +35,8 @@ const (
 	orderParked  = 'p'
 	orderQueue   = 'q'
 	orderReady   = 'r'
+	orderHeld    = 'h'
+	orderStale   = 's'
 
 	orderKeyHead = 8 + 8 + 1 // bytes between the kind and the rest
 )
@@ -40,6 +44,7 @@ const (
 // orderRestBytes is the length of the rest in the keys of each part.
 var orderRestBytes = map[byte]int{
 	orderPage: 1, orderBusy: idBytes, orderPending: idBytes, orderCount: idBytes, orderParked: idBytes, orderQueue: 2 * idBytes, orderReady: 8,
+	orderHeld: idBytes, orderStale: 8,
 }
 
 // appendEpochKey appends the common prefix of the keys of one epoch of a group.
@@ -234,7 +239,7 @@ func printOrderValue(rest, value []byte) (string, error) {
 		return "", fmt.Errorf("stream: record of an ordered group with the key %x and %d bytes in the value", rest, len(value))
 	case key.part == orderQueue:
 		return "-", nil
-	case key.part == orderCount:
+	case key.part == orderCount || key.part == orderHeld:
 		n, err := storedCount(value)
 		return fmt.Sprint(n), err
 	case key.part == orderBusy:

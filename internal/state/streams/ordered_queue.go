@@ -75,8 +75,10 @@ func (b busyKeys) list(hash keyHash, id ID) error {
 }
 
 // unlist is the reverse of list.
-func (b busyKeys) unlist(id ID) (err error) {
-	b.noteLeaving(id)
+func (b busyKeys) unlist(hash keyHash, id ID) (err error) {
+	if err := b.noteLeaving(hash, id); err != nil {
+		return err
+	}
 	if b.parked--; b.parked == 0 {
 		b.first, b.last = ID{}, ID{}
 	} else if id == b.first {
@@ -133,8 +135,10 @@ func (b busyKeys) returnRank() {
 
 // finish notes that id is no longer pending. The next entry of its key becomes ready.
 func (b busyKeys) finish(id ID) error {
-	b.noteLeaving(id)
 	k, err := b.ofPending(id)
+	if err == nil {
+		err = b.noteLeaving(k.hash, id)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -152,7 +156,7 @@ func (b busyKeys) begin(k *busyKey) error {
 		return b.beginFair(k)
 	}
 	b.returnRank()
-	return keyspace.FirstError(b.change(k, k.id, 0), b.unlist(k.id))
+	return keyspace.FirstError(b.change(k, k.id, 0), b.unlist(k.hash, k.id))
 }
 
 // drop forgets the parked or ready entry id of k, because the stream no longer has it. If it was ready, the next entry of k takes its
@@ -173,7 +177,7 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	default:
 		err = b.free(k)
 	}
-	return keyspace.FirstError(err, b.unlist(id))
+	return keyspace.FirstError(err, b.unlist(k.hash, id))
 }
 
 // dropAll forgets all parked and ready entries, in a number of steps that does not depend on theirs.
@@ -192,7 +196,7 @@ func (b busyKeys) dropAll() (err error) {
 	b.tx.state.Removed = append(b.tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
 	b.h.held.letGo(b.first, b.last)
 	b.epoch++
-	b.g.wait.listed = 0
+	b.g.wait.listed, b.g.wait.relay = 0, relayState{released: b.g.wait.relay.released}
 	b.parked, b.first, b.last = 0, ID{}, ID{}
 	b.ready, b.spiltReady, b.firstRank = 0, 0, b.nextRank
 	return err

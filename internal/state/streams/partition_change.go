@@ -262,6 +262,10 @@ func (tx *Tx) changeByCommand(h *Head, l *partition.Layout, words [][]byte) (res
 	if keys := cfgSetKeys(words); cmd == &xgroupCfgSet && len(keys) > 1 {
 		return tx.changeDeadLetter(h, l, words, words[keys[1]])
 	}
+	again, err := tx.declaresAgain(h, cmd, words)
+	if again || err != nil {
+		return resp.OK, err
+	}
 	if cmd == &xcfgset && tx.dependsOnEntries(words) {
 		c := &change{words: words, reply: resp.OK}
 		c.enlist(tx, h, l, phaseChanging)
@@ -310,6 +314,9 @@ func (tx *Tx) spreadCommand(h *Head, l *partition.Layout, cmd *keyspace.Command,
 	reply, err := tx.runOnRoot(h, cmd, words)
 	if err != nil || reply.IsErr() || cmd == &xgroupDestroy && reply.Int == 0 {
 		return reply, err
+	}
+	if tx.isAboutConsumer(cmd) {
+		return tx.beginConsumerStep(h, l, words, reply)
 	}
 	c := &change{words: words, reply: reply}
 	c.enlist(tx, h, l, phaseChanging)
@@ -367,8 +374,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return c.reply, keyspace.FirstError(err, tx.resumeSource(c))
 	case stepCheck:
 		return tx.afterCheck(c, roots[0], replies)
-	case stepCommand:
-		return tx.afterCommand(c, roots, replies)
+	case stepCommand, stepConsumer:
+		return tx.afterCommand(c, step, roots, replies)
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.afterScaleStep(c, step, roots, replies)
 	case stepSeed:
@@ -417,6 +424,9 @@ func (tx *Tx) rootsOf(c *change) (roots []*Head, err error) {
 func (tx *Tx) endChange(roots ...*Head) {
 	for _, h := range roots {
 		tx.setPhase(h, phaseReady)
+		if tx.Level >= level.GroupLedger {
+			tx.noteDebtor(h, nil) // for Tx.wakeLedgers
+		}
 	}
 }
 
@@ -440,7 +450,7 @@ func (tx *Tx) afterCreate(c *change, roots []*Head, replies []resp.Value) (resp.
 }
 
 // afterCommand joins the replies of the partitions to an XGROUP or an XCFGSET.
-func (tx *Tx) afterCommand(c *change, roots []*Head, replies []resp.Value) (resp.Value, error) {
+func (tx *Tx) afterCommand(c *change, step changeStep, roots []*Head, replies []resp.Value) (resp.Value, error) {
 	cmd, _, _ := tx.changeCommand(c.layout().Name, c.words)
 	unfinished := false
 	for _, v := range replies {
@@ -453,8 +463,10 @@ func (tx *Tx) afterCommand(c *change, roots []*Head, replies []resp.Value) (resp
 		}
 	}
 	if unfinished {
-		return tx.beginStep(c, stepCommand, nil)
+		return tx.beginStep(c, step, nil)
 	}
-	tx.endChange(roots...)
+	if step == stepCommand {
+		tx.endChange(roots...)
+	}
 	return c.reply, nil
 }

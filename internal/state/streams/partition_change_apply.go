@@ -58,6 +58,10 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyRelease(c, p)
 	case stepHold:
 		return tx.applyHold(c, p)
+	case stepKeys:
+		return tx.applyKeys(c, p)
+	case stepConsumer:
+		return tx.applyConsumer(c, p)
 	}
 	return command.ErrSyntax, nil
 }

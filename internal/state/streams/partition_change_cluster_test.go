@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
@@ -31,6 +32,19 @@ func newChangeRig(t *testing.T) *changeRig {
 		}
 	})
 	return r
+}
+
+// newSharesRig returns a cluster at level 4, where partitions have fixed shares of a limit, and one list of held keys.
+func newSharesRig(t *testing.T) *changeRig {
+	r := newChangeRig(t)
+	r.setLevel(level.Four)
+	return r
+}
+
+func (r *changeRig) setLevel(n uint8) {
+	for _, s := range r.Shards {
+		s.State.SetLevel(n)
+	}
 }
 
 // layout returns the layout of a root, also while it is closed, or nil.

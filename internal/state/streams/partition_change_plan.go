@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
@@ -37,16 +38,19 @@ const (
 	stepInherit changeStep = "INHERIT"
 	// stepLend is begun by an origin too; see partition_loan.go.
 	stepLend changeStep = "LEND"
-	// These are begun by a partition, and are no part of a change; see partition_wait.go and partition_hold.go.
+	// These are begun by a partition, and are no part of a change; see partition_wait.go, partition_hold.go and partition_relay.go.
 	stepRelease changeStep = "RELEASE"
 	stepHold    changeStep = "HOLD"
+	stepKeys    changeStep = "KEYS"
+	// stepConsumer is begun by a root, and is no part of a change either; see partition_declare.go.
+	stepConsumer changeStep = "CONSUMER"
 )
 
 // reach returns the number of holders of l that can have a part in the step. Where a step leaves the origin out, the root sees to
 // that itself, because both share a slot.
 func (s changeStep) reach(l *partition.Layout) int {
 	switch s {
-	case stepDrop, stepCommand, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
+	case stepDrop, stepCommand, stepConsumer, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
 		return l.Holders()
 	}
 	return l.Len()
@@ -244,6 +248,9 @@ func (tx *Tx) templateOf(h *Head) (streamTemplate, error) {
 		if g.retry != nil {
 			copied.rules = g.retry.groupRules
 		}
+		if l := g.limits(); h.isRoot() && tx.Level >= level.GroupLedger { // a shard that has yet to hear of the upgrade must take no share
+			copied.loans = loans{ofMaxPending: {lent: l.maxPending}, ofRate: {lent: l.rate}}
+		}
 		t.groups = append(t.groups, copied)
 	}
 	return t, err
@@ -299,6 +306,8 @@ func (tx *Tx) copyGroup(h *Head, t *groupTemplate, number uint64) error {
 	}
 	g.wait.since = number
 	p := newRetryPolicy(t.rules)
-	p.usage.loans = t.loans
+	if tx.Level < level.GroupLedger {
+		p.usage.loans = t.loans
+	}
 	return tx.setRetry(h, g, p)
 }

@@ -232,7 +232,7 @@ func (tx *Tx) obstacleIn(h *Head, l *partition.Layout) (string, error) {
 			return "has the group '" + keyspace.InText(g.name) + "', which is fair by another field", nil
 		case g.ordered() && !bytes.Equal(g.orderedBy(), l.Field):
 			return "has the group '" + keyspace.InText(g.name) + "', which is ordered by another field", nil
-		case g.limits().refuseOver(l.Len()) != nil:
+		case tx.refuseOver(g.limits(), l.Len()) != nil:
 			return "has the group '" + keyspace.InText(g.name) + "', whose MAX-PENDING or RATE is below the number of partitions", nil
 		}
 	}

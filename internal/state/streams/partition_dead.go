@@ -184,6 +184,9 @@ func (tx *Tx) changeDeadLetter(h *Head, l *partition.Layout, words [][]byte, nam
 	}
 	if dead != nil {
 		tx.setSource(dead, h)
+		if again, err := tx.declaresAgain(h, &xgroupCfgSet, words); again || err != nil {
+			return resp.OK, err
+		}
 		return tx.spreadCommand(h, l, &xgroupCfgSet, words)
 	}
 	c := &change{words: words, reply: resp.OK}

@@ -10,7 +10,7 @@ import (
 // Each partition keeps its own position and pending list for a group. The commands of this file let a router see them as one.
 
 // _XREADY, with the words of an XREADGROUP: answers 1 for each stream from which that command would get something, otherwise 0.
-// So a router finds the partitions with entries without a record.
+// So a router finds the partitions with entries without a record. From level.NullMeansNothing on, the negative of an [Outlook] stands for 0.
 var xready = keyspace.Command{
 	Command: command.Command{
 		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
@@ -26,7 +26,8 @@ func runXReady(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if _, refusal, err := tx.groupReads(&a); err != nil || refusal != nil {
+	reads, refusal, err := tx.groupReads(&a)
+	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	answers := make([]resp.Value, len(a.Keys))
@@ -37,11 +38,56 @@ func runXReady(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
-		if answers[i] = resp.Int(0); ready {
-			answers[i] = resp.Int(1)
+		if answers[i] = resp.Int(1); ready {
+			continue
 		}
+		o, err := tx.outlook(&reads[i])
+		if err != nil {
+			return resp.Value{}, err
+		}
+		answers[i] = resp.Int(-int64(o))
 	}
 	return resp.Array(answers...), nil
+}
+
+// Outlook tells a router whether partitions without a ready entry may soon have one, although no client does anything.
+type Outlook uint8
+
+// The bits of an Outlook.
+const (
+	// Withheld says that entries wait for the parent of a partition, or for an allowance.
+	Withheld Outlook = 1 << iota
+	// Limited says that it is for an allowance, which the root may be about to raise.
+	Limited
+	// Moving says that a partition has news for others that have not arrived yet.
+	Moving
+)
+
+// outlook returns that of a stream from which r would get nothing.
+func (tx *Tx) outlook(r *groupRead) (o Outlook, err error) {
+	h, g := r.h, r.g
+	if tx.Level < level.NullMeansNothing || !h.isPartition() || g.paused() {
+		return 0, nil
+	}
+	if g.wait.since != 0 && (r.hasNew() || g.parked() > 0) {
+		o |= Withheld
+	}
+	asked := false
+	if tx.hasAllowances(h, g) {
+		asked = tx.awaitsAllowance(g)
+		retries, err := tx.countReady(h, g)
+		if err != nil {
+			return 0, err
+		}
+		if retries+g.countFresh(h) > 0 || tx.claimWaits(g) {
+			o |= Withheld | Limited
+		}
+	}
+	passed, reached, err := tx.cutsPassed(h, g)
+	if asked || h.part.family.telling > 0 || g.wait.relay.released || passed > 0 || tx.mustRelay(g, reached) {
+		o |= Moving
+	}
+	return o, err
 }
 
 // _XGROUPS key: answers the maps of XINFO GROUPS, with three more fields at their ends. "undelivered" is the least ID that the

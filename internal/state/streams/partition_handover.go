@@ -137,11 +137,18 @@ func runXTake(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil || h.part.phase == phaseClosed || tx.Level < level.Four {
 		return resp.Int(0), err
 	}
+	merges, err := tx.mergesHandovers(h)
+	if err != nil {
+		return resp.Value{}, err
+	}
 	taken, limit, own, added := int64(0), tx.Spent+2*dueUnits, ID{}, h.Added
 	for r := keyspace.NewReader(argv[3]); len(r.Rest) > 0 && taken < maxHandedEntries && tx.Spent < limit; taken++ {
-		ok, err := tx.promoteBefore(h, &own, r.Uvarint(), limit)
+		atMS, record, ok, err := r.Uvarint(), r.Bytes(), true, error(nil)
+		if !merges {
+			ok, err = tx.promoteBefore(h, &own, atMS, limit)
+		}
 		if ok {
-			ok, err = tx.takeHanded(h, r.Bytes())
+			ok, err = tx.takeHanded(h, record, atMS, merges)
 		}
 		if err != nil && !tx.forgive(err) {
 			return resp.Value{}, err
@@ -171,8 +178,8 @@ func WithoutHanded(argv [][]byte) (_ [][]byte, ok bool) {
 	return argv, true
 }
 
-// takeHanded adds the scheduled entry with a record to h, and reports whether h has taken it.
-func (tx *Tx) takeHanded(h *Head, record []byte) (bool, error) {
+// takeHanded adds the scheduled entry with a record to h, or with merges schedules it again. It reports whether h has taken it.
+func (tx *Tx) takeHanded(h *Head, record []byte, atMS uint64, merges bool) (bool, error) {
 	s, errRecord := decodeScheduled(record)
 	if errRecord != nil || !s.valid() || s.repeats() {
 		return false, nil //nolint:nilerr // it is an argument, and no stored record
@@ -183,6 +190,9 @@ func (tx *Tx) takeHanded(h *Head, record []byte) (bool, error) {
 	}
 	if ok, err := tx.takesOwn(h, func() ([][]byte, error) { return words, nil }); !ok || err != nil {
 		return false, err
+	}
+	if merges {
+		return true, keyspace.FirstError(tx.schedule(h, h.newTicket(max(int64(atMS)-1, 1)), s), tx.StepWrite(len(record)))
 	}
 	return true, tx.appendScheduled(h, s, words)
 }

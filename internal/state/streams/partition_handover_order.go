@@ -24,7 +24,10 @@ import (
 //  2. Before a partition takes an entry of a handover, it promotes its own earlier ones.
 //
 // For example, the origin has entries for 5 s and 7 s, and partition 1 has one for 6 s. At 9 s the partition asks, hears "5 s", and
-// waits. The handover then adds all three in order. An ancestor does not ask its descendants, so it may overtake another ancestor.
+// waits. The handover then adds all three in order.
+//
+// One ancestor may overtake another, because it does not ask its descendants. So a partition with several ancestors schedules the
+// entries of a handover again, and rule 1 merges them. Their new tickets are 1 ms earlier, to go before its own of the same time.
 
 const (
 	// maxClearWaitMS is how long a due entry waits for ancestors that make no progress. Then it is promoted out of order.
@@ -63,6 +66,15 @@ func ancestorsOf(l *partition.Layout, p int) (names [][]byte) {
 		}
 	}
 	return slices.CompactFunc(names, slices.Equal)
+}
+
+// mergesHandovers reports whether the partition h schedules the entries of a handover again.
+func (tx *Tx) mergesHandovers(h *Head) (bool, error) {
+	if tx.Level < level.HandoversMerge {
+		return false, nil
+	}
+	l, err := tx.layout(h)
+	return err == nil && len(ancestorsOf(l, h.part.index)) > 1, err
 }
 
 // awaitAncestors returns the time until which the due entry with a ticket waits for the ancestors of h, or zero if it need not wait.

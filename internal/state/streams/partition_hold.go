@@ -16,6 +16,8 @@ import (
 	"millrace/resp"
 )
 
+// This file replays records below level.HeldKeysInPages, which partition_relay.go replaces.
+//
 // An ordered or fair group passes a cut only when all old entries, those up to the cut, are acknowledged (partition_wait.go). One
 // stuck entry must not keep the children closed until then. So from level 4 on, a parent whose group has delivered or parked all old
 // entries names their keys in the step HOLD. The children open, and park only the entries of these held keys:
@@ -116,19 +118,25 @@ func (l heldKeys) meet(other heldKeys) heldKeys {
 	return listHeld(counts)
 }
 
-// noteLeaving makes the group look at its lists again if the pending or parked entry id, which is leaving that state, is an old one.
-func (b busyKeys) noteLeaving(id ID) {
-	if b.g.wait.listed == 0 {
-		return
+// noteLeaving makes the group tell its children of a key again if the pending or parked entry id, which is leaving that state, is an old one.
+func (b busyKeys) noteLeaving(hash keyHash, id ID) error {
+	if b.g.wait.owed == 0 {
+		return nil
 	}
-	if cuts := b.h.part.family.cuts; !cuts[len(cuts)-1].Less(id) {
+	f := &b.h.part.family
+	cut := f.cuts[len(f.cuts)-1]
+	if !cut.Less(id) {
 		b.g.wait.listed = 0
 	}
+	if !b.h.isOrigin() && maxID(cut, f.stray).Less(id) {
+		return nil
+	}
+	return b.noteStale(hash)
 }
 
 // mustList reports whether the children of a cut that g has reached may lack its present list. reached counts those cuts.
 func (tx *Tx) mustList(g *group, reached int) bool {
-	return tx.Level >= level.Four && g.ordered() && g.wait.listed < uint64(reached) && g.order.spiltReady <= maxSpiltReady
+	return tx.Level >= level.Four && tx.Level < level.HeldKeysInPages && g.ordered() && g.wait.listed < uint64(reached) && g.order.spiltReady <= maxSpiltReady
 }
 
 // An oldEntry is a pending entry with the count 1, or the first parked entry of its key with heldWholly.
@@ -267,7 +275,7 @@ func (tx *Tx) setHeld(h *Head, g *group, list heldKeys) error {
 	g.wait.held, g.wait.listed = list, 0
 	tx.changedGroup(h, g)
 	tx.TouchKey(&h.Key)
-	if before == "" || g.parked() == 0 {
+	if before == "" || g.parked() == 0 && tx.Level < level.HeldKeysInPages {
 		return nil
 	}
 	b, err := tx.busyKeys(h, g)
@@ -278,11 +286,7 @@ func (tx *Tx) setHeld(h *Head, g *group, list heldKeys) error {
 		if list.count(hash) == n {
 			continue
 		}
-		k, err := b.find(hash)
-		if k != nil && err == nil {
-			err = b.rejoin(k)
-		}
-		if err != nil {
+		if err := b.heldLess(hash); err != nil {
 			return err
 		}
 	}

@@ -73,7 +73,7 @@ func TestStuckEntryHoldsOnlyItsKey(t *testing.T) {
 				r.wantRead(1, r.newer[2])
 				r.expect(1, "XINFO GROUPS @s", "lag 2")
 				r.expect(1, "_XSTATUS @s", "3 0")
-				r.expect(1, "_XREADY GROUP g c STREAMS @s >", "0")
+				r.expect(1, "_XREADY GROUP g c STREAMS @s >", "-1")
 				r.wantQuiet(0)
 				for i, id := range r.older {
 					r.on("s", 0, strings.TrimSuffix(ends, "ID")+id)
@@ -242,7 +242,7 @@ func TestHoldWaitsForTheChildsSetID(t *testing.T) {
 // More keys than the table has are busy, and the last of them, which are spilt, get stuck.
 func TestChildWaitsWhileTooManyKeysAreBusy(t *testing.T) {
 	for _, options := range []string{"ORDERED k", "FAIR k KEY-PENDING 1"} {
-		r, keys := newChangeRig(t), keysIn(1, 2, 4200)
+		r, keys := newSharesRig(t), keysIn(1, 2, 4200)
 		r.change("XPART CREATE s 1 BY k", "XGROUP CREATE s g 0 "+options)
 		var older []string
 		for _, key := range keys {

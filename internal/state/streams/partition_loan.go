@@ -2,12 +2,16 @@ package streams
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
+// This file only replays records below level.GroupLedger, where each partition has a fixed share of a limit.
+//
 // An origin has no share of a group's limits, because it seldom needs one, and may exist for ever. It borrows what it needs, and the
 // partitions divide the rest. For example, with MAX-PENDING 10 and two partitions:
 //
@@ -208,7 +212,7 @@ func (tx *Tx) setLoans(h *Head, g *group, all loans) error {
 // delivers nothing, and borrows after its promotion.
 func (tx *Tx) firstLoans(root, origin *Head) error {
 	groups, err := tx.listGroups(origin)
-	if err != nil || tx.mirrorOf(origin.Name) != nil {
+	if err != nil || tx.mirrorOf(origin.Name) != nil || tx.Level >= level.GroupLedger {
 		return err
 	}
 	for _, g := range groups {
@@ -228,7 +232,7 @@ func (tx *Tx) firstLoans(root, origin *Head) error {
 // has no loans, so nobody knows yet which places are free.
 func (tx *Tx) borrowAll(root *Head) (words [][]byte, err error) {
 	origin, err := tx.originOf(root)
-	if origin == nil {
+	if origin == nil || tx.Level >= level.GroupLedger {
 		return nil, err
 	}
 	groups, err := tx.listGroups(origin)
@@ -247,6 +251,9 @@ func (tx *Tx) watchLoans(h *Head) error {
 	if tx.mirrorOf(h.Name) != nil { // it borrows after its promotion
 		return tx.wake(h, tx.NowMS+mirroredPauseMS)
 	}
+	if tx.Level >= level.GroupLedger {
+		return nil
+	}
 	groups, err := tx.listGroups(h)
 	nextMS := int64(0)
 	for _, g := range groups {
@@ -261,7 +268,7 @@ func (tx *Tx) watchLoans(h *Head) error {
 
 // borrow is the duty of an origin with limits.
 func borrow(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
-	if !h.isOrigin() {
+	if !h.isOrigin() || tx.Level >= level.GroupLedger {
 		return 0, 0, nil
 	}
 	root, err := tx.loadHead(h.rootName())
@@ -287,8 +294,12 @@ func borrow(tx *Tx, h *Head, _ int) (units int, nextMS int64, err error) {
 	return tendUnits * len(groups), nextMS, keyspace.FirstError(err, tx.beginLend(root, words))
 }
 
-// hasLoans reports whether the partitions leave a part of a limit to the origin h.
+// hasLoans reports whether the partitions leave a part of a limit to the origin h. With a ledger, only its recent deliveries count.
 func (tx *Tx) hasLoans(h *Head) (bool, error) {
+	if tx.Level >= level.GroupLedger {
+		groups, err := tx.listGroups(h)
+		return slices.ContainsFunc(groups, func(g *group) bool { return g.limits().rate != 0 && tx.used(g, ofRate) > 0 }), err
+	}
 	words, err := tx.repayment(h)
 	return words != nil, err
 }
@@ -297,7 +308,7 @@ func (tx *Tx) hasLoans(h *Head) (bool, error) {
 func (tx *Tx) repayment(h *Head) (words [][]byte, err error) {
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
-		if g.loans().told() != (loans{}) {
+		if g.loans().told() != (loans{}) && tx.Level < level.GroupLedger {
 			words = append(words, g.name, loans{}.append(nil))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
@@ -103,7 +104,7 @@ func TestOriginThatCannotBorrowRests(t *testing.T) {
 
 // Three stuck jobs leave seven places to eight partitions. Workers finish at random, and the one in partition 6 never.
 func TestPartitionsTakeTurnsAtFewPlaces(t *testing.T) {
-	r, rnd := newChangeRig(t), rand.New(rand.NewPCG(1, 55))
+	r, rnd := newSharesRig(t), rand.New(rand.NewPCG(1, 55))
 	r.plain("XGROUP CREATE s g 0 MKSTREAM MAX-PENDING 10", "XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s 3-0 k a", "XREADGROUP GROUP g c STREAMS s >")
 	r.change("XPART CONVERT s 8 BY k")
 	r.wantQuiet(15)
@@ -145,6 +146,7 @@ func TestPartitionsTakeTurnsAtFewPlaces(t *testing.T) {
 // The origin has two pending entries, and partition 0 has two as well, which is more than its share of the rest.
 func TestRestoreKeepsMaxPending(t *testing.T) {
 	r := newRestoreRig(t)
+	r.setLevel(level.Four)
 	r.Layout.Earlier, r.Layout.Origin = nil, &partition.Origin{CutMS: 4, Salt: partition.OriginSalt([]byte("s"))}
 	limit := func(g rdb.Group) []rdb.Group {
 		if err := streams.SetRetry([]byte("s"), &g, streams.Retry{Options: streams.Options{"max-pending": "4"}}); err != nil {

@@ -136,7 +136,7 @@ func decodeDefinition(b []byte) (l *partition.Layout, t streamTemplate, words []
 	r.Require(!t.options.rules.hasLocal())
 	for i, g := range t.groups {
 		r.Require(command.CheckGroupNames(g.name) == nil && (i == 0 || bytes.Compare(t.groups[i-1].name, g.name) < 0))
-		r.Require(g.rules.limits.refuseOver(l.Len()) == nil && g.loans == loans{})
+		r.Require(g.loans == loans{})
 	}
 	for p := range l.Holders() {
 		words = append(words, r.Bytes())
@@ -204,13 +204,14 @@ type restoration struct {
 }
 
 // parseRestore reads the words that follow RESTORE in a change of the stream name.
-func parseRestore(name []byte, words [][]byte) (*restoration, *resp.Value) {
+func (tx *Tx) parseRestore(name []byte, words [][]byte) (*restoration, *resp.Value) {
 	replace := len(words) == 2 && command.IsWord(words[1], "REPLACE")
 	if len(words) != 1 && !replace {
 		return nil, &command.ErrSyntax
 	}
 	l, t, adoptions, ok := decodeDefinition(words[0])
-	if !ok || !bytes.Equal(l.Name, name) {
+	tooLow := func(g groupTemplate) bool { return tx.refuseOver(g.rules.limits, l.Len()) != nil }
+	if !ok || !bytes.Equal(l.Name, name) || slices.ContainsFunc(t.groups, tooLow) {
 		return nil, &errDefinition
 	}
 	return &restoration{l, t, adoptions, replace}, nil
@@ -238,7 +239,7 @@ func (h *Head) rootNumber() uint64 {
 
 // changeRestore begins XPART RESTORE with the step INSPECT. old is the value at the name, if there is one.
 func (tx *Tx) changeRestore(old *Head, name []byte, words [][]byte) (resp.Value, error) {
-	r, refusal := parseRestore(name, words)
+	r, refusal := tx.parseRestore(name, words)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -265,7 +266,7 @@ func (tx *Tx) beginEarlyStep(c *change, step changeStep, words [][]byte, own fun
 // millrace import can ask for all others before it loads anything.
 func (tx *Tx) afterInspect(c *change, replies []resp.Value) (resp.Value, error) {
 	name := c.layout().Name
-	r, refusal := parseRestore(name, c.words)
+	r, refusal := tx.parseRestore(name, c.words)
 	if refusal != nil || tx.Level < level.Four {
 		return command.ErrSyntax, nil
 	}
@@ -363,7 +364,7 @@ func (tx *Tx) afterRestoreStep(c *change, step changeStep, roots []*Head, replie
 	case tx.Level < level.Four:
 		return command.ErrSyntax, nil
 	case step == stepClear:
-		r, refusal := parseRestore(c.layout().Name, c.words)
+		r, refusal := tx.parseRestore(c.layout().Name, c.words)
 		if refusal != nil {
 			return *refusal, nil
 		}

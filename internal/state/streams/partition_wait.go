@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strconv"
 
+	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
 	"millrace/internal/format/intent"
@@ -16,8 +18,8 @@ import (
 
 // After a SCALE, the older entries of a key that has moved are in the parent, and the newer ones in the child. So a group of the
 // child waits until the same group of the parent has passed the cut: it has delivered all entries up to it, and if it is
-// ordered, none of them is pending or parked. It must also be within its new share of the limits. Until then the parent owes the child a release.
-// The child of an ordered group opens earlier for the keys that have no such entries; see partition_hold.go.
+// ordered, none of them is pending or parked. Until then the parent owes the child a release.
+// The child of an ordered group opens earlier for the keys that have no such entries; see partition_relay.go.
 //
 //	partition 0   5-0  6-0 | 9-0       the cut is 6-0
 //	partition 2            | 7-2  8-2  waits until the group has passed 6-0 in partition 0
@@ -37,7 +39,8 @@ const maxCuts = 8
 //	| n uvarint, and n short IDs | removed uvarint | source, with its length | stray: a short ID      |
 //	+----------------------------+-----------------+-------------------------+------------------------+
 //
-// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed and cleared, which follow it.
+// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed and cleared, which follow it,
+// and from level 5 on for telling, a uvarint. freeing and capped are only bits of n.
 type familyHead struct {
 	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
 	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
@@ -50,12 +53,18 @@ type familyHead struct {
 	// handed is the greatest ticket of the handover that is under way, or 0-0; see partition_handover.go.
 	handed  ID
 	cleared clearance // see partition_handover_order.go
+	telling uint64    // steps for its children that are under way
+	freeing bool      // a group may have held keys to free; see freeReleased
+	capped  capping   // see partition_cap.go
 }
 
-const familyHasStray, familyHasHanded, familyHasClear = 16, 32, 64
+const familyHasStray, familyHasHanded, familyHasClear, familyIsTelling, familyIsFreeing = 16, 32, 64, 128, 256
+
+// familyCapped is the lower of the two bits of familyHead.capped.
+const familyCapped = 512
 
 func (f *familyHead) append(b []byte) []byte {
-	n := uint64(len(f.cuts))
+	n := uint64(len(f.cuts)) + uint64(f.capped)*familyCapped
 	if !f.stray.IsZero() {
 		n += familyHasStray
 	}
@@ -64,6 +73,12 @@ func (f *familyHead) append(b []byte) []byte {
 	}
 	if f.cleared != (clearance{}) {
 		n += familyHasClear
+	}
+	if f.telling > 0 {
+		n += familyIsTelling
+	}
+	if f.freeing {
+		n += familyIsFreeing
 	}
 	b = binary.AppendUvarint(b, n)
 	for _, cut := range f.cuts {
@@ -78,13 +93,18 @@ func (f *familyHead) append(b []byte) []byte {
 	if f.cleared != (clearance{}) {
 		b = f.cleared.append(b)
 	}
+	if f.telling > 0 {
+		b = binary.AppendUvarint(b, f.telling)
+	}
 	return b
 }
 
 func readFamily(r *keyspace.Reader) (f familyHead) {
 	n := r.Uvarint()
 	hasStray, hasHanded, hasClear := n&familyHasStray != 0, n&familyHasHanded != 0, n&familyHasClear != 0
-	n &^= familyHasStray | familyHasHanded | familyHasClear
+	isTelling := n&familyIsTelling != 0
+	f.freeing, f.capped = n&familyIsFreeing != 0, capping(n/familyCapped%4)
+	n &^= familyHasStray | familyHasHanded | familyHasClear | familyIsTelling | familyIsFreeing | 3*familyCapped
 	r.Require(n <= maxCuts)
 	for ; n > 0 && !r.Bad; n-- {
 		f.cuts = append(f.cuts, readShortID(r))
@@ -101,6 +121,10 @@ func readFamily(r *keyspace.Reader) (f familyHead) {
 	if hasClear {
 		f.cleared = readClearance(r)
 		r.Require(f.cleared != clearance{})
+	}
+	if isTelling {
+		f.telling = r.Uvarint()
+		r.Require(f.telling > 0)
 	}
 	return f
 }
@@ -121,6 +145,12 @@ func (f *familyHead) print() (text string) {
 	if c := f.cleared; c != (clearance{}) {
 		text += fmt.Sprintf(" cleared=[upTo=@%v sinceMS=%d asking=%t]", c.upTo, c.sinceMS, c.asking)
 	}
+	if f.telling > 0 || f.freeing {
+		text += fmt.Sprintf(" telling=%d freeing=%t", f.telling, f.freeing)
+	}
+	if f.capped != 0 {
+		text += fmt.Sprintf(" capped=%d", f.capped)
+	}
 	return text
 }
 
@@ -137,6 +167,9 @@ func (c *valueCheck) checkWaits(err *keyspace.Findings) {
 		asParent := g.wait.listed <= g.wait.owed && (g.wait.sent == 0 || g.wait.owed > 0)
 		asChild := g.wait.open && g.wait.since != 0 || !g.wait.open && g.wait.held == ""
 		err.That(asParent && asChild && (g.ordered() || g.wait.holdState == holdState{}), "group %q has%s, which no HOLD leads to", g.name, g.wait.print())
+		relay := &g.wait.relay
+		relayFits := max(relay.opened, relay.sweeping) <= g.wait.owed && (relay.stale() == 0 || g.wait.owed > 0) && (relay.held == 0 || g.wait.since != 0)
+		err.That(relayFits && (!relay.released || p != nil && p.family.freeing), "group %q has%s, which no KEYS leads to", g.name, g.wait.print())
 		owes += min(g.wait.owed, 1)
 	}
 	if p != nil {
@@ -153,12 +186,14 @@ const groupWaits = 32
 //	| since, owed, owedSince: uvarints | listed, sent: uvarints | open u8 | held, with its length |
 //	+----------------------------------+------------------------+---------+-----------------------+
 //
-// The holdState is stored only if it is set, which needs level 4. Then waitHasHold is added to owed.
+// The holdState is stored only if it is set, which needs level 4. Then waitHasHold is added to owed. The same holds from
+// level 5 on for the relayState, which follows it, and waitHasRelay.
 type groupWait struct {
 	since     uint64 // the number of the change that has begun its own wait; zero: it does not wait
 	owed      uint64 // it has yet to release the children of so many of the newest cuts
 	owedSince uint64 // the number of the change that has last added to these; zero if it owes nothing
 	holdState
+	relay relayState // see partition_relay.go
 }
 
 // holdState is the part of a groupWait for the time between the first HOLD and the release; see partition_hold.go.
@@ -170,14 +205,24 @@ type holdState struct {
 	held heldKeys // empty unless open
 }
 
-const waitHasHold = 16
+const waitHasHold, waitHasRelay = 16, 32
 
 func (w groupWait) append(b []byte) []byte {
-	if w.holdState == (holdState{}) {
-		return keyspace.AppendUvarints(b, w.since, w.owed, w.owedSince)
+	hasHold, hasRelay, owed := w.holdState != holdState{}, w.relay != relayState{}, w.owed
+	if hasHold {
+		owed += waitHasHold
 	}
-	b = keyspace.AppendUvarints(b, w.since, w.owed+waitHasHold, w.owedSince, w.listed, w.sent)
-	return wire.AppendBytes(wire.AppendBool(b, w.open), string(w.held))
+	if hasRelay {
+		owed += waitHasRelay
+	}
+	b = keyspace.AppendUvarints(b, w.since, owed, w.owedSince)
+	if hasHold {
+		b = wire.AppendBytes(wire.AppendBool(keyspace.AppendUvarints(b, w.listed, w.sent), w.open), string(w.held))
+	}
+	if hasRelay {
+		b = w.relay.append(b)
+	}
+	return b
 }
 
 func readWait(r *keyspace.Reader) groupWait {
@@ -186,6 +231,10 @@ func readWait(r *keyspace.Reader) groupWait {
 		w.owed -= waitHasHold
 		w.holdState = holdState{r.Uvarint(), r.Uvarint(), r.Bool(), heldKeys(r.Bytes())}
 		r.Require(w.holdState != holdState{} && w.held.valid())
+	}
+	if w.owed&waitHasRelay != 0 {
+		w.owed -= waitHasRelay
+		w.relay = readRelay(r)
 	}
 	return w
 }
@@ -197,6 +246,10 @@ func (w groupWait) print() string {
 	text := fmt.Sprintf(" waitsSince=%d owed=%d owedSince=%d", w.since, w.owed, w.owedSince)
 	if w.holdState != (holdState{}) {
 		text += fmt.Sprintf(" listed=%d sent=%#x open=%t held=[%x]", w.listed, w.sent, w.open, string(w.held))
+	}
+	if s := w.relay; s != (relayState{}) {
+		text += fmt.Sprintf(" relay=[opened=%d sweeping=%d cursor=%x stale=%d..%d held=%d released=%t freed=%x]",
+			s.opened, s.sweeping, s.cursor, s.staleFrom, s.staleTo, s.held, s.released, s.freed)
 	}
 	return text
 }
@@ -210,9 +263,11 @@ func (g *group) waits() bool { return g.wait.since != 0 && !g.wait.open && !muta
 // withholds reports whether XREADGROUP is to find no new entries for now.
 func (g *group) withholds() bool { return g.paused() || g.waits() }
 
-// withholdsAll reports whether it is to find no retries in h either. A group that waits still retries while it is above its share of
-// MAX-PENDING, because after XGROUP SETID the origin may need these places to reach its cut.
-func (g *group) withholdsAll(h *Head) bool { return g.paused() || g.waits() && g.pendingLeft(h) >= 0 }
+// withholdsAll reports whether it is to find no retries in h either. A group that waits still retries, because after XGROUP SETID its
+// parent may need these places of MAX-PENDING to reach its cut. With fixed shares, it does so only while it is above its share.
+func (tx *Tx) withholdsAll(h *Head, g *group) bool {
+	return g.paused() || g.waits() && tx.Level < level.GroupLedger && tx.pendingLeft(h, g) >= 0
+}
 
 // setOwed sets the number of cuts whose children wait for g.
 func (tx *Tx) setOwed(h *Head, g *group, owed uint64) {
@@ -222,6 +277,7 @@ func (tx *Tx) setOwed(h *Head, g *group, owed uint64) {
 	case was > 0 && owed == 0:
 		h.part.owes--
 	}
+	g.wait.relay.dropCuts(g.wait.owed - min(g.wait.owed, owed))
 	if g.wait.owed, g.wait.listed = owed, 0; owed == 0 {
 		g.wait.owedSince, g.wait.sent = 0, 0
 	}
@@ -236,13 +292,15 @@ func (tx *Tx) renewWait(h *Head, name []byte, c *change) error {
 	}
 	if c.layout().IsChild(h.part.index) {
 		g.wait.since, g.wait.open, g.wait.held = c.number, false, "" // nothing is parked now
+		g.wait.relay.released, g.wait.relay.freed = false, keyHash{}
 	}
+	g.wait.relay.dropCuts(maxCuts)
 	g.wait.owedSince, g.wait.sent = c.number, 0
 	tx.setOwed(h, g, uint64(len(h.part.family.cuts)))
 	return nil
 }
 
-// debtor is a partition with children that wait, which a call has changed. g is the changed group, or nil.
+// debtor is a partition or a root that may have news for others after a call. g is the changed group, or nil.
 type debtor struct {
 	h *Head
 	g *group
@@ -278,8 +336,10 @@ func (tx *Tx) watchCuts() (err error) {
 		h, f := d.h, &d.h.part.family
 		switch {
 		case h.Gone:
+		case h.isRoot():
+			err = tx.wakeLedgers(h)
 		case d.g != nil:
-			err = tx.watchGroup(h, d.g)
+			err = keyspace.FirstError(tx.watchGroup(h, d.g), tx.watchAllowances(h, d.g))
 		case h.part.owes == 0 && h.isOrigin():
 			err = tx.watchOrigin(h)
 		case f.removed != h.Added-h.Length:
@@ -299,7 +359,7 @@ func (tx *Tx) watchCuts() (err error) {
 // watchGroup puts h on the agenda if g has news for its children.
 func (tx *Tx) watchGroup(h *Head, g *group) error {
 	switch passed, reached, err := tx.cutsPassed(h, g); {
-	case passed > 0:
+	case passed > 0, h.part.family.telling == 0 && !g.gone && tx.mustRelay(g, reached):
 		return tx.wake(h, tx.NowMS)
 	case tx.mustList(g, reached):
 		return tx.wake(h, tx.NowMS+holdPauseMS)
@@ -370,11 +430,24 @@ func releaseChildren(tx *Tx, h *Head, most int) (units int, nextMS int64, err er
 	}
 	f := &h.part.family
 	f.removed = h.Added - h.Length
+	mayRelay := f.telling == 0
 	releases := make([][][]byte, len(f.cuts)) // for each cut, the words of its release
 	for _, g := range groups {
 		passed, reached, err := tx.cutsPassed(h, g)
 		if err != nil {
 			return 0, 0, err
+		}
+		if passed == int(g.wait.owed) && g.wait.relay.stale() > 0 { // the RELEASE replaces these, and they must go while the debt lasts
+			if units < most {
+				units, err = units+relayPageKeys, tx.dropStale(h, g)
+			}
+			if err != nil {
+				return 0, 0, err
+			}
+			if g.wait.relay.stale() > 0 {
+				nextMS = tx.NowMS
+				continue
+			}
 		}
 		endsHolds := passed > 0 && g.wait.sent != 0
 		if units >= most && (endsHolds || passed < reached && tx.mustList(g, reached)) {
@@ -401,6 +474,16 @@ func releaseChildren(tx *Tx, h *Head, most int) (units int, nextMS int64, err er
 			}
 			nextMS = keyspace.Earliest(nextMS, retryMS)
 		}
+		switch {
+		case !mayRelay || !tx.mustRelay(g, reached-passed):
+		case units >= most:
+			nextMS = tx.NowMS
+		default:
+			n, err := tx.relay(h, g, reached-passed)
+			if units += n; err != nil {
+				return 0, 0, err
+			}
+		}
 	}
 	for i, words := range releases {
 		if words != nil {
@@ -415,7 +498,7 @@ func (g *group) releaseWords() [][]byte {
 	return [][]byte{g.name, binary.AppendUvarint(nil, g.wait.owedSince)}
 }
 
-// tellChildren begins a RELEASE or a HOLD for the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
+// tellChildren begins a RELEASE, a HOLD or a KEYS for the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
 // first partitions as its children. The words of a RELEASE are the releaseWords of each group.
 func (tx *Tx) tellChildren(h *Head, ago int, step changeStep, words [][]byte) error {
 	l, err := tx.layout(h)
@@ -434,14 +517,21 @@ func (tx *Tx) tellChildren(h *Head, ago int, step changeStep, words [][]byte) er
 		return nil
 	}
 	c := change{number: h.part.change, members: []changeMember{{layout: l}}, words: words, reply: resp.OK}
-	_, err = txn.Begin(&tx.Tx, h.Name, intent.Intent{Parts: parts, Tail: [][]byte{c.encode()}, Unattended: true})
+	in := intent.Intent{Parts: parts, Tail: [][]byte{c.encode()}, Unattended: true}
+	if tx.Level >= level.HeldKeysInPages {
+		in.Then = [][]byte{[]byte("_XTOLD"), h.Name, strconv.AppendUint(nil, l.Number, 10)}
+		h.part.family.telling++
+		tx.dirty(h)
+	}
+	_, err = txn.Begin(&tx.Tx, h.Name, in)
 	return err
 }
 
 // putOffStep returns the reply that makes a step of c wait and come again.
-func putOffStep(c *change) resp.Value {
-	return changeRedirect(&partition.Layout{Name: c.layout().Name}, true)
-}
+func putOffStep(c *change) resp.Value { return putOff(c.layout().Name) }
+
+// putOff returns the reply that makes the only command of a part wait and come again. name is that of its stream.
+func putOff(name []byte) resp.Value { return changeRedirect(&partition.Layout{Name: name}, true) }
 
 // applyRelease ends the waits of some groups of partition p, and wakes their readers.
 func (tx *Tx) applyRelease(c *change, p int) (resp.Value, error) {
@@ -460,7 +550,13 @@ func (tx *Tx) applyRelease(c *change, p int) (resp.Value, error) {
 	}
 	for i := 1; i < len(c.words); i += 2 {
 		g, err := tx.group(h, c.words[i-1])
-		if g != nil && g.wait.endsBy(numberAt(i)) {
+		switch {
+		case g == nil || !g.wait.endsBy(numberAt(i)):
+		case g.wait.relay.held > 0:
+			g.wait.open, g.wait.relay.released, h.part.family.freeing = true, true, true
+			err = keyspace.FirstError(tx.setHeld(h, g, ""), tx.wake(h, tx.NowMS))
+		default:
+			g.wait.relay.released, g.wait.relay.freed = false, keyHash{}
 			g.wait.since, g.wait.open = 0, false
 			err = tx.setHeld(h, g, "")
 		}

@@ -155,7 +155,7 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 		p.cid = c.cid
 		p.turn = g.retry.taken(p)
 	}
-	if err := keyspace.FirstError(tx.boundRuns(), tx.dropHidden(h, g, id), tx.awaitTurn(h, p.turn)); err != nil {
+	if err := keyspace.FirstError(tx.boundRuns(), tx.dropHidden(h, g, id), tx.awaitTurn(h, p.turn), tx.awaitTimeout(h, g, p)); err != nil {
 		return err
 	}
 	if err := tx.putRun(h, g, id, p); err != nil {
@@ -182,7 +182,7 @@ func (tx *Tx) movePending(h *Head, g *group, id ID, c *consumer, p pendingEntry)
 		p.turn = g.retry.taken(p)
 	}
 	i, at, err := tx.runOf(h, g, id)
-	if err = keyspace.FirstError(err, tx.awaitTurn(h, p.turn)); err != nil {
+	if err = keyspace.FirstError(err, tx.awaitTurn(h, p.turn), tx.awaitTimeout(h, g, p)); err != nil {
 		return err
 	}
 	old := g.runs[i].pendingEntry

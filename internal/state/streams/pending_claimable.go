@@ -51,6 +51,9 @@ func (tx *Tx) eachClaimable(r *groupRead, below uint64, skips *int, f func(id ID
 	if v.from.less(g.claimFrom) {
 		v.from = g.claimFrom
 	}
+	if r.owned {
+		v.from = maxPlace(v.from, claimPlace{due: claimOwned})
+	}
 	if g.pending == 0 || !v.from.less(v.next) {
 		return v.from, nil
 	}

@@ -207,7 +207,7 @@ func (p *retryPolicy) append(b []byte) []byte {
 		b = binary.AppendUvarint(b, p.resumedMS)
 	}
 	if !p.limits.none() {
-		b = p.usage.loans.append(p.usage.window.append(binary.AppendUvarint(b, p.usage.ownerless)))
+		b = p.usage.append(b)
 	}
 	return b
 }
@@ -233,7 +233,7 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		p.resumedMS = r.Uvarint()
 	}
 	if !p.limits.none() {
-		p.usage = limitUsage{r.Uvarint(), readRateWindow(&r), readLoans(&r)}
+		p.usage = readLimitUsage(&r)
 	}
 	return p, r.Err("retry policy", nil)
 }
@@ -244,7 +244,8 @@ func (p *retryPolicy) print() string {
 		return ""
 	}
 	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
-	return " retry=" + strings.NewReplacer(" resumedMS:0}", "}", noLimits, "", noUsage, "", " ", ",").Replace(fmt.Sprintf("%+v", *p))
+	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
+	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0}", "}", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
 }
 
 // on reports whether the policy delivers entries again. p may be nil.

@@ -9,10 +9,11 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// The duty of retry policies has four parts:
+// The duty of retry policies has these parts:
 //
 //   - It wakes blocked readers when a pending entry is to be delivered again. To do so it touches the stream, as an XADD does.
 //   - It wakes them too when RATE allows a delivery again; see group_rate.go.
+//   - It frees places of MAX-PENDING (group_timeouts.go), and in a root it divides the limits (partition_ledger.go).
 //   - It turns spent entries into dead letters; see queue_deadletter.go.
 //   - After XGROUP CFGSET has changed a policy, it walks over the pending entries, and gives them new turns.
 //
@@ -106,11 +107,27 @@ func tendRetries(tx *Tx, h *Head, most int) (units int, nextMS int64, err error)
 		if err != nil || g == nil || g.retry == nil {
 			return false, keyspace.FirstError(err, fmt.Errorf("stream: group %q of %q has no retry policy", name, h.Name))
 		}
-		n, atMS, err := tx.tendGroup(h, g, max(most-units, 1))
+		n, atMS, err := tx.tendLimits(h, g)
+		if units, nextMS = units+n, keyspace.Earliest(nextMS, atMS); err != nil {
+			return false, err
+		}
+		n, atMS, err = tx.tendGroup(h, g, max(most-units, 1))
 		units, nextMS = units+tendUnits+n, keyspace.Earliest(nextMS, keyspace.Earliest(atMS, tx.tendRate(h, g)))
 		return true, err
 	})
 	return units, nextMS, err
+}
+
+// tendLimits is the part of tendRetries for the MAX-PENDING and the RATE of one group, apart from waking its readers.
+func (tx *Tx) tendLimits(h *Head, g *group) (units int, nextMS int64, err error) {
+	if h.isRoot() {
+		return tx.tendLedger(h, g)
+	}
+	if tx.hasAllowances(h, g) { // tokens may have come back
+		tx.noteDebtor(h, g)
+	}
+	units, nextMS, err = tx.endTimedOut(h, g)
+	return units, keyspace.Earliest(nextMS, tx.tendRefusedClaim(h, g)), err
 }
 
 // tendGroup is tendRetries for one group.

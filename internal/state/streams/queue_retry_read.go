@@ -15,7 +15,7 @@ const maxGoneRetries = 1000
 // entries wait too, at most half of the reply is retries. Entries that were deleted from the stream leave the group.
 func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTake) error {
 	most := take.left
-	if r.hasFresh() {
+	if tx.hasFresh(r) {
 		most = (most + 1) / 2
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)

@@ -244,10 +244,17 @@ func (r *retention) trim(t trimArgs) error {
 			return err
 		}
 	}
+	cut := func(step *trimArgs) error {
+		n, err := tx.trimStart(h, step)
+		if n == 0 || err != nil {
+			return err
+		}
+		return tx.noteCapped(h, &t, refs)
+	}
 	if h.First.Less(r.free) {
 		chunks := t
 		chunks.approx, chunks.limitGiven, chunks.until, chunks.work = true, true, r.free, r.left
-		if _, err := tx.trim(h, &chunks); err != nil {
+		if err := cut(&chunks); err != nil {
 			return err
 		}
 		r.left -= chunks.worked
@@ -268,7 +275,7 @@ func (r *retention) trim(t trimArgs) error {
 	if refs == delRef && h.LastEntry.Less(r.free) || mutant.TrimIgnoresGroups {
 		t.refs = keepRef // no group holds any
 	}
-	if _, err := tx.trim(h, &t); err != nil {
+	if err := cut(&t); err != nil {
 		return err
 	}
 	r.left -= max(t.worked, 1)

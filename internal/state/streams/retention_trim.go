@@ -259,10 +259,19 @@ func (t *trimArgs) idle(h *Head) bool {
 	return !h.First.Less(t.minID)
 }
 
-// trim deletes entries from the start of h and returns their number. The rule is that of
+// trim deletes entries from the start of h and returns their number.
+func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
+	n, err := tx.trimStart(h, t)
+	if n > 0 && err == nil {
+		err = tx.noteCapped(h, t, t.refs)
+	}
+	return n, err
+}
+
+// trimStart is trim for h alone. The rule is that of
 // Redis's streamTrim. It works in two steps: first it deletes whole chunks, and then
 // entries at the start of the next chunk, unless only whole chunks may go.
-func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
+func (tx *Tx) trimStart(h *Head, t *trimArgs) (uint64, error) {
 	if h.deadTail() && t.by == trimMinID && t.whole(&h.Tail, 0) {
 		tx.dirty(h)
 		return 0, tx.dropTail(h)

@@ -20,13 +20,15 @@ type Limits struct {
 	MaxPending, KeyPending int
 	Rate                   int // deliveries in Period
 	Period                 time.Duration
+	AckTimeout             time.Duration
 }
 
 // Limited checks the limits of a group whose entries leave it only by XACK. It counts only what is certain, so a lost reply
 // can hide a violation but cannot cause one:
 //
 //   - R1: a delivery happens between its call and the reply. So calls that lie wholly within one period got at most Rate entries.
-//   - R2: an entry is with a consumer from its first reply until its first XACK is sent.
+//   - R2: an entry is with a consumer from its first reply until its first XACK is sent. For MAX-PENDING, it is so only until
+//     AckTimeout has passed since its last call was sent.
 //
 // Its methods are safe for concurrent use.
 type Limited struct {
@@ -36,11 +38,12 @@ type Limited struct {
 
 	mu      sync.Mutex // guards the fields below
 	limits  Limits
-	latest  time.Duration       // the time of the last reply
-	recent  []limitedCall       // the calls that were sent less than a period before it
-	seen    map[check.ID]bool   // the entries that were in a reply
-	held    map[check.ID]string // the keys of those for which no XACK was sent
-	waiting map[check.ID]string // the keys of the acked entries that were in no reply
+	latest  time.Duration              // the time of the last reply
+	recent  []limitedCall              // the calls that were sent less than a period before it
+	seen    map[check.ID]bool          // the entries that were in a reply
+	held    map[check.ID]string        // the keys of those for which no XACK was sent
+	sent    map[check.ID]time.Duration // the times of the last calls that have got these
+	waiting map[check.ID]string        // the keys of the acked entries that were in no reply
 }
 
 type limitedCall struct {
@@ -51,7 +54,7 @@ type limitedCall struct {
 // NewLimited returns the checker of a new group. name stands for it in violations.
 func NewLimited(name string, l Limits, p *check.Problems, tally *Tally) *Limited {
 	return &Limited{name: name, problems: p, tally: tally, limits: l,
-		seen: map[check.ID]bool{}, held: map[check.ID]string{}, waiting: map[check.ID]string{}}
+		seen: map[check.ID]bool{}, held: map[check.ID]string{}, sent: map[check.ID]time.Duration{}, waiting: map[check.ID]string{}}
 }
 
 // Added records the reply of an XADD.
@@ -105,19 +108,34 @@ func (g *Limited) Delivered(entries []Entry, sent, answered time.Duration) {
 		if !g.seen[e.ID] {
 			g.hold(e)
 		}
+		if _, held := g.held[e.ID]; held {
+			g.sent[e.ID] = max(g.sent[e.ID], sent)
+			g.checkPlaces(e)
+		}
 	}
 }
 
-// hold records and checks the first delivery of an entry.
+// checkPlaces checks MAX-PENDING after a delivery of e.
+func (g *Limited) checkPlaces(e Entry) {
+	l, n := g.limits, 0
+	if l.MaxPending == 0 {
+		return
+	}
+	for _, sent := range g.sent {
+		if l.AckTimeout == 0 || g.latest-sent < l.AckTimeout-rateTolerance {
+			n++
+		}
+	}
+	if n > l.MaxPending {
+		g.problems.Add("R2", "%s has MAX-PENDING %d, and at %v its workers hold %v", g.name, l.MaxPending, g.latest, g.sent)
+	}
+	g.noteReached(n, l.MaxPending, e, SawMaxPending, SawMaxPendingParts)
+}
+
+// hold records the first delivery of an entry, and checks KEY-PENDING.
 func (g *Limited) hold(e Entry) {
 	g.seen[e.ID], g.held[e.ID] = true, e.Key
 	delete(g.waiting, e.ID)
-	if most := g.limits.MaxPending; most > 0 {
-		if len(g.held) > most {
-			g.problems.Add("R2", "%s has MAX-PENDING %d, and its workers hold %v", g.name, most, g.held)
-		}
-		g.noteReached(len(g.held), most, e, SawMaxPending, SawMaxPendingParts)
-	}
 	if most := g.limits.KeyPending; most > 0 {
 		n := countKey(g.held, e.Key)
 		if n > most {
@@ -144,6 +162,7 @@ func (g *Limited) Acking(entries []Entry) {
 	defer g.mu.Unlock()
 	for _, e := range entries {
 		delete(g.held, e.ID)
+		delete(g.sent, e.ID)
 	}
 }
 
@@ -152,13 +171,6 @@ func (g *Limited) EndRate() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.limits.Rate = 0
-}
-
-// EndMaxPending records that MAX-PENDING OFF is about to be sent.
-func (g *Limited) EndMaxPending() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.limits.MaxPending = 0
 }
 
 // Drained checks a group that has neither pending nor new entries.

@@ -25,6 +25,7 @@ func TestLimited(t *testing.T) {
 	ack := func(text string) step { return func(g *Limited) { g.Acking(entries(text)) } }
 	added := func(g *Limited) { g.Added(check.ID{MS: 1}, "a") }
 	rate, pending, fair := Limits{Rate: 2, Period: time.Second}, Limits{MaxPending: 2}, Limits{KeyPending: 2}
+	timed := Limits{MaxPending: 2, AckTimeout: time.Second}
 	for _, c := range []struct {
 		name    string
 		limits  Limits
@@ -42,7 +43,10 @@ func TestLimited(t *testing.T) {
 		{"RATE OFF", rate, []step{got("a1"), (*Limited).EndRate, got("a2 a3")}, "", 0},
 		{"an XACK makes room", pending, []step{got("a1 b2"), ack("a1"), got("c3")}, "", 2},
 		{"too many pending", pending, []step{got("a1 b2"), got("c3")}, "R2", 1},
-		{"a claim takes no room", pending, []step{got("a1 b2"), got("a1")}, "", 1},
+		{"a claim takes no room", pending, []step{got("a1 b2"), got("a1")}, "", 2},
+		{"a timeout makes room", timed, []step{got("a1 b2"), call("c3", 990, 1000)}, "", 1},
+		{"room before the timeout", timed, []step{got("a1 b2"), call("c3", 890, 900)}, "R2", 1},
+		{"a retry needs room", timed, []step{got("a1"), call("b2 c3", 990, 1000), call("a1", 1010, 1020)}, "R2", 1},
 		{"a reply after the XACK", pending, []step{got("a1"), ack("a1"), got("b2 c3"), got("a1")}, "", 1},
 		{"keys count apart", fair, []step{got("a1 a2 b3"), ack("a1"), got("a4")}, "", 2},
 		{"too many of a key", fair, []step{got("a1 a2 b3"), ack("b3"), got("a4")}, "R2", 1},

@@ -62,8 +62,12 @@ func (e *Era) newLimitLoad(ctx context.Context) (*limitLoad, error) {
 	for i := range 2 {
 		st := &limitedStream{name: e.env.name(fmt.Sprintf("limited-%d-%d", e.number, i), e.env.Slots[(e.number+i+1)%len(e.env.Slots)])}
 		for _, kind := range limitKinds {
-			checker := keyed.NewLimited("group "+kind.name+" of "+st.name, kind.limits, e.env.Book.Problems, &e.verdicts.Keyed)
-			g := &limitedGroup{Limited: checker, stream: st.name, name: kind.name, retries: (e.number+i)%2 == 0}
+			limits, retries := kind.limits, (e.number+i)%2 == 0
+			if retries {
+				limits.AckTimeout = abandonAfter
+			}
+			checker := keyed.NewLimited("group "+kind.name+" of "+st.name, limits, e.env.Book.Problems, &e.verdicts.Keyed)
+			g := &limitedGroup{Limited: checker, stream: st.name, name: kind.name, retries: retries}
 			st.groups = append(st.groups, g)
 			setup = append(setup, slices.Concat([]string{"XGROUP", "CREATE", st.name, g.name, "0", "MKSTREAM"}, kind.options))
 			if g.retries {
@@ -103,7 +107,7 @@ func (l *limitLoad) run(writer, reader func(func(context.Context, uint64))) {
 func (l *limitLoad) refill(ctx context.Context, id uint64, st *limitedStream) {
 	s := l.env.session(id, int(id))
 	defer s.drop()
-	// Each partition has one key after the SCALE, so that each can use its whole share.
+	// Each partition has one key after the SCALE, so that all of them compete for the limits.
 	keys, slowest := keyed.SpreadKeys(slices.Max(smallSizes)), st.groups[0]
 	for c := s.get(ctx); c != nil; c = s.get(ctx) {
 		var burst []string
@@ -233,16 +237,10 @@ func (l *limitLoad) finish() error {
 	return nil
 }
 
-// lift takes RATE off, so that the drain is quick. After a wrong clock it takes MAX-PENDING off too: a shard's clock may stand still
-// for an hour, and an origin returns its part of that limit only after a pause.
+// lift takes RATE off, so that the drain is quick.
 func (l *limitLoad) lift(ctx context.Context, s *session, g *limitedGroup) error {
-	words := []string{"XGROUP", "CFGSET", g.stream, g.name, "RATE", "OFF"}
 	g.EndRate()
-	if !l.env.Faults.Clocks() {
-		words = append(words, "MAX-PENDING", "OFF")
-		g.EndMaxPending()
-	}
-	_, err := l.ask(ctx, s, words...)
+	_, err := l.ask(ctx, s, "XGROUP", "CFGSET", g.stream, g.name, "RATE", "OFF")
 	return err
 }
 

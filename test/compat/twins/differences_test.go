@@ -19,8 +19,6 @@ import (
 var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "XGROUP SETID and XREPLAY deliver old entries again, and so are exempt from the order of delivery"},
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
-	{"deliversAlike", "reference/partitions.md", "The key is free about 100 ms after the last of its old entries is acknowledged"},
-	{"nextOrAwait", "reference/partitions.md", "a read without BLOCK may answer null in between"},
 	{"nextOrAwait", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
 	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT"},
@@ -54,20 +52,17 @@ func (p *program) keepsOrder(g *group) bool { return (!g.moved || !p.scaled) && 
 
 // deliversAlike reports whether a group gives the same entries in all twins to a reader that acknowledges nothing.
 func (p *program) deliversAlike(name string) bool {
-	g := p.groups[name]
-	return name != "ordered" || !g.behindScale && p.keepsOrder(g)
+	return name != "ordered" || p.keepsOrder(p.groups[name])
 }
 
-// nextOrAwait is twin.next, but waits for a new partition to open if another entry is expected. It always creates the consumer.
-func (p *program) nextOrAwait(w *twin, group, consumer string, count int, expected bool, options ...string) []entry {
+// nextOrAwait is twin.next, but lets a filter pass over the entries of a new partition. It always creates the consumer.
+func (p *program) nextOrAwait(w *twin, group, consumer string, count int, options ...string) []entry {
 	page := w.next(group, consumer, count, options...)
 	if len(page) == 0 {
 		w.must("XGROUP", "CREATECONSUMER", w.stream, group, consumer)
 	}
 	switch {
 	case len(page) > 0 || !w.partitioned || !p.scaled || p.groups[group].paused:
-	case expected:
-		page = w.next(group, consumer, count, append([]string{"BLOCK", "10000"}, options...)...)
 	case group == "filter": // the new partition may have only entries to pass over
 		w.await("the filter passes over the rest", func() bool {
 			page = w.next(group, consumer, count, options...)

@@ -42,7 +42,7 @@ func (p *program) createGroup() {
 		return out
 	})
 	if p.groups[name] == nil {
-		p.groups[name] = &group{behindScale: p.scaled, keyPending: keyPending}
+		p.groups[name] = &group{keyPending: keyPending}
 	}
 }
 
@@ -134,14 +134,13 @@ func (p *program) deliverIn(name string, g *group) {
 	if name == "plain" {
 		options = p.option("", "", "", "NOACK", "FIELDS 2 n k")
 	}
-	want := 0 // entries of the ordinary stream
 	p.same("XREADGROUP", func(w *twin) string {
 		if w.delivered[name] == nil {
 			w.delivered[name] = map[string]bool{}
 		}
 		var first, again []entry
 		for {
-			page := p.nextOrAwait(w, name, consumer, count, len(first)+len(again) < want, options...)
+			page := p.nextOrAwait(w, name, consumer, count, options...)
 			if len(page) == 0 {
 				break
 			}
@@ -154,7 +153,6 @@ func (p *program) deliverIn(name string, g *group) {
 				w.delivered[name][e.name] = true
 			}
 		}
-		want = len(first) + len(again)
 		return w.byKey(first) + unordered(again)
 	})
 	if name == "ordered" && !g.parks {
@@ -172,14 +170,14 @@ func (p *program) workInOrder() {
 	if g == nil || g.paused {
 		return
 	}
-	consumer, count, want := p.consumer(), p.count(), 0
+	consumer, count := p.consumer(), p.count()
 	p.same("the work of the ordered group", func(w *twin) string {
 		for _, row := range w.pending("ordered") {
 			w.must("XACK", w.stream, "ordered", w.idOf[row[0]])
 		}
 		var done []entry
 		for {
-			page := p.nextOrAwait(w, "ordered", consumer, count, len(done) < want)
+			page := p.nextOrAwait(w, "ordered", consumer, count)
 			if len(page) == 0 {
 				break
 			}
@@ -194,12 +192,12 @@ func (p *program) workInOrder() {
 			w.must(ack...)
 			done = append(done, page...)
 		}
-		if want = len(done); !p.keepsOrder(g) {
+		if !p.keepsOrder(g) {
 			return unordered(done)
 		}
 		return w.byKey(done)
 	})
-	g.behindScale, g.parks = false, false
+	g.parks = false
 }
 
 func (p *program) readHistory() {

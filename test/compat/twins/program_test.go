@@ -34,8 +34,6 @@ type group struct {
 	paused bool
 	// moved says that XGROUP SETID or XREPLAY has been used.
 	moved bool
-	// behindScale says that the group may not have finished the entries from before a SCALE.
-	behindScale bool
 	// parks says that the group may have parked entries, which later steps may have deleted.
 	parks bool
 	// keyPending is how many entries of a key the group "ordered" may have pending. Above 1 it is a fair group.
@@ -210,9 +208,6 @@ func (p *program) scale() {
 		}
 	}
 	p.scaled = true
-	for _, g := range p.groups {
-		g.behindScale = true
-	}
 	p.site.total.scales.Add(1)
 }
 
