@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"millrace/internal/base/level"
 )
 
 // stopwatch measures time within the process. Its readings are in ns and never go back.
@@ -71,8 +73,15 @@ func (c *shardClock) own() int64 {
 }
 
 // follow raises the clock to the time of another shard, unless that is further ahead than two sound clocks can be apart.
-func (c *shardClock) follow(ms int64) {
-	if ms <= c.own()+2*maxSkewMS {
+//
+// From level.CausesKeepTheClock on, it makes no jump. With a steady flow of steps from a faster shard, the clock would
+// only stand still and jump, so that no period of a RATE would end.
+func (c *shardClock) follow(ms int64, active uint8) {
+	mostMS := int64(2 * maxSkewMS)
+	if active >= level.CausesKeepTheClock {
+		mostMS = minJumpMS - 2 // both clocks are rounded
+	}
+	if ms <= c.own()+mostMS {
 		c.observe(ms)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 )
 
 const hourMS = 3_600_000
@@ -144,8 +145,23 @@ func TestClockRecallsAnEarlyReading(t *testing.T) {
 func TestClockFollowsACause(t *testing.T) {
 	c := &shardClock{node: func() int64 { return 10_000 }}
 	for _, step := range []struct{ causeMS, wantMS int64 }{{9_000, 10_000}, {14_001, 10_000}, {14_000, 14_000}, {15_000, 14_000}} {
-		if c.follow(step.causeMS); c.now() != step.wantMS {
+		if c.follow(step.causeMS, level.Four); c.now() != step.wantMS {
 			t.Errorf("after a cause at %d the clock shows %d, want %d", step.causeMS, c.now(), step.wantMS)
 		}
 	}
+}
+
+// Steps come from a shard whose clock is 300 ms ahead. The periods of a RATE must still end.
+func TestCausesMakeNoJumps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newShardClock(func() int64 { return time.Now().UnixMilli() }, newStopwatch())
+		c.stamp()
+		for range 10 {
+			time.Sleep(20 * time.Millisecond)
+			c.follow(time.Now().UnixMilli()+300, level.CausesKeepTheClock)
+			if _, jumpMS := c.stamp(); jumpMS != 0 {
+				t.Fatalf("a jump of %d ms", jumpMS)
+			}
+		}
+	})
 }

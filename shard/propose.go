@@ -311,15 +311,15 @@ func (p *proposer) mayBeLong(c *call.Call) bool {
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.
 func (p *proposer) encode(prop *proposal) raft.Log {
 	var causeMS int64
+	active := p.cfg.Level()
 	if m := p.can.Causal; m != nil {
 		for i := range prop.calls {
 			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
-				p.clock.follow(ms)
+				p.clock.follow(ms, active)
 				causeMS = max(causeMS, ms)
 			}
 		}
 	}
-	active := p.cfg.Level()
 	header := format.Record{Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term}
 	header.NowMS, header.JumpMS = p.clock.stamp()
 	if active < level.Four {
