@@ -32,7 +32,7 @@ func xpartLines() []line {
 		l.cmd.Level = level.Four
 		return l.inCategories("write", "stream", "slow", "dangerous").since("1.0.0")
 	}
-	convert := sub("convert key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW update",
+	convert := sub("convert key partitions:int BY field [FORCE]", -6, command.Write|command.DenyOOM, "RW update",
 		"Turns an ordinary stream into a partitioned one, with its groups and while it is in use.", runXPartConvert).
 		costs("O(P*G) for P partitions and G groups, whatever the length of the stream is.")
 	convert.cmd.Level = level.Four
@@ -59,8 +59,9 @@ var xpartHelp = []string{
 	"XPART <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
 	"CREATE <key> <partitions> BY <field>",
 	"    Create a stream with 1 to 256 partitions. Entries with the same value of <field> stay in order.",
-	"CONVERT <key> <partitions> BY <field>",
+	"CONVERT <key> <partitions> BY <field> [FORCE]",
 	"    Give an ordinary stream partitions. Its entries, groups and policies stay.",
+	"    FORCE accepts a <field> that none of the newest entries has.",
 	"SCALE <key> <partitions>",
 	"    Raise the number of partitions to a multiple of the present one.",
 	"INFO <key>",
@@ -91,13 +92,14 @@ func (r *Router) parsePartitions(argv [][]byte) (int, error) {
 // XPART CREATE key partitions BY field
 func runXPartCreate(c *conn, q *request, argv [][]byte) { c.declarePartitions(q, argv, "CREATE") }
 
-// XPART CONVERT key partitions BY field
+// XPART CONVERT key partitions BY field [FORCE]
 func runXPartConvert(c *conn, q *request, argv [][]byte) { c.declarePartitions(q, argv, "CONVERT") }
 
 // declarePartitions runs the change that gives a stream its first partitions.
 func (c *conn) declarePartitions(q *request, argv [][]byte, change string) {
 	n, err := c.r.parsePartitions(argv)
-	if !command.IsWord(argv[4], "BY") {
+	forced := len(argv) == 7 && command.IsWord(argv[6], "FORCE")
+	if !command.IsWord(argv[4], "BY") || len(argv) > 6 && !forced {
 		err = fanout.Refusal(textSyntax)
 	}
 	if database.Of(argv[2]) != 0 {
@@ -108,6 +110,11 @@ func (c *conn) declarePartitions(q *request, argv [][]byte, change string) {
 		return
 	}
 	c.serially(q, func() ([]byte, error) {
+		if change == "CONVERT" && !forced {
+			if err := q.refuseAbsentField(argv[2], argv[5]); err != nil {
+				return nil, err
+			}
+		}
 		return q.runChange(argv[2], c.r.appendSalts([][]byte{[]byte(change), argv[5]}, argv[2], nil, n))
 	})
 }

@@ -49,6 +49,9 @@ func streamConvertCommand() *cobra.Command {
 			return p, err
 		}
 		warning, err := checkPartitionField(in.Conn, in.args[0], admin.ParseText(field), force)
+		if force && warning != "" {
+			p.Words = append(p.Words, "FORCE")
+		}
 		p.Effect = strings.TrimSpace(warning + "\n" + p.Effect)
 		return p, err
 	})
