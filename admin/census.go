@@ -76,7 +76,7 @@ type Group struct {
 	MaxPending   int64 `json:"max_pending,omitempty"`
 	RateLimit    int64 `json:"rate_limit,omitempty"`
 	RatePeriodMS int64 `json:"rate_period_ms,omitempty"`
-	// HeldBy is the limit that keeps waiting entries from the consumers, in any partition: max-pending, rate, key-pending or parked.
+	// HeldBy is the limit that keeps waiting entries from the consumers, in any partition: max-pending, rate, key-pending, parked or paused.
 	HeldBy string `json:"held_by,omitempty"`
 	// Partitions and Uncounted are those of its Stream. In WaitingPartitions the group waits after a SCALE.
 	Partitions        int32 `json:"partitions,omitempty"`

@@ -91,10 +91,17 @@ func (s *StreamInfo) beyond(keep int64) (least, most int64) {
 	case len(p.Partitions) == 0:
 		return max(s.Entries-keep*int64(p.Count), 0), most
 	}
-	for _, part := range p.WithOrigin() {
+	for _, part := range p.Partitions {
 		least += max(part.Entries-keep, 0)
 	}
-	return least, least
+	if p.Origin == nil {
+		return least, least
+	}
+	old := max(p.Origin.Entries-keep, 0)
+	if least > 0 { // from level 5 on, a partition's first trim removes the entries from before the conversion
+		return least + old, least + p.Origin.Entries
+	}
+	return old, old
 }
 
 // partitionedTrim returns the effect of XTRIM MAXLEN on a partitioned stream.
@@ -121,14 +128,21 @@ func PlanPartitioned(key string, n int, field string) Plan {
 	return Plan{[]string{"XPART", "CREATE", key, strconv.Itoa(n), "BY", field}, effect}
 }
 
-// lostByConvert names the commands that work on an ordinary stream only.
+// lostByConvert names the commands that work on an ordinary stream only, and the differences that can lose work.
 const lostByConvert = `From then on it refuses:
   - XADD with an ID, IFLAST or FENCE
   - XSETID, XFENCE, XACKADD, XIDMPRECORD and XSCHED SET
   - the options ENTRIESREAD and LASTID
   - RENAME, COPY, DUMP, WATCH and EXPIRE
   - stream commands in scripts
-  - reads, XGROUP and DEL in a transaction`
+  - reads, XGROUP and DEL in a transaction
+  - a transaction that also writes other keys, such as with HSET, even under one {tag}
+These will differ, so check your programs:
+  - XTRIM MINID with a worker's last ID deletes jobs that nobody has had yet. Add ACKED.
+  - An ID from XADD or XREADGROUP is no cursor: a lower one may follow.
+  - XREADGROUP may answer less than COUNT while more wait, and IDs that do not rise.
+  - A cap leaves gaps: one partition drops entries while another keeps older ones.
+  - DEAD-PAUSE and IDMP-MAXSIZE count for each partition.`
 
 // PlanConvert plans to give an ordinary stream n partitions, among which the value of a field chooses. It finds the usual
 // refusals. It looks for a repeating entry among the next 10,000 scheduled ones, and not for other senders of dead letters.
@@ -142,7 +156,7 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 		plan.Effect = "Changes nothing: the stream has " + Counted(int64(p.Count), "partition") + " already."
 		return plan, nil
 	}
-	family, err := c.checkFamily(key, n, field)
+	family, err := c.checkFamily(key, field)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -156,9 +170,10 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 		textIf(letters != nil, "Its dead letters in "+strings.Join(letters, ", ")+" are converted too."),
 		lostByConvert,
 		fmt.Sprintf("Entries stay in order only for each %v.", Text(field)),
-		"MAXLEN and the limits of entries and bytes will count for each partition and for the",
-		fmt.Sprintf("present entries, so up to %d times as many may stay.", n+1),
-		"The present entries stay until XTRIM or TRIM-MAXAGE removes them; XADD MAXLEN will not.")
+		"MAXLEN and the limits of entries and bytes will count for each partition, so up to",
+		fmt.Sprintf("%d times as many may stay. The present entries go when a partition reaches its cap.", n+1),
+		"MAX-PENDING and RATE will hold for all partitions together. Before feature level 5,",
+		"each partition gets a fixed share of them, and no cap removes the present entries.")
 	return plan, nil
 }
 
@@ -166,9 +181,9 @@ func (c *Conn) PlanConvert(key string, n int, field string) (Plan, error) {
 const maxLetterStreams = 31
 
 // checkFamily returns the names of all streams to which the dead letters of key lead, or an error if one of them or key cannot be converted.
-func (c *Conn) checkFamily(key string, n int, field string) (letters []string, err error) {
+func (c *Conn) checkFamily(key, field string) (letters []string, err error) {
 	for family, i := []string{key}, 0; i < len(family); i++ {
-		cause, next, err := c.obstacleIn(family[i], n, field)
+		cause, next, err := c.obstacleIn(family[i], field)
 		switch {
 		case err != nil:
 			return nil, err
@@ -188,9 +203,9 @@ func (c *Conn) checkFamily(key string, n int, field string) (letters []string, e
 	return letters, nil
 }
 
-// obstacleIn returns why the value at key cannot have n partitions, or else the streams that take its dead letters. It finds
+// obstacleIn returns why the value at key cannot have partitions, or else the streams that take its dead letters. It finds
 // nothing in a missing value, and in one that the user may not see.
-func (c *Conn) obstacleIn(key string, n int, field string) (cause string, letters []string, err error) {
+func (c *Conn) obstacleIn(key, field string) (cause string, letters []string, err error) {
 	s, err := c.Stream(key)
 	switch {
 	case Refused(err, "ERR no such key", "NOPERM"):
@@ -222,38 +237,14 @@ func (c *Conn) obstacleIn(key string, n int, field string) (cause string, letter
 		var g Group
 		g.setLimits(row)
 		by, name := cmp.Or(string(g.Fair), string(Field(row, "ordered").Str), field), Text(Field(row, "name").Str)
-		switch {
-		case by != field:
+		if by != field {
 			return fmt.Sprintf("has the group %v, which is ordered or fair by another field", name), nil, nil
-		case !g.hasSharesFor(n):
-			return fmt.Sprintf("has the group %v, whose MAX-PENDING or RATE is below the number of partitions", name), nil, nil
 		}
 		if dead := string(Field(row, "dead-letter").Str); dead != "" && !slices.Contains(letters, dead) {
 			letters = append(letters, dead)
 		}
 	}
 	return "", letters, nil
-}
-
-// hasSharesFor reports whether each of n partitions would get a share of the limits of g.
-func (g *Group) hasSharesFor(n int) bool {
-	return min(cmp.Or(g.MaxPending, int64(n)), cmp.Or(g.RateLimit, int64(n))) >= int64(n)
-}
-
-// checkShares returns an error if a group of the stream has a limit that is too low for n partitions.
-func (c *Conn) checkShares(key string, n int) error {
-	groups, err := c.Do("XINFO", "GROUPS", key, "POLICY")
-	if Refused(err, "NOPERM") {
-		return nil
-	}
-	for _, row := range groups.Elems {
-		var g Group
-		g.setLimits(row)
-		if !g.hasSharesFor(n) {
-			return fmt.Errorf("the MAX-PENDING or RATE of the group %v is too low for %d partitions, because each needs a share", nameOf(row), n)
-		}
-	}
-	return err
 }
 
 // PlanScale plans to give a partitioned stream n partitions.
@@ -273,9 +264,8 @@ func (c *Conn) PlanScale(key string, n int) (Plan, error) {
 		plan.Effect = "Changes nothing: the stream has " + Counted(int64(n), "partition") + " already."
 	default:
 		plan.Effect = fmt.Sprintf("Grows the stream from %d to %d partitions, for good. A group reads a new partition once it has caught up in the old one.", now, n)
-		err = c.checkShares(key, n)
 	}
-	return plan, err
+	return plan, nil
 }
 
 // Ordered returns p, a plan of PlanCreate, for a group that is ordered by a field. If field is empty, it returns p.
@@ -294,20 +284,11 @@ func (g *Group) OrderFacts() []Fact {
 	f.add(g.Fair != "", "fair by", g.Fair.String())
 	f.add(g.Ordered != "" || g.Fair != "", "parked", strconv.FormatInt(g.Parked, 10))
 	f.add(g.KeyPending > 0, "key pending", Number(g.KeyPending))
-	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending)+g.shares(g.MaxPending))
-	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS)+g.shares(g.RateLimit))
+	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending))
+	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS))
 	f.add(g.HeldBy != "", "held back by", g.HeldBy+textIf(g.Partitions > 1, ", in at least one partition"))
 	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
 	return f
-}
-
-// shares returns a remark on how the partitions divide a limit of g, or "". They have less while an origin borrows a part.
-func (g *Group) shares(limit int64) string {
-	n := int64(g.Partitions)
-	if n < 2 {
-		return ""
-	}
-	return fmt.Sprintf(" (up to %s%s in each of %d partitions)", Number(limit/n), textIf(limit%n != 0, " or "+Number(limit/n+1)), n)
 }
 
 // RetentionFacts is Retention.Facts, with a line more if limits apply to each partition.

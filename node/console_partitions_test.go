@@ -38,12 +38,12 @@ func TestConsoleLimits(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
 	ask := asker(t, client)
 	ask("XPART CREATE jobs 2 BY k")
-	ask("XGROUP CREATE jobs g 0 FAIR k MAX-PENDING 2 RATE 600/1m")
+	ask("XGROUP CREATE jobs g 0 FAIR k MAX-PENDING 1 RATE 600/1m")
 	ask("XADD jobs * k a")
 	ask("XADD jobs * k a")
 	ask("XREADGROUP GROUP g c STREAMS jobs >")
-	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m (up to 300 in each of 2 partitions)</dd>", "<dd>max-pending, in at least one partition</dd>")
 	if !await(t.Context(), func() bool { return strings.Contains(ask("MILLRACE GROUPS"), `"held_by":"max-pending"`) }) {
 		t.Errorf("the census has %s", ask("MILLRACE GROUPS"))
 	}
+	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m</dd>", "<dd>max-pending, in at least one partition</dd>")
 }

@@ -94,6 +94,8 @@ func limitMetrics(s scrape, g *admin.Group) {
 	}
 	if g.KeyPending > 0 {
 		s.gauge("group_key_pending", float64(g.KeyPending), "KEY-PENDING of a fair group that has one.")
+	}
+	if g.KeyPending > 0 || g.Ordered != "" {
 		held("key-pending")
 	}
 	if g.Ordered != "" || g.Fair != "" {

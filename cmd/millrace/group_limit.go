@@ -15,7 +15,7 @@ import (
 
 // limitOptions are the flags of group limit. Each has the name of its option of XGROUP CFGSET.
 var limitOptions = []admin.Option{
-	{Name: "max-pending", Kind: "number", Help: "deliver no new entry while this number of entries is with consumers"},
+	{Name: "max-pending", Kind: "number", Help: "deliver no entry while this number of entries is with consumers"},
 	{Name: "rate", Kind: "rate", Help: "deliver at most at this rate, such as 100/1s or 5/1m"},
 	{Name: "key-pending", Kind: "number", Help: "in a fair group, keep at most this number of entries pending for each key"},
 }
@@ -39,7 +39,7 @@ func planLimits(in *invocation) (admin.Plan, error) {
 	if v["key-pending"] != "" && g.Fair == "" {
 		return admin.Plan{}, usageError("--key-pending needs a group that was created with --fair")
 	}
-	words, effects, divided := []string{"XGROUP", "CFGSET", in.args[0], in.args[1]}, []string{}, false
+	words, effects := []string{"XGROUP", "CFGSET", in.args[0], in.args[1]}, []string{}
 	for _, o := range limitOptions {
 		if v[o.Name] == "" {
 			continue
@@ -48,13 +48,7 @@ func planLimits(in *invocation) (admin.Plan, error) {
 		if err != nil {
 			return admin.Plan{}, usageError("--%s: %v", o.Name, err)
 		}
-		if l.total > 0 && l.total < int64(g.Partitions) {
-			return admin.Plan{}, fmt.Errorf("--%s: %s is too low for %d partitions, because each needs a share", o.Name, l.word, g.Partitions)
-		}
-		words, effects, divided = append(words, strings.ToUpper(o.Name), l.word), append(effects, l.effect), divided || l.total > 0
-	}
-	if divided && g.Partitions > 1 {
-		effects = append(effects, fmt.Sprintf("Each of %d partitions gets an equal share, and cannot use that of an idle one.", g.Partitions))
+		words, effects = append(words, strings.ToUpper(o.Name), l.word), append(effects, l.effect)
 	}
 	return admin.Plan{Words: words, Effect: strings.Join(effects, " ")}, nil
 }
@@ -69,12 +63,11 @@ const (
 type groupLimit struct {
 	word   string // in the command
 	effect string // a sentence
-	total  int64  // the number that partitions divide; zero if there is none
 }
 
 func readLimit(name, value string) (groupLimit, error) {
 	if strings.EqualFold(value, "off") {
-		return groupLimit{"OFF", "The group has no " + strings.ToUpper(name) + ".", 0}, nil
+		return groupLimit{"OFF", "The group has no " + strings.ToUpper(name) + "."}, nil
 	}
 	n, err := input.Whole(value)
 	var periodMS int64
@@ -90,12 +83,12 @@ func readLimit(name, value string) (groupLimit, error) {
 	case n > maxGroupLimit:
 		return groupLimit{}, fmt.Errorf("%s is more than %s", admin.Number(n), admin.Number(maxGroupLimit))
 	case name == "max-pending":
-		return groupLimit{word, "No new entry is delivered while consumers have " + admin.Counted(n, "entry") + ".", n}, nil
+		return groupLimit{word, "No entry is delivered while consumers have " + admin.Counted(n, "entry") + "."}, nil
 	case name == "key-pending":
-		return groupLimit{word, "Each key has at most " + admin.Counted(n, "pending entry") + ".", 0}, nil
+		return groupLimit{word, "Each key has at most " + admin.Counted(n, "pending entry") + "."}, nil
 	case periodMS < minRatePeriod.Milliseconds() || periodMS > maxRatePeriod.Milliseconds():
 		return groupLimit{}, fmt.Errorf("the time in %.40q is not between %s and %s", value, input.FormatDuration(minRatePeriod), input.FormatDuration(maxRatePeriod))
 	}
 	text := input.FormatDuration(period)
-	return groupLimit{word + "/" + text, "The group makes at most " + admin.Counted(n, "delivery") + " in " + text + ".", n}, nil
+	return groupLimit{word + "/" + text, "The group makes at most " + admin.Counted(n, "delivery") + " in " + text + "."}, nil
 }
