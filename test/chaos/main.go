@@ -129,7 +129,7 @@ func parse() (options, error) {
 	fs.IntVar(&o.logRecords, "log-records", 400, "records that a shard's log keeps; few, so that a replica that was away needs a snapshot")
 	fs.Int64Var(&o.smallDisk, "small-disk", 1<<30, "size in bytes of the last node's disk, which is in memory and is filled now and then; 0: it has a disk like the others")
 	fs.BoolVar(&o.tier, "tier", true, "give the nodes a bucket that has faults too, and move the old entries of some streams there")
-	fs.BoolVar(&o.untimed, "untimed", false, "for a machine that is busy with other work: log broken bounds of time (L1 to L3, L7, L8, G9), but do not fail for them")
+	fs.BoolVar(&o.untimed, "untimed", false, "for a machine that is busy with other work: log broken bounds of time (L1 to L3, L7, L8, G9, R3), but do not fail for them")
 	fs.StringVar(&o.mutant, "mutant", "", "the letter or digit of a bug of internal/base/mutant that the servers are to have")
 	fs.Func("only", "deal only these faults, NAME[,NAME…]: "+strings.Join(fault.Names(), ", "), func(s string) error {
 		o.only = strings.Split(s, ",")

@@ -152,9 +152,10 @@ func (c *chaos) conclude(err error) error {
 	}
 	c.summary()
 	c.logSights()
-	if _, n := c.problems.All(); n > 0 {
+	if kept, n := c.problems.All(); n > 0 {
 		c.keepLogs()
-		return errors.Join(err, fmt.Errorf("%w: %d violations", errBroken, n))
+		// The last line must lead to the cause, because the end of the output may be all that a CI system keeps.
+		return errors.Join(err, fmt.Errorf("%w: %d violations with seed %d, the first of %s at %v: %.600s", errBroken, n, c.seed, kept[0].Invariant, kept[0].At, kept[0].Text))
 	}
 	if err != nil {
 		c.keepLogs()
@@ -204,6 +205,9 @@ func (c *chaos) allEras(ctx context.Context) error {
 	return nil
 }
 
+// reachEra is the length from which on an era begins with the lower bound of limits, which needs a cluster without faults.
+const reachEra = time.Minute
+
 // runEra runs one era under a load and returns it. The steps are: clients start, faults
 // are injected for the time took, clients stop, all replicas become level and are compared.
 // If it returns fault.ErrWritesLost, the era has ended early, and the cluster is a new one.
@@ -226,6 +230,12 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 		return nil, err
 	}
 	c.present.Store(e)
+	if took >= reachEra && load.Recorded == 0 && c.world.Disturbed.Clocks() {
+		if err := e.Reach(); err != nil {
+			e.Stop()
+			return nil, err
+		}
+	}
 	c.shardWrit.Rest()
 	faults, cancel := context.WithTimeout(ctx, took)
 	defer cancel()

@@ -53,7 +53,7 @@ func (p *Problems) Add(invariant, format string, args ...any) {
 // boundsTime reports whether a lack of processor time is enough to break an invariant.
 func boundsTime(invariant string) bool {
 	switch invariant {
-	case "L1", "L2", "L3", "L7", "L8", "G9":
+	case "L1", "L2", "L3", "L7", "L8", "G9", "R3":
 		return true
 	}
 	return false

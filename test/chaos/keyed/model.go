@@ -51,6 +51,7 @@ const (
 	SawMaxPendingParts Sight = "R2 times that MAX-PENDING was reached, partitioned stream"
 	SawKeyPending      Sight = "R2 times that KEY-PENDING was reached, ordinary stream"
 	SawKeyPendingParts Sight = "R2 times that KEY-PENDING was reached, partitioned stream"
+	SawReached         Sight = "R3 times that 90 % of a limit was reached"
 
 	SawDelayed    Sight = "D1 delayed entries found at rest"
 	SawHandedOver Sight = "D1 delayed entries that were handed to another partition"
@@ -74,7 +75,7 @@ const (
 var sights = []Sight{
 	SawWrite, SawRepeat, SawPipelined, SawScale, SawMove, SawRead, SawEnd, SawOrdered, SawOrderedParts, SawRedelivery,
 	SawPlain, SawLag, SawWhole, SawUnknown, SawRefused, SawReceipt, SawRestored, SawWithoutIntents,
-	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts,
+	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts, SawReached,
 	SawDelayed, SawHandedOver, SawLetter, SawDone, SawTrimmed,
 	SawIncr, SawWatched, SawAborted, SawExpired, SawKept, SawSet, SawDatabase, SawFull, SawPaused, SawBacklogLetter,
 }

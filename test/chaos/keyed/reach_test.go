@@ -1,0 +1,37 @@
+package keyed
+
+import (
+	"testing"
+	"time"
+
+	"millrace/test/chaos/check"
+)
+
+func TestReach(t *testing.T) {
+	rate, places := Limits{Rate: 100, Period: time.Second}, Limits{MaxPending: 20}
+	for _, tc := range []struct {
+		name   string
+		limits Limits
+		every  time.Duration
+		batch  int // is delivered and acknowledged so often, for five seconds
+		broken bool
+	}{
+		{"a rate in bursts", rate, 1020 * time.Millisecond, 100, false},
+		{"an even rate", rate, 100 * time.Millisecond, 9, false},
+		{"a fraction of the rate", rate, 100 * time.Millisecond, 8, true},
+		{"bursts that are too rare", rate, 2100 * time.Millisecond, 100, true},
+		{"nearly all places", places, time.Second, 18, false},
+		{"few places at a time", places, 10 * time.Millisecond, 17, true},
+	} {
+		p := check.NewProblems()
+		r := NewReach("g", tc.limits, p, &Tally{}, 0)
+		for at := time.Duration(0); at < 5*time.Second; at += tc.every {
+			r.Delivered(tc.batch, at)
+			r.Acking(tc.batch)
+		}
+		r.End(5 * time.Second)
+		if all, n := p.All(); n > 0 != tc.broken {
+			t.Errorf("%s: violations %v", tc.name, all)
+		}
+	}
+}
