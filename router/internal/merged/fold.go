@@ -68,9 +68,12 @@ func foldYes(values []resp.Value) resp.Value {
 	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return string(v.Str) == "YES" }), 0)]
 }
 
-// foldAny returns the first value that is not null, if there is one.
-func foldAny(values []resp.Value) resp.Value {
-	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return !v.IsNull() }), 0)]
+// foldHeldBy returns the reason that holds up most of a group. Busy keys come last, because they hold up only themselves.
+func foldHeldBy(values []resp.Value) resp.Value {
+	reasons := []string{"", "key-pending", "parked", "max-pending", "rate", "paused"}
+	return slices.MaxFunc(values, func(a, b resp.Value) int {
+		return slices.Index(reasons, string(a.Str)) - slices.Index(reasons, string(b.Str))
+	})
 }
 
 // foldID returns the greatest or the least of the IDs that are not 0-0.

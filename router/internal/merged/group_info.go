@@ -19,7 +19,7 @@ var (
 	consumerFolds = folds{"pending": foldSum, "idle": foldEarliest, "inactive": foldInactive}
 	policyFolds   = folds{
 		"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum,
-		"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldAny,
+		"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy,
 	}
 )
 
