@@ -101,12 +101,15 @@ func (tx *Tx) endTimedOut(h *Head, g *group) (units int, nextMS int64, err error
 func (tx *Tx) stepTimeouts(h *Head, g *group, t *timeouts) (units int, _ error) {
 	tx.countJumps()
 	endMS := tx.NowMS + int64(g.retry.ackTimeoutMS)
-	if t.lagUntilMS <= tx.NowMS {
+	jumpMS := max(tx.jumpedMS()-t.jumpedMS, 0)
+	if t.lagUntilMS <= tx.NowMS-jumpMS { // a second jump must not end the first
 		t.lagMS, t.lagUntilMS = 0, 0
 	}
-	if jumpMS := tx.jumpedMS() - t.jumpedMS; jumpMS > 0 && t.nextMS != 0 {
+	if jumpMS > 0 && t.nextMS != 0 {
 		if t.lagMS == 0 || jumpMS > int64(g.retry.ackTimeoutMS/16) { // small jumps must not keep a large one alive
 			t.lagUntilMS = endMS
+		} else {
+			t.lagUntilMS += jumpMS
 		}
 		t.lagMS = min(t.lagMS+jumpMS, tx.NowMS)
 	}

@@ -377,12 +377,47 @@ func TestJumpOfTheClockFreesNoPlace(t *testing.T) {
 	r.Do("XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 10h")
 	fillOrdered(r, 1, 9, oneKey)
 	wantOrdered(r, 1, 2)
-	r.NowMS += 3600_000
-	r.Commit(func(b kv.Batch) error { return r.State.ClockJumped(b, 3600_000) })
-	wantOrdered(r)
-	r.NowMS += 30_000
+	jump := func(ms int64) {
+		r.NowMS += ms
+		r.Commit(func(b kv.Batch) error { return r.State.ClockJumped(b, ms) })
+	}
+	for range 2 {
+		jump(3600_000)
+		wantOrdered(r)
+	}
+	for range 3 { // small jumps do not prolong the wait
+		wantOrdered(r)
+		jump(100)
+		r.NowMS += 10_000
+	}
 	wantOrdered(r, 3, 4)
 	r.Check(t)
+}
+
+// Without MAX-PENDING, a worker may send its heartbeat until the entry is delivered again. A limit that is not reached changes nothing of that.
+func TestLateHeartbeatKeepsAnEntry(t *testing.T) {
+	c := newCrew(t, 0, "MAX-PENDING 2")
+	c.configure("ACK-TIMEOUT 30s BACKOFF 1h")
+	c.put("k", 2)
+	c.wantWork(2)
+	failed, late := c.held[0].id, c.held[1].id
+	c.send(1, "XNACK @ g FAIL IDS 1 #")
+	wantClaimed := func(consumer, id string, want int) {
+		t.Helper()
+		if v := c.at(0, "XCLAIM @ g "+consumer+" 0 "+id+" JUSTID"); len(v.Elems) != want {
+			t.Fatalf("the heartbeat of %s for %s: %s", consumer, id, changeText(v))
+		}
+	}
+	c.Sleep(31 * time.Second)
+	c.rest()
+	wantClaimed("c", failed, 0)
+	wantClaimed("other", late, 0)
+	wantClaimed("c", late, 1)
+	c.put("k", 3)
+	c.wantWork(1)
+	c.Sleep(31 * time.Second)
+	c.wantWork(2)
+	wantClaimed("c", late, 0) // its place is taken
 }
 
 func (c *crew) configure(options string) {

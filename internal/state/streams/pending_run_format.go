@@ -42,7 +42,7 @@ const maxRun = 128
 //
 // ms is the difference to the ID before, or to the start of the run. If it is zero, seq is a
 // difference too. For example, after 5-1 the bytes of 5-2 are 0 and 1, and those of 7-2 are
-// 2 and 2.
+// 2 and 2. From level 5 on, lateBit may be added to the state.
 type run struct {
 	pendingEntry      // the same for all entries of the run
 	start        ID   // in its keys: not above the first ID
@@ -54,6 +54,9 @@ type run struct {
 	dirty   bool         // whether flushRuns has to write it
 }
 
+// lateBit stores turn.late.
+const lateBit = 0x80
+
 func (r *run) append(dst []byte) []byte {
 	if r.turn == (turn{}) {
 		dst = append(dst, runVersion)
@@ -64,7 +67,11 @@ func (r *run) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, r.time)
 	dst = binary.AppendUvarint(dst, r.deliveries)
 	if r.turn != (turn{}) {
-		dst = binary.AppendUvarint(append(dst, byte(r.state)), r.at)
+		state := byte(r.state)
+		if r.late {
+			state |= lateBit
+		}
+		dst = binary.AppendUvarint(append(dst, state), r.at)
 		dst = binary.AppendUvarint(dst, r.owner)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(r.ids)))
@@ -89,7 +96,8 @@ func (r *run) describe(b []byte) (keyspace.Reader, error) {
 	}
 	r.pendingEntry = pendingEntry{cid: f.Uvarint(), time: f.Uvarint(), deliveries: f.Uvarint()}
 	if v == runVersionMore {
-		r.turn = turn{state: turnState(f.U8()), at: f.Uvarint(), owner: f.Uvarint()}
+		state := f.U8()
+		r.turn = turn{state: turnState(state &^ lateBit), at: f.Uvarint(), owner: f.Uvarint(), late: state&lateBit != 0}
 	}
 	return f, nil
 }

@@ -51,6 +51,7 @@ type turn struct {
 	state turnState
 	at    uint64 // when the state ends by itself, in ms
 	owner uint64 // number of the last owner, if XNACK has released the entry
+	late  bool   // that owner has only missed its ACK-TIMEOUT, so its heartbeat takes the entry back
 }
 
 // turnState says what happens to a pending entry next. The numbers are stored.

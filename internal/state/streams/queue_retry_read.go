@@ -235,7 +235,7 @@ func (tx *Tx) claimRuling(g *group, c *consumer, e pendingEntry, a *claimArgs) r
 	r := g.retry.ruling(e, tx.NowMS)
 	switch {
 	case r == rulingSpent:
-	case a.justID && e.cid == c.cid:
+	case a.justID && (e.cid == c.cid || e.late && e.owner == c.cid):
 		return rulingDeliver
 	case g.paused():
 		return rulingWait
@@ -282,7 +282,7 @@ func (tx *Tx) withdraw(h *Head, g *group, id ID, e pendingEntry) error {
 		return tx.giveUp(h, g, id, e)
 	}
 	t := g.retry.taken(e)
-	t.owner = e.cid
+	t.owner, t.late = e.cid, tx.timesOut(g)
 	return tx.takeAway(h, g, id, e, t)
 }
 
