@@ -30,8 +30,12 @@ import (
 //
 // All children of a cut get all keys, because the group has only their hashes. Below level.HeldKeysInPages, partition_hold.go does this work.
 
-// relayPageKeys bounds the keys of one step.
-const relayPageKeys = 512
+const (
+	// relayPageKeys bounds the keys of one step.
+	relayPageKeys = 512
+	// relayUnits are the units of one step without its keys.
+	relayUnits = 16
+)
 
 // relayState is the part of a groupWait for relayed keys.
 //
@@ -193,14 +197,15 @@ func (b busyKeys) takeStale() (keys []keyHash, err error) {
 	return keys, nil
 }
 
-// dropStale is takeStale for keys that no child needs any more.
-func (tx *Tx) dropStale(h *Head, g *group) error {
+// dropStale is takeStale for keys that no child needs any more. It returns their number.
+func (tx *Tx) dropStale(h *Head, g *group) (units int, err error) {
 	b, err := tx.busyKeys(h, g)
-	if err == nil {
-		_, err = b.takeStale()
+	if err != nil {
+		return 0, err
 	}
+	keys, err := b.takeStale()
 	tx.changedGroup(h, g)
-	return err
+	return len(keys), err
 }
 
 // mustRelay reports whether g has keys to tell the children of the cuts that it has reached. reached counts those cuts.
@@ -209,7 +214,7 @@ func (tx *Tx) mustRelay(g *group, reached int) bool {
 	return tx.Level >= level.HeldKeysInPages && g.ordered() && (s.opened < uint64(reached) || s.sweeping > 0 || s.stale() > 0)
 }
 
-// relay begins the next KEYS of g. It returns the number of keys in it.
+// relay begins the next KEYS of g. It returns the units of that step.
 func (tx *Tx) relay(h *Head, g *group, reached int) (units int, err error) {
 	b, err := tx.busyKeys(h, g)
 	if err != nil {
@@ -239,7 +244,7 @@ func (tx *Tx) relay(h *Head, g *group, reached int) (units int, err error) {
 	for cut := from; cut < to && err == nil; cut++ {
 		err = tx.tellChildren(h, int(g.wait.owed-cut), stepKeys, words)
 	}
-	return holdUnits + len(keys), err
+	return relayUnits + len(keys), err
 }
 
 // applyKeys gives a waiting group of partition p the counts of some keys. The words of c are the releaseWords of the group, the
@@ -310,7 +315,9 @@ func freeReleased(tx *Tx, h *Head, most int) (units int, nextMS int64, err error
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
 		if g.wait.relay.released && units < most && err == nil {
-			units, err = units+relayPageKeys, tx.freeSome(h, g)
+			var n int
+			n, err = tx.freeSome(h, g)
+			units += tendUnits + n
 		}
 		if g.wait.relay.released {
 			nextMS = tx.NowMS
@@ -321,11 +328,11 @@ func freeReleased(tx *Tx, h *Head, most int) (units int, nextMS int64, err error
 	return units, nextMS, err
 }
 
-// freeSome is one step of freeReleased.
-func (tx *Tx) freeSome(h *Head, g *group) error {
+// freeSome is one step of freeReleased. It returns the number of keys.
+func (tx *Tx) freeSome(h *Head, g *group) (units int, err error) {
 	b, err := tx.busyKeys(h, g)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	var keys []keyHash
 	s := &g.wait.relay
@@ -339,7 +346,7 @@ func (tx *Tx) freeSome(h *Head, g *group) error {
 		s.released, s.freed, g.wait.since, g.wait.open = false, keyHash{}, 0, false
 	}
 	tx.changedGroup(h, g)
-	return err
+	return len(keys), err
 }
 
 // _XTOLD partition number reply…: notes that the children of a partition have done a step that it has begun.

@@ -52,6 +52,28 @@ func TestBusyKeysHoldUpOnlyThemselves(t *testing.T) {
 	}
 }
 
+// A _DUE that is used up leaves the retries and delayed entries of all other streams of its shard for later.
+func TestFewBusyKeysAreLittleWork(t *testing.T) {
+	c, events := newCrew(t, 0, "ORDERED k"), new(streams.Events)
+	for _, s := range c.Shards {
+		s.State.CountEvents(events)
+	}
+	for _, key := range []string{"a", "b", "c"} {
+		c.put(key, 1)
+	}
+	c.wantWork(3)
+	c.change("XPART CONVERT s 4 BY k")
+	c.put("c", 1)
+	c.wantWork(0)
+	c.ack(1)
+	c.wantWork(0)
+	c.ackAll()
+	c.wantWork(1)
+	if units := events[streams.DueWork].Load(); units == 0 || units > 200 {
+		t.Errorf("three keys take %d units", units)
+	}
+}
+
 func TestPagesTakeOverFromAList(t *testing.T) {
 	c := &crew{changeRig: newSharesRig(t)}
 	c.plain("XGROUP CREATE s g 0 MKSTREAM ORDERED k")

@@ -439,10 +439,10 @@ func releaseChildren(tx *Tx, h *Head, most int) (units int, nextMS int64, err er
 		}
 		if passed == int(g.wait.owed) && g.wait.relay.stale() > 0 { // the RELEASE replaces these, and they must go while the debt lasts
 			if units < most {
-				units, err = units+relayPageKeys, tx.dropStale(h, g)
-			}
-			if err != nil {
-				return 0, 0, err
+				n, err := tx.dropStale(h, g)
+				if units += n; err != nil {
+					return 0, 0, err
+				}
 			}
 			if g.wait.relay.stale() > 0 {
 				nextMS = tx.NowMS
