@@ -64,6 +64,8 @@ type Group struct {
 	DeadStream Text  `json:"dead_stream,omitempty"`
 	DeadDepth  int64 `json:"dead_depth"`
 	DeadShared bool  `json:"dead_shared,omitempty"` // other groups send their letters there too
+	// Missed is the number of entries that trims have taken before the group delivered them.
+	Missed int64 `json:"missed,omitempty"`
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`
 	TrendSeconds int       `json:"trend_seconds,omitempty"` // between its last two counts

@@ -47,6 +47,7 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
 	c.Complete(groups)
 	groups[0].Ordered, groups[0].Parked = Text(Field(at(policy, 0), "ordered").Str), Field(at(policy, 0), "parked").Int
+	groups[0].Missed = Field(at(policy, 0), "missed").Int
 	groups[0].setLimits(at(policy, 0))
 	if stream, err := c.Do("XINFO", "STREAM", key, "POLICY"); err == nil { // the census may not know of a SCALE yet
 		groups[0].Partitions = int32(Field(stream, "partitions").Int)
@@ -80,7 +81,7 @@ func (c *Conn) Complete(groups []Group) {
 			g := &groups[i]
 			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
 			g.DeadStream, g.DeadDepth, g.DeadShared = row.DeadStream, row.DeadDepth, row.DeadShared
-			g.Trend, g.TrendSeconds = row.Trend, row.TrendSeconds
+			g.Trend, g.TrendSeconds, g.Missed = row.Trend, row.TrendSeconds, row.Missed
 			g.Ordered, g.Parked, g.Fair, g.HeldBy = row.Ordered, row.Parked, row.Fair, row.HeldBy
 			g.KeyPending, g.MaxPending, g.RateLimit, g.RatePeriodMS = row.KeyPending, row.MaxPending, row.RateLimit, row.RatePeriodMS
 			g.Partitions, g.Uncounted, g.WaitingPartitions = row.Partitions, row.Uncounted, row.WaitingPartitions

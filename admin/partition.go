@@ -277,7 +277,7 @@ func (p Plan) Ordered(field string) Plan {
 	return Plan{words, fmt.Sprintf("%s Of the entries with the same %v, one at a time is pending.", p.Effect, Text(field))}
 }
 
-// OrderFacts describes the order of a group, its limits and its waits line by line. An ordinary group has no line.
+// OrderFacts describes the order of a group, its limits, its waits and its losses line by line. An ordinary group has no line.
 func (g *Group) OrderFacts() []Fact {
 	var f facts
 	f.add(g.Ordered != "", "ordered by", g.Ordered.String())
@@ -288,6 +288,7 @@ func (g *Group) OrderFacts() []Fact {
 	f.add(g.RateLimit > 0, "rate", Number(g.RateLimit)+" in "+millis(g.RatePeriodMS))
 	f.add(g.HeldBy != "", "held back by", g.HeldBy+textIf(g.Partitions > 1, ", in at least one partition"))
 	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
+	f.add(g.Missed > 0, "missed", Counted(g.Missed, "entry")+", trimmed before delivery")
 	return f
 }
 

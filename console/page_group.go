@@ -35,6 +35,9 @@ func groupPage(v *view) error {
 	if g.HeldBy == "parked" {
 		s.warn("The group has parked as many entries as it may, so it takes no new ones of any key.")
 	}
+	if g.Missed > 0 {
+		s.warn("The group has missed " + admin.Counted(g.Missed, "entry") + ", trimmed before delivery.")
+	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
 	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
 	if g.Ordered != "" {
@@ -70,7 +73,7 @@ func groupPage(v *view) error {
 
 // limitFacts describes the limits of a group, without the facts that the page has elsewhere.
 func limitFacts(g admin.Group) []admin.Fact {
-	g.Ordered, g.WaitingPartitions = "", 0
+	g.Ordered, g.WaitingPartitions, g.Missed = "", 0, 0
 	return g.OrderFacts()
 }
 

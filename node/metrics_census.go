@@ -65,6 +65,7 @@ func streamMetrics(s scrape, choice *census.Choice) {
 		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
 		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
 		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
+		s.counter("group_missed_total", float64(row.Missed), "Entries that a trim has taken before a group was given them.")
 		limitMetrics(s, row)
 		if row.Ordered != "" || row.Fair != "" {
 			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered or fair group has passed and not delivered yet, because their key was busy. They are a part of its lag.")

@@ -230,6 +230,7 @@ func (g *groupSum) add(part *admin.Group, hashes []byte) {
 	}
 	g.Pending, g.Parked, g.WaitingPartitions = g.Pending+part.Pending, g.Parked+part.Parked, g.WaitingPartitions+part.WaitingPartitions
 	g.DeadLetters, g.DeadDepth = g.DeadLetters+part.DeadLetters, g.DeadDepth+part.DeadDepth
+	g.Missed += part.Missed
 	g.OldestPendingMS = max(g.OldestPendingMS, part.OldestPendingMS)
 	// parked has an alert, and key-pending holds back only some keys.
 	if g.HeldBy == "" || part.HeldBy == "parked" || g.HeldBy == "key-pending" && part.HeldBy != "" {

@@ -79,6 +79,7 @@ func parseGroups(v resp.Value) (groups []admin.Group) {
 			RatePeriodMS:      optional(row, 16).Int,
 			KeyPending:        optional(row, 17).Int,
 			HeldBy:            string(optional(row, 18).Str),
+			Missed:            optional(row, 19).Int,
 		})
 	}
 	return groups

@@ -56,6 +56,9 @@ const (
 	// HandoversMerge keeps the delayed entries of a key in order across more than one CONVERT or SCALE.
 	HandoversMerge = Five
 
+	// TrimsAreCounted counts for each group the entries that a trim takes before the group has delivered them.
+	TrimsAreCounted = Five
+
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
 	NewCommandRules = Five
 )

@@ -27,6 +27,7 @@ import (
 //	| + 64     | any of these, and then: part (partition.go)                        |
 //	| + 32     | any of these, and then: tier (cold.go)                             |
 //	| + 16     | any of these, for a draft (partition_draft.go)                     |
+//	| + 8      | any of these, and then: removals (group_missed.go)                 |
 //	+----------+--------------------------------------------------------------------+
 //
 // A short ID is two uvarints; see ID.appendShort.
@@ -42,6 +43,8 @@ type Head struct {
 	GroupCount uint64
 	NextGID    uint64 // number of the next new group
 	Pending    uint64 // pending entries of all groups; decides how the name is deleted
+
+	removed removals // see group_missed.go
 
 	Chunks uint64 // number of chunks, the last one included; see entries_chunk.go
 	Tail   chunk  // the last chunk, which takes the next entry
@@ -109,6 +112,8 @@ const (
 	headTier = 32
 	// headDraft is added to the version of a draft, which exists from level 4 on.
 	headDraft = 16
+	// headRemovals is added to the version of a stream with removals, which exist from level.TrimsAreCounted on.
+	headRemovals = 8
 )
 
 // more reports whether h has something that only version 4 can store.
@@ -131,7 +136,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 
 // knownHead reports whether a head can have a version.
 func knownHead(version byte) bool {
-	version &^= headBlocks | headPart | headTier | headDraft
+	version &^= headBlocks | headPart | headTier | headDraft | headRemovals
 	return keyspace.MetaVersion <= version && version <= headVersionCopy
 }
 
@@ -174,6 +179,9 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 	if h.tier != nil {
 		b, version = h.tier.append(b), version|headTier
 	}
+	if h.removed != (removals{}) {
+		b, version = h.removed.append(b), version|headRemovals
+	}
 	if h.draft {
 		version |= headDraft
 	}
@@ -183,6 +191,7 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 // decodeHead reads what AppendMeta has written.
 func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 	v, draft := v&^headDraft, v&headDraft != 0
+	v, removed := v&^headRemovals, v&headRemovals != 0
 	v, blocks, part, tier := v&^(headBlocks|headPart|headTier), v&headBlocks != 0, v&headPart != 0, v&headTier != 0
 	r := keyspace.NewReader(b)
 	h := &Head{Added: r.Uvarint(), draft: draft}
@@ -210,6 +219,9 @@ func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 	}
 	if tier {
 		h.tier = readTier(&r)
+	}
+	if removed {
+		h.removed = readRemovals(&r)
 	}
 	return &h.Key, r.Done()
 }

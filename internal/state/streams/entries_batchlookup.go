@@ -30,6 +30,7 @@ type finder struct {
 	h       *Head
 	entries entryCursor
 	chunks  kv.Iterator // over the chunk records before the last chunk; nil until needed
+	trims   bool        // whether it deletes entries for a trim
 
 	chunk   chunk // in hand: of the latest entries
 	held    bool  // whether there is one
@@ -98,6 +99,9 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 	}
 	if tombstone && h.MaxDeleted.Less(id) {
 		h.MaxDeleted = id
+	}
+	if tombstone && f.tx.countsRemovals(h) {
+		h.removed.deleted++
 	}
 	h.Length--
 	h.ahead = h.ahead[:0]

@@ -59,8 +59,8 @@ import (
 //	| + 16    | the same, and then: ordering (ordered_format.go)                      |
 //	+---------+-----------------------------------------------------------------------+
 //
-// 32 is added to the version if a groupWait (partition_wait.go) follows, 64 if localBounds (cold_pass.go) follow that, and 128 if
-// keyTurns (ordered_turns.go) follow at the end.
+// 32 is added to the version if a groupWait (partition_wait.go) follows, 64 if localBounds (cold_pass.go) follow that, 128 if
+// keyTurns (ordered_turns.go) follow those, and 8 if a missCount (group_missed.go) follows at the end.
 type group struct {
 	name        []byte
 	gid         uint64
@@ -92,6 +92,8 @@ type group struct {
 
 	wait  groupWait   // zero unless the stream is a partition that has seen a SCALE; see partition_wait.go
 	local localBounds // see cold_pass.go
+
+	misses missCount // see group_missed.go
 
 	runs        []*run      // the runs in memory, by start; see pending_run_cache.go
 	changedRuns []*run      // runs that flush has to write
@@ -187,6 +189,10 @@ func (g *group) encode() []byte {
 		b[0] |= groupTurns
 		b = g.order.turns.append(b)
 	}
+	if g.misses.kept {
+		b[0] |= groupMisses
+		b = g.misses.append(b)
+	}
 	return b
 }
 
@@ -197,6 +203,7 @@ func decodeGroup(name, b []byte) (*group, error) {
 	v, waits := v&^groupWaits, v&groupWaits != 0
 	v, local := v&^groupLocal, v&groupLocal != 0
 	v, turns := v&^groupTurns, v&groupTurns != 0
+	v, counts := v&^groupMisses, v&groupMisses != 0
 	if v != groupVersion && v != groupVersionMore || turns && !ordered {
 		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
 	}
@@ -227,6 +234,9 @@ func decodeGroup(name, b []byte) (*group, error) {
 	}
 	if turns {
 		g.order.turns = readKeyTurns(&r)
+	}
+	if counts {
+		g.misses = readMissCount(&r)
 	}
 	return g, keyspace.FirstError(err, r.Err("group", name))
 }

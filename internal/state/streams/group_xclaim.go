@@ -127,7 +127,7 @@ func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return g.refuseForce(), nil
 	}
 	if g.delivered.Less(a.lastID) {
-		g.delivered = a.lastID
+		tx.skipTo(h, g, a.lastID)
 		tx.changedGroup(h, g)
 	}
 	c, err := tx.attend(h, g, argv[3])

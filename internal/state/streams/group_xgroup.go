@@ -242,7 +242,7 @@ var xgroupCreate = keyspace.Command{
 			return command.CheckGroupNames(argv[3])
 		},
 	},
-	Work:     keyspace.Work{Fixed: 50},
+	Work:     keyspace.Work{Fixed: 50 + lagRecords},
 	Run:      withTx(runXGroupCreate),
 	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 5, 1, "FAIR") }, // a field may have any name
 }
@@ -295,6 +295,11 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return errManyGroups, nil
 	}
 	g = tx.createGroup(h, argv[3], delivered, h.readAtMost(o.entriesRead))
+	tx.skipTo(h, g, delivered)
+	g.misses.missed = 0 // earlier trims are not its losses
+	if err := tx.countBehind(h, g); err != nil {
+		return resp.Value{}, err
+	}
 	switch {
 	case o.ordered != nil:
 		g.order = newOrdering(o.ordered)
@@ -325,7 +330,7 @@ var xgroupSetID = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: keyspace.Work{Fixed: 50 + 2*tablePages},
+	Work: keyspace.Work{Fixed: 50 + 2*tablePages + lagRecords},
 	Run:  withTx(runXGroupSetID),
 }
 
@@ -353,13 +358,13 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		delivered = id
 	}
-	g.delivered = delivered
+	tx.skipTo(h, g, delivered)
 	g.entriesRead = h.readAtMost(o.entriesRead)
 	tx.changedGroup(h, g)
 	if g.retry != nil || g.ordered() {
 		tx.TouchKey(&h.Key)
 	}
-	return resp.OK, tx.dropParked(h, g)
+	return resp.OK, keyspace.FirstError(tx.countBehind(h, g), tx.dropParked(h, g))
 }
 
 // XGROUP DESTROY key group: deletes the group with its consumers and its pending entries, and

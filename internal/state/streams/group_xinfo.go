@@ -56,6 +56,7 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if err != nil {
 				return tx.sized(resp.Value{}, err)
 			}
+			rows[i] = tx.withMissed(h, g, rows[i])
 			continue
 		}
 		read, lag, err := lags.progress(g)

@@ -368,7 +368,7 @@ func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (
 			passes, err = tx.passesPending(r, id)
 		}
 		if err != nil || passes {
-			r.g.advance(r.h, id)
+			tx.advance(r.h, r.g, id)
 			tx.changedGroup(r.h, r.g)
 			limit.skips--
 			return limit.skips > 0, err
@@ -376,7 +376,7 @@ func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (
 		if err := take.addNew(id, raw, extra); err != nil {
 			return false, err
 		}
-		r.g.advance(r.h, id)
+		tx.advance(r.h, r.g, id)
 		tx.changedGroup(r.h, r.g)
 		if !a.NoAck {
 			if err := tx.deliverNew(r, c, id); err != nil {

@@ -21,7 +21,8 @@ import (
 //	        the name of their stream or "", entries in that stream, and if the group is ordered, has limits or is in a partition:
 //	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers,
 //	        and with limits or a stopped position: its FAIR field or "", MAX-PENDING, the number and the ms of RATE, KEY-PENDING,
-//	        the limit that holds it back or ""
+//	        the limit that holds it back or "",
+//	        and if it has missed entries: their number, at the index 19. Nulls then stand for the parts that it lacks
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -31,6 +32,8 @@ const (
 	censusStep = 250
 	// censusReleased bounds the pending entries without an owner that are passed in search of one with a time of delivery.
 	censusReleased = 1000
+	// censusMissedAt is the index of the missed entries in the row of a group.
+	censusMissedAt = 19
 )
 
 // _CENSUSSTREAMS key [key …]: the rows of the first of these streams. A row may lack some of its groups. A
@@ -161,6 +164,10 @@ func (c *censusWalk) groups(h *Head, from []byte) (resp.Value, error) {
 	var rows []resp.Value
 	err := c.eachGroup(h, from, func(g *group) (bool, error) {
 		row, err := c.group(h, g)
+		if missed := g.missesNow(h).missed; missed > 0 {
+			row.Elems = append(row.Elems, make([]resp.Value, censusMissedAt-len(row.Elems))...)
+			row.Elems = append(row.Elems, countValue(missed))
+		}
 		rows = append(rows, row)
 		return c.work < censusStep, err
 	})

@@ -145,7 +145,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("gid=%d delivered=%v entriesRead=%d pending=%d consumers=%d nextCID=%d released=%d minPending=%v maxPending=%v minDue=%#x,%v loose=%d%s",
-			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()+g.wait.print()+g.retry.print()+g.order.print()+g.local.print()), nil
+			g.gid, g.delivered, g.entriesRead, g.pending, g.consumers, g.nextCID, g.released, g.minPending, g.maxPending, g.minDue, g.minDueID, g.loose, g.printClaimFrom()+g.printLeftovers()+g.wait.print()+g.retry.print()+g.order.print()+g.local.print()+g.misses.print()), nil
 	case kindName:
 		if len(value) != 8 {
 			return "", fmt.Errorf("stream: number of a consumer of %d bytes", len(value))
@@ -251,7 +251,7 @@ func (h *Head) PrintMeta() string {
 	if h.compaction != (compaction{}) {
 		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
 	}
-	rest += h.policy.print() + h.part.print() + h.tier.print()
+	rest += h.policy.print() + h.part.print() + h.tier.print() + h.removed.print()
 	m := &h.IDMP
 	return fmt.Sprintf(" added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",

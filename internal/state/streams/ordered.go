@@ -164,6 +164,9 @@ func (f *finder) unpark(g *group, id ID) error {
 		return err
 	}
 	f.looks += unparkLooks
+	if f.trims {
+		f.tx.addMissed(f.h, g, 1)
+	}
 	f.tx.changedGroup(f.h, g)
 	return b.drop(k, id)
 }

@@ -165,6 +165,10 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	if b.stopped() {
 		b.tx.TouchKey(&b.h.Key)
 	}
+	wasTrimmed := b.h.startsAfter(id) && b.h.MaxDeleted.Less(id)
+	if wasTrimmed {
+		b.tx.addMissed(b.h, b.g, 1)
+	}
 	switch {
 	case id != k.id:
 		err = keyspace.FirstError(b.dequeue(k, id), b.save(k))

@@ -190,7 +190,7 @@ func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) e
 	from, _ := o.g.delivered.Succ() // no error, because an entry comes after it
 	return o.tx.eachNew(o.h, from, func(id ID, raw []byte) (bool, error) {
 		o.examine(raw)
-		o.g.advance(o.h, id)
+		o.tx.advance(o.h, o.g, id)
 		ok, err := o.tx.matches(only, id, raw, limit)
 		if ok && err == nil && !o.tx.ended(o.h, raw) {
 			err = f(id, raw)

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"cmp"
 
 	"millrace/command"
 	"millrace/internal/base/level"
@@ -190,6 +191,8 @@ func (tx *Tx) originNeeded(h, root *Head) (bool, error) {
 //	| last, maxDeleted: | added, iids added, iids duplicates,  | for each group with a retry policy: name,  |
 //	| short IDs         | trimmed, trimmed pending: uvarints   | and redeliveries, dead letters: uvarints   |
 //	+-------------------+--------------------------------------+--------------------------------------------+
+//
+// From level.TrimsAreCounted on, a group that has missed entries has two rows, also without a policy. The second has their number, and 0.
 func (tx *Tx) legacyOf(h *Head) ([]byte, error) {
 	var trimmed, trimmedPending uint64
 	if p := h.policy; p != nil {
@@ -198,8 +201,12 @@ func (tx *Tx) legacyOf(h *Head) ([]byte, error) {
 	b := keyspace.AppendUvarints(h.MaxDeleted.appendShort(h.Last.appendShort(nil)), h.Added, h.IDMP.Added, h.IDMP.Duplicates, trimmed, trimmedPending)
 	groups, err := tx.listGroups(h)
 	for _, g := range groups {
-		if g.retry != nil {
-			b = keyspace.AppendUvarints(wire.AppendBytes(b, g.name), g.retry.redeliveries, g.retry.deadLetters)
+		p, missed := cmp.Or(g.retry, &retryPolicy{}), g.missesNow(h).missed
+		if g.retry != nil || missed > 0 {
+			b = keyspace.AppendUvarints(wire.AppendBytes(b, g.name), p.redeliveries, p.deadLetters)
+		}
+		if missed > 0 {
+			b = keyspace.AppendUvarints(wire.AppendBytes(b, g.name), missed, 0)
 		}
 	}
 	return b, err
@@ -210,11 +217,15 @@ func (tx *Tx) applyInherit(c *change, p int, word []byte) (resp.Value, error) {
 	r := keyspace.NewReader(word)
 	last, maxDeleted := readShortID(&r), readShortID(&r)
 	added, iids, duplicates, trimmed, trimmedPending := r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
-	type counts struct{ redeliveries, deadLetters uint64 }
+	type counts struct{ redeliveries, deadLetters, missed uint64 }
 	ofGroup := make(map[string]counts)
 	for len(r.Rest) > 0 && !r.Bad {
 		name := string(r.Bytes())
-		ofGroup[name] = counts{r.Uvarint(), r.Uvarint()}
+		row := counts{redeliveries: r.Uvarint(), deadLetters: r.Uvarint()}
+		if first, ok := ofGroup[name]; ok {
+			row = counts{first.redeliveries, first.deadLetters, row.redeliveries}
+		}
+		ofGroup[name] = row
 	}
 	if !r.Done() || last.MS > maxInt64 || last.Less(maxDeleted) {
 		return command.ErrSyntax, nil
@@ -238,6 +249,7 @@ func (tx *Tx) applyInherit(c *change, p int, word []byte) (resp.Value, error) {
 		if n := ofGroup[string(g.name)]; g.retry != nil {
 			g.retry.redeliveries, g.retry.deadLetters = g.retry.redeliveries+n.redeliveries, g.retry.deadLetters+n.deadLetters
 		}
+		tx.addMissed(h, g, ofGroup[string(g.name)].missed)
 		tx.changedGroup(h, g)
 	}
 	return resp.OK, err

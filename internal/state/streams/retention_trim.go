@@ -268,10 +268,19 @@ func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
 	return n, err
 }
 
-// trimStart is trim for h alone. The rule is that of
+// trimStart is trim for h alone.
+func (tx *Tx) trimStart(h *Head, t *trimArgs) (uint64, error) {
+	n, err := tx.dropStart(h, t)
+	if tx.countsRemovals(h) {
+		h.removed.trimmed += n
+	}
+	return n, err
+}
+
+// dropStart deletes the entries for trimStart. The rule is that of
 // Redis's streamTrim. It works in two steps: first it deletes whole chunks, and then
 // entries at the start of the next chunk, unless only whole chunks may go.
-func (tx *Tx) trimStart(h *Head, t *trimArgs) (uint64, error) {
+func (tx *Tx) dropStart(h *Head, t *trimArgs) (uint64, error) {
 	if h.deadTail() && t.by == trimMinID && t.whole(&h.Tail, 0) {
 		tx.dirty(h)
 		return 0, tx.dropTail(h)

@@ -32,6 +32,7 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 		f: tx.finder(h, int(n)), t: t, limit: t.effectiveLimit(tx.Settings().ChunkMaxEntries), unread: MaxID,
 		pending: h.Pending,
 	}
+	w.f.trims = true
 	if err := w.f.listHolders(); err != nil {
 		return 0, w.f.close(err)
 	}

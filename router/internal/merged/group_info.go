@@ -18,7 +18,7 @@ func init() {
 var (
 	consumerFolds = folds{"pending": foldSum, "idle": foldEarliest, "inactive": foldInactive}
 	policyFolds   = folds{
-		"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum,
+		"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum, "missed": foldSum,
 		"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy,
 	}
 )
