@@ -28,6 +28,9 @@ func TestConsolePartitions(t *testing.T) {
 
 	second := ask("XADD orders * k b") // crc32("b") is odd
 	b.want("entry?key=orders&id="+second, "", 200, `data-label="Partition">1</span>`)
+	ask("XGROUP CREATE capped g 0 MKSTREAM")
+	ask("XADD capped MAXLEN 0 * k a")
+	b.want("group?key=capped&group=g", "", 200, "The group has missed 1 entry")
 	ask("ACL SETUSER ann on >pw ~orders +@read")
 	b.want("login", "user=ann&password=pw", 303)
 	b.want("stream?key=orders", "", 200, `data-label="Most lag">unknown<`, "~{p*}NAME")

@@ -59,6 +59,9 @@ const (
 	// TrimsAreCounted counts for each group the entries that a trim takes before the group has delivered them.
 	TrimsAreCounted = Five
 
+	// OldNamesCostLittle lets XPENDING, and XINFO GROUPS of a partitioned stream, answer however many consumers a group has had.
+	OldNamesCostLittle = Five
+
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
 	NewCommandRules = Five
 )

@@ -1,10 +1,13 @@
 package streams
 
 import (
+	"bytes"
+	"maps"
 	"slices"
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -110,7 +113,7 @@ func (tx *Tx) pendingSummary(h *Head, g *group) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	consumers, err := tx.listConsumers(h, g, tx.replySize())
+	consumers, err := tx.possibleOwners(h, g, tx.replySize())
 	if err != nil {
 		return tx.sized(resp.Value{}, err)
 	}
@@ -121,6 +124,30 @@ func (tx *Tx) pendingSummary(h *Head, g *group) (resp.Value, error) {
 		}
 	}
 	return resp.Array(resp.Int(int64(g.pending)), idValue(first), idValue(last), resp.Array(owners...)), nil
+}
+
+// pendingPerConsumer is about how many pending entries can be visited in the time that it takes to read one consumer.
+const pendingPerConsumer = 8
+
+// possibleOwners returns at least the consumers of g that own an entry, in the order of their names. Workers often get a new name
+// at each start and never delete it, so a group may have far more consumers than pending entries. Then it finds them by the entries.
+func (tx *Tx) possibleOwners(h *Head, g *group, size *replySize) ([]*consumer, error) {
+	if tx.Level < level.OldNamesCostLittle || g.pending/pendingPerConsumer >= g.consumers {
+		return tx.listConsumers(h, g, size)
+	}
+	owners := make(map[uint64]*consumer)
+	err := tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		if p.cid == 0 || owners[p.cid] != nil {
+			return true, nil
+		}
+		c, err := tx.consumerByCID(h, g, p.cid)
+		if err != nil {
+			return false, err
+		}
+		owners[p.cid] = c
+		return true, keyspace.FirstError(size.take(consumerBytes+len(c.name)), tx.Step(1))
+	})
+	return slices.SortedFunc(maps.Values(owners), func(a, b *consumer) int { return bytes.Compare(a.name, b.name) }), err
 }
 
 // pendingDetails returns [[id, consumer, idle, deliveries], …].

@@ -2,7 +2,6 @@ package streams
 
 import (
 	"encoding/binary"
-	"hash/fnv"
 	"math"
 	"slices"
 
@@ -327,11 +326,7 @@ func (c *censusWalk) consumerHashes(h *Head, g *group) (hashes []byte, err error
 	if !h.isPartition() {
 		return nil, nil
 	}
-	note := func(name []byte) {
-		sum := fnv.New64a()
-		_, _ = sum.Write(name) // never fails
-		hashes = binary.BigEndian.AppendUint64(hashes, sum.Sum64())
-	}
+	note := func(name []byte) { hashes = binary.BigEndian.AppendUint64(hashes, ConsumerHash(name)) }
 	for _, member := range g.members {
 		note(member.name)
 	}

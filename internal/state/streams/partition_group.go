@@ -1,6 +1,9 @@
 package streams
 
 import (
+	"encoding/binary"
+	"hash/fnv"
+
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
@@ -92,6 +95,7 @@ func (tx *Tx) outlook(r *groupRead) (o Outlook, err error) {
 
 // _XGROUPS key: answers the maps of XINFO GROUPS, with three more fields at their ends. "undelivered" is the least ID that the
 // group has yet to deliver, or null. "names" lists the consumers, because one consumer reads from many partitions.
+// From level.OldNamesCostLittle on, it is one string with the [ConsumerHash] of each, which is empty if they are too many.
 // "added" is the number of entries that the stream ever had.
 var xgroups = keyspace.Command{
 	Command: command.Command{
@@ -108,20 +112,16 @@ func runXGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || reply.IsErr() {
 		return reply, err
 	}
-	size := tx.replySize()
+	list := consumerList{tx: tx, size: tx.replySize()}
 	for i := range reply.Elems {
 		row := &reply.Elems[i]
 		h, g, _, err := tx.streamGroup(argv[1], row.Elems[1].Str)
 		if err != nil {
 			return resp.Value{}, err
 		}
-		members, err := tx.listConsumers(h, g, size)
+		names, err := list.names(h, g)
 		if err != nil {
 			return tx.sized(resp.Value{}, err)
-		}
-		names := make([]resp.Value, len(members))
-		for i, c := range members {
-			names[i] = resp.Bulk(c.name)
 		}
 		undelivered, err := tx.firstUndelivered(h, g)
 		if err != nil {
@@ -130,9 +130,67 @@ func runXGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 		row.Elems = append(row.Elems,
 			resp.BulkString("added"), resp.Int(int64(h.Added)),
 			resp.BulkString("undelivered"), undelivered,
-			resp.BulkString("names"), resp.Array(names...))
+			resp.BulkString("names"), names)
 	}
 	return reply, nil
+}
+
+// maxHashedNames bounds the consumers that _XGROUPS lists for all partitions of a stream together, and again for its origin, because
+// autoscalers ask every few seconds. Beyond the bound, XINFO GROUPS may count too few consumers.
+const maxHashedNames = 1 << 20
+
+// ConsumerHash returns the number that stands for the name of a consumer where those of several partitions are counted.
+func ConsumerHash(name []byte) uint64 {
+	sum := fnv.New64a()
+	_, _ = sum.Write(name) // never fails
+	return sum.Sum64()
+}
+
+// consumerList lists the consumers of the groups in one reply of _XGROUPS.
+type consumerList struct {
+	tx     *Tx
+	size   *replySize
+	hashed uint64 // consumers so far
+}
+
+// names returns the field "names" of g.
+func (l *consumerList) names(h *Head, g *group) (resp.Value, error) {
+	if l.tx.Level >= level.OldNamesCostLittle && h.isPartition() {
+		hashes, err := l.hashes(h, g)
+		return resp.Bulk(hashes), err
+	}
+	members, err := l.tx.listConsumers(h, g, l.size)
+	names := make([]resp.Value, len(members))
+	for i, c := range members {
+		names[i] = resp.Bulk(c.name)
+	}
+	return resp.Array(names...), err
+}
+
+// hashes returns eight bytes for each consumer of g, or none if that would exceed the share of h in maxHashedNames.
+func (l *consumerList) hashes(h *Head, g *group) ([]byte, error) {
+	layout, err := l.tx.layout(h)
+	if err != nil {
+		return nil, err
+	}
+	share := uint64(maxHashedNames)
+	if !h.isOrigin() {
+		share /= uint64(layout.Len())
+	}
+	if g.consumers == 0 || l.hashed+g.consumers > share {
+		return nil, nil
+	}
+	l.hashed += g.consumers
+	n := int(g.consumers)
+	if err := keyspace.FirstError(l.size.take(8*n), l.tx.Step(n)); err != nil {
+		return nil, err
+	}
+	hashes, prefix := make([]byte, 0, 8*n), appendConsumerNameKey(nil, h.Prefix, g.gid, nil)
+	err = l.tx.Scan(prefix, keyspace.After(prefix), func(key, _ []byte) (bool, error) {
+		hashes = binary.BigEndian.AppendUint64(hashes, ConsumerHash(key[len(prefix):]))
+		return len(hashes) < 8*n, nil
+	})
+	return hashes, err
 }
 
 // firstUndelivered returns the least ID of h that g has yet to deliver, or null. Inside an absent cold block it is a lower bound.

@@ -1,6 +1,7 @@
 package merged
 
 import (
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -15,34 +16,20 @@ func init() {
 	Funcs["xinfo|consumers"] = xinfoConsumers
 }
 
-var (
-	consumerFolds = folds{"pending": foldSum, "idle": foldEarliest, "inactive": foldInactive}
-	policyFolds   = folds{
-		"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum, "missed": foldSum,
-		"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy,
-	}
-)
-
-// foldInactive returns the least time since a consumer got an entry, or -1 if it never did.
-func foldInactive(values []resp.Value) resp.Value {
-	least := values[0]
-	for _, v := range values {
-		if least.Int < 0 || v.Int >= 0 && v.Int < least.Int {
-			least = v
-		}
-	}
-	return least
+var policyFolds = folds{
+	"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum, "missed": foldSum,
+	"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy,
 }
 
-// foldNamed runs the request's XINFO on all partitions, and folds the maps that have the same name. With everywhere, it leaves out
-// a name that some partition lacks, because that group is being created or destroyed.
-func (r *Request) foldNamed(rules folds, everywhere bool) ([]byte, error) {
+// groupPolicies answers XINFO GROUPS key POLICY. It leaves out a group that some partition lacks, because that one is being created or
+// destroyed.
+func (r *Request) groupPolicies() ([]byte, error) {
 	rows, seen := make(map[string]resp.Value), make(map[string]int)
 	err := r.readAll(r.Argv, 2, func(v resp.Value) error {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if seen[name]++; seen[name] > 1 {
-				row = foldMaps([]resp.Value{rows[name], row}, rules)
+				row = foldMaps([]resp.Value{rows[name], row}, policyFolds)
 			}
 			rows[name] = row
 		}
@@ -53,18 +40,66 @@ func (r *Request) foldNamed(rules folds, everywhere bool) ([]byte, error) {
 	}
 	var list []resp.Value
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		if !everywhere || seen[name] == r.Layout.Holders() {
+		if seen[name] == r.Layout.Holders() {
 			list = append(list, rows[name])
 		}
 	}
 	return resp.Encode(resp.Array(list...), int(r.Proto)), nil
 }
 
-func xinfoConsumers(r *Request) ([]byte, error) { return r.foldNamed(consumerFolds, false) }
+// consumerSum adds up what the partitions say about a consumer. A group may have a year of names, so it is far smaller than their maps.
+type consumerSum struct {
+	pending, idleMS int64
+	inactiveMS      int64 // -1 if it never got an entry
+}
+
+// consumerRowBytes is about the least size of a map of XINFO CONSUMERS on the wire, without the name.
+const consumerRowBytes = 64
+
+func (c consumerSum) plus(other consumerSum) consumerSum {
+	if c.inactiveMS < 0 || other.inactiveMS >= 0 && other.inactiveMS < c.inactiveMS {
+		c.inactiveMS = other.inactiveMS
+	}
+	return consumerSum{c.pending + other.pending, min(c.idleMS, other.idleMS), c.inactiveMS}
+}
+
+func xinfoConsumers(r *Request) ([]byte, error) {
+	sums, size, room := make(map[string]consumerSum), 0, r.replyRoom(maxListBytes)
+	err := r.readAll(r.Argv, 2, func(v resp.Value) error {
+		for _, row := range v.Elems {
+			name := string(mapField(row, "name").Str)
+			c := consumerSum{mapField(row, "pending").Int, mapField(row, "idle").Int, mapField(row, "inactive").Int}
+			if earlier, ok := sums[name]; ok {
+				c = c.plus(earlier)
+			} else {
+				size += consumerRowBytes + len(name)
+			}
+			sums[name] = c
+		}
+		if size > room {
+			return errNoRoom(room)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	reply := resp.AppendArrayLen(make([]byte, 0, size), len(sums))
+	for _, name := range slices.Sorted(maps.Keys(sums)) {
+		c := sums[name]
+		reply = resp.AppendValue(reply, resp.Map(
+			resp.BulkString("name"), resp.BulkString(name),
+			resp.BulkString("pending"), resp.Int(c.pending),
+			resp.BulkString("idle"), resp.Int(c.idleMS),
+			resp.BulkString("inactive"), resp.Int(c.inactiveMS),
+		), int(r.Proto))
+	}
+	return reply, nil
+}
 
 func xinfoGroups(r *Request) ([]byte, error) {
 	if len(r.Argv) > 3 {
-		return r.foldNamed(policyFolds, true)
+		return r.groupPolicies()
 	}
 	closed, err := Greatest(r)
 	if err != nil {
@@ -79,7 +114,7 @@ func xinfoGroups(r *Request) ([]byte, error) {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if groups[name] == nil {
-				groups[name] = &groupSum{consumers: make(map[string]struct{}), complete: streams.MaxID, cut: cut}
+				groups[name] = &groupSum{complete: streams.MaxID, cut: cut}
 			}
 			groups[name].add(row, closed)
 		}
@@ -100,7 +135,8 @@ func xinfoGroups(r *Request) ([]byte, error) {
 // groupSum adds up what the partitions say about a group.
 type groupSum struct {
 	partitions         int
-	consumers          map[string]struct{}
+	hashes             []uint64 // of the consumers that the partitions have listed, with repetitions
+	mostConsumers      int64    // in one partition, also if it has too many to list them
 	pending, read, lag int64
 	counted            bool       // a partition knows its entries-read
 	unknown            bool       // a partition does not know its lag
@@ -112,9 +148,14 @@ type groupSum struct {
 // add takes a map of _XGROUPS. No partition assigns an ID up to closed any more.
 func (g *groupSum) add(row resp.Value, closed streams.ID) {
 	g.partitions++
-	for _, name := range mapField(row, "names").Elems {
-		g.consumers[string(name.Str)] = struct{}{}
+	names := mapField(row, "names")
+	for _, name := range names.Elems {
+		g.hashes = append(g.hashes, streams.ConsumerHash(name.Str))
 	}
+	for rest := names.Str; len(rest) >= 8; rest = rest[8:] {
+		g.hashes = append(g.hashes, binary.BigEndian.Uint64(rest))
+	}
+	g.mostConsumers = max(g.mostConsumers, mapField(row, "consumers").Int)
 	read, lag := mapField(row, "entries-read"), mapField(row, "lag")
 	g.pending, g.lag = g.pending+mapField(row, "pending").Int, g.lag+lag.Int
 	g.counted, g.unknown = g.counted || !read.IsNull(), g.unknown || lag.IsNull()
@@ -145,9 +186,11 @@ func (g *groupSum) row(name string) resp.Value {
 			read = resp.Int(g.read)
 		}
 	}
+	slices.Sort(g.hashes)
+	g.hashes = slices.Compact(g.hashes)
 	return resp.Map(
 		resp.BulkString("name"), resp.BulkString(name),
-		resp.BulkString("consumers"), resp.Int(int64(len(g.consumers))),
+		resp.BulkString("consumers"), resp.Int(max(int64(len(g.hashes)), g.mostConsumers)),
 		resp.BulkString("pending"), resp.Int(g.pending),
 		resp.BulkString("last-delivered-id"), resp.Bulk(lesserID(g.furthest, g.complete).Append(nil)),
 		resp.BulkString("entries-read"), read,

@@ -1,6 +1,7 @@
 package merged
 
 import (
+	"errors"
 	"slices"
 
 	"millrace/call"
@@ -30,13 +31,19 @@ func (r *Request) readEach(want func(p int) bool, words func(p int) [][]byte, ta
 const partitionsAtOnce = 16
 
 // readAll is readEach for all partitions and the same words, in several rounds if there are many. key is the index of the name.
+// The partitions of a shard share the bound of one reply. If they exceed it together, it reads the rest one by one.
 func (r *Request) readAll(argv [][]byte, key int, take func(v resp.Value) error) error {
-	for first := 0; first < r.Layout.Holders(); first += partitionsAtOnce {
+	taken, atOnce := make([]bool, r.Layout.Holders()), partitionsAtOnce
+	for first := 0; first >= 0; first = slices.Index(taken, false) {
 		err := r.readEach(
-			func(p int) bool { return first <= p && p < first+partitionsAtOnce },
+			func(p int) bool { return first <= p && p < first+atOnce && !taken[p] },
 			func(p int) [][]byte { return r.Layout.For(p, argv, key) },
-			func(_ int, v resp.Value) error { return take(v) })
-		if err != nil {
+			func(p int, v resp.Value) error { taken[p] = true; return take(v) })
+		refusal, refused := errors.AsType[fanout.Refusal](err)
+		switch {
+		case refused && refusal.Code() == "EXECABORT" && atOnce > 1:
+			atOnce = 1
+		case err != nil:
 			return err
 		}
 	}
