@@ -263,8 +263,11 @@ func (tx *Tx) changeByCommand(h *Head, l *partition.Layout, words [][]byte) (res
 		return tx.changeDeadLetter(h, l, words, words[keys[1]])
 	}
 	again, err := tx.declaresAgain(h, cmd, words)
-	if again || err != nil {
-		return resp.OK, err
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if again {
+		return tx.answerRepeat(h, l, cmd, words)
 	}
 	if cmd == &xcfgset && tx.dependsOnEntries(words) {
 		c := &change{words: words, reply: resp.OK}
@@ -376,6 +379,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.afterCheck(c, roots[0], replies)
 	case stepCommand, stepConsumer:
 		return tx.afterCommand(c, step, roots, replies)
+	case stepResume:
+		return tx.afterResume(c, roots[0])
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.afterScaleStep(c, step, roots, replies)
 	case stepSeed:

@@ -62,6 +62,8 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return tx.applyKeys(c, p)
 	case stepConsumer:
 		return tx.applyConsumer(c, p)
+	case stepResume:
+		return tx.applyResume(c, p)
 	}
 	return command.ErrSyntax, nil
 }

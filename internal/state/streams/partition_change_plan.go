@@ -42,15 +42,16 @@ const (
 	stepRelease changeStep = "RELEASE"
 	stepHold    changeStep = "HOLD"
 	stepKeys    changeStep = "KEYS"
-	// stepConsumer is begun by a root, and is no part of a change either; see partition_declare.go.
+	// These are begun by a root, and are no part of a change either; see partition_declare.go.
 	stepConsumer changeStep = "CONSUMER"
+	stepResume   changeStep = "RESUME"
 )
 
 // reach returns the number of holders of l that can have a part in the step. Where a step leaves the origin out, the root sees to
 // that itself, because both share a slot.
 func (s changeStep) reach(l *partition.Layout) int {
 	switch s {
-	case stepDrop, stepCommand, stepConsumer, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
+	case stepDrop, stepCommand, stepConsumer, stepResume, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
 		return l.Holders()
 	}
 	return l.Len()

@@ -184,8 +184,12 @@ func (tx *Tx) changeDeadLetter(h *Head, l *partition.Layout, words [][]byte, nam
 	}
 	if dead != nil {
 		tx.setSource(dead, h)
-		if again, err := tx.declaresAgain(h, &xgroupCfgSet, words); again || err != nil {
-			return resp.OK, err
+		again, err := tx.declaresAgain(h, &xgroupCfgSet, words)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if again {
+			return tx.answerRepeat(h, l, &xgroupCfgSet, words)
 		}
 		return tx.spreadCommand(h, l, &xgroupCfgSet, words)
 	}

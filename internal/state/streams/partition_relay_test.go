@@ -123,7 +123,7 @@ func TestDeclarationsAreNoChanges(t *testing.T) {
 	declarations := []string{"XGROUP CFGSET s g ACK-TIMEOUT 30s BACKOFF 1s,2s DEAD-LETTER {s}:dead", "XCFGSET s TRIM-MAXLEN 0 TRIM-REFS ACKED IDMP-DURATION 5"}
 	r.change("XPART CREATE s 4 BY k", "XGROUP CREATE s g 0")
 	r.change(declarations...)
-	for _, line := range append(declarations, "XGROUP CFGSET s g BACKOFF 1s,3s", "XGROUP CFGSET s g PAUSED NO", "XCFGSET s IDMP-DURATION 6") {
+	for _, line := range append(declarations, "XGROUP CFGSET s g BACKOFF 1s,3s", "XGROUP CFGSET s g PAUSED YES", "XCFGSET s IDMP-DURATION 6") {
 		v := r.begin(line)
 		if _, begun := intent.BegunIn(v); begun == strings.Contains(strings.Join(declarations, "\n"), line) || r.finish(v) != "OK" {
 			t.Errorf("%s: a change has begun: %t", line, begun)
