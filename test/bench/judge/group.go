@@ -10,8 +10,8 @@ import (
 	"millrace/resp"
 )
 
-// regroup gives each stream a new group g that has read nothing.
-func (s *system) regroup(ctx context.Context, streams []string) error {
+// regroup gives each stream a new group g that has read nothing. options are those of XGROUP CREATE.
+func (s *system) regroup(ctx context.Context, streams []string, options ...string) error {
 	places := s.places(streams)
 	return parallel(len(places), func(i int) error {
 		c, err := s.dial(ctx, places[i].addr)
@@ -23,7 +23,7 @@ func (s *system) regroup(ctx context.Context, streams []string) error {
 			if _, err := c.Ask("XGROUP", "DESTROY", name, "g"); err != nil {
 				return err
 			}
-			if err := c.Command("XGROUP", "CREATE", name, "g", "0", "MKSTREAM"); err != nil {
+			if err := c.Command(append([]string{"XGROUP", "CREATE", name, "g", "0", "MKSTREAM"}, options...)...); err != nil {
 				return err
 			}
 		}

@@ -185,28 +185,37 @@ func (b *bench) fillKeyed(ctx context.Context, s *system, streams []string) erro
 	})
 }
 
-func fillPartitioned(ctx context.Context, b *bench, s *system) error {
+// distantLimits are options of a group that the consumers of partitionedReads never reach: they hold 360 entries at most.
+var distantLimits = []string{"MAX-PENDING", "10000", "RATE", "1000000/1s"}
+
+// fillOnlyPartitioned is fillPartitioned without the ordinary streams.
+func fillOnlyPartitioned(ctx context.Context, b *bench, s *system) error {
 	if err := createPartitioned(ctx, b, s); err != nil {
+		return err
+	}
+	return b.fillKeyed(ctx, s, []string{partitionedName})
+}
+
+func fillPartitioned(ctx context.Context, b *bench, s *system) error {
+	if err := fillOnlyPartitioned(ctx, b, s); err != nil {
 		return err
 	}
 	plain, err := s.partitionedOrPlain(ctx, true)
 	if err != nil {
 		return err
 	}
-	if err := b.fillKeyed(ctx, s, plain); err != nil {
-		return err
-	}
-	return b.fillKeyed(ctx, s, []string{partitionedName})
+	return b.fillKeyed(ctx, s, plain)
 }
 
 // partitionedReads returns a turn of consumers. Each ordinary stream has one on each node, and the partitioned stream as many in all.
-func partitionedReads(plain bool) turnFunc {
+// options are those of XGROUP CREATE.
+func partitionedReads(plain bool, options ...string) turnFunc {
 	return func(ctx context.Context, b *bench, s *system) (sample, error) {
 		streams, err := s.partitionedOrPlain(ctx, plain)
 		if err != nil {
 			return sample{}, err
 		}
-		if err := s.regroup(ctx, streams); err != nil {
+		if err := s.regroup(ctx, streams, options...); err != nil {
 			return sample{}, err
 		}
 		inTurn := *s

@@ -210,7 +210,10 @@ var rows = []row{
 		key: "part-group", title: "XACK 10 and XREADGROUP COUNT 10 on 12 partitions, 36 consumers on all nodes; plain: 12 streams", unit: " entries/s",
 		load: on(load{fillPartitioned, paired(partitionedReads(false), partitionedReads(true))}, millrace),
 	}, {
-		key: "ordered", title: "the same in an ordered group with 10,000 keys, one stream, 16 consumers; plain: an ordinary group", unit: " entries/s",
+		key: "part-limits", title: "the same with a MAX-PENDING and a RATE that the group does not reach; plain: 12 partitions without limits", unit: " entries/s",
+		load: on(load{fillOnlyPartitioned, paired(partitionedReads(false, distantLimits...), partitionedReads(false))}, millrace),
+	}, {
+		key: "ordered", title: "XACK 10 and XREADGROUP COUNT 10 in an ordered group with 10,000 keys, one stream, 16 consumers; plain: an ordinary group", unit: " entries/s",
 		load: on(load{fillOrdered, paired(orderedReads("ORDERED", keyField), orderedReads())}, millrace),
 	}, {
 		key: "fair", title: "the same in a fair group; plain: an ordinary group", unit: " entries/s",
