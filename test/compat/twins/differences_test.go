@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"millrace/admin"
 	"millrace/resp"
@@ -19,7 +20,8 @@ import (
 var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "XGROUP SETID and XREPLAY deliver old entries again, and so are exempt from the order of delivery"},
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
-	{"nextOrAwait", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
+	{"readPatiently", "reference/partitions.md", "A read without BLOCK waits for that, for two seconds at most"},
+	{"nextAs", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
 	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT"},
 	{"convertLetters", "reference/partitions.md", "A stream of letters that no group names stays ordinary"},
@@ -55,22 +57,22 @@ func (p *program) deliversAlike(name string) bool {
 	return name != "ordered" || p.keepsOrder(p.groups[name])
 }
 
-// nextOrAwait is twin.next, but lets a filter pass over the entries of a new partition. It always creates the consumer.
-func (p *program) nextOrAwait(w *twin, group, consumer string, count int, options ...string) []entry {
+// nextAs is twin.next, but always creates the consumer.
+func (w *twin) nextAs(group, consumer string, count int, options ...string) []entry {
 	page := w.next(group, consumer, count, options...)
 	if len(page) == 0 {
 		w.must("XGROUP", "CREATECONSUMER", w.stream, group, consumer)
 	}
-	switch {
-	case len(page) > 0 || !w.partitioned || !p.scaled || p.groups[group].paused:
-	case group == "filter": // the new partition may have only entries to pass over
-		w.await("the filter passes over the rest", func() bool {
-			page = w.next(group, consumer, count, options...)
-			return len(page) > 0 || slices.ContainsFunc(w.must("XINFO", "GROUPS", w.stream).Elems, func(g resp.Value) bool {
-				return w.fields(g, "name", "lag") == "name=filter lag=0 "
-			})
-		})
-	}
+	return page
+}
+
+// readPatiently sends an XREADGROUP, and repeats it if its null has come so late that the server may have given up waiting.
+func (w *twin) readPatiently(words []string) (page []entry) {
+	w.await("a read answers in time", func() bool {
+		began := time.Now()
+		page = w.read(w.must(words...))
+		return len(page) > 0 || time.Since(began) < 2*time.Second
+	})
 	return page
 }
 

@@ -116,7 +116,7 @@ func (p *program) changeConsumer() {
 
 // next reads with ">", and returns at most count entries.
 func (w *twin) next(group, consumer string, count int, options ...string) []entry {
-	page := w.read(w.must(slices.Concat([]string{"XREADGROUP", "GROUP", group, consumer, "COUNT", strconv.Itoa(count)}, options, []string{"STREAMS", w.stream, ">"})...))
+	page := w.readPatiently(slices.Concat([]string{"XREADGROUP", "GROUP", group, consumer, "COUNT", strconv.Itoa(count)}, options, []string{"STREAMS", w.stream, ">"}))
 	if len(page) > count {
 		w.fatalf("a read has %d entries with COUNT %d", len(page), count)
 	}
@@ -140,7 +140,7 @@ func (p *program) deliverIn(name string, g *group) {
 		}
 		var first, again []entry
 		for {
-			page := p.nextOrAwait(w, name, consumer, count, options...)
+			page := w.nextAs(name, consumer, count, options...)
 			if len(page) == 0 {
 				break
 			}
@@ -177,7 +177,7 @@ func (p *program) workInOrder() {
 		}
 		var done []entry
 		for {
-			page := p.nextOrAwait(w, "ordered", consumer, count)
+			page := w.nextAs("ordered", consumer, count)
 			if len(page) == 0 {
 				break
 			}

@@ -54,6 +54,7 @@ var steps = []step{
 	{2, (*program).changeConsumer}, {14, (*program).deliver}, {4, (*program).workInOrder}, {3, (*program).readHistory},
 	{6, (*program).acknowledge}, {6, (*program).giveBack}, {3, (*program).claim}, {3, (*program).autoClaim},
 	{3, (*program).listPending}, {3, (*program).replay}, {2, (*program).misuse}, {8, (*program).describe},
+	{1, (*program).workUnderLimits},
 }
 
 func newProgram(t *testing.T, s *site, rng *rand.Rand, number uint64) *program {
@@ -77,9 +78,9 @@ func (p *program) run(n int) {
 	for _, s := range steps {
 		urn = append(urn, slices.Repeat([]step{s}, s.weight)...)
 	}
-	plan := slices.Repeat([]func(*program){(*program).cool, (*program).scale, (*program).split}, 2)
+	plan := slices.Repeat([]func(*program){(*program).cool, (*program).scaleUnderLimits, (*program).split}, 2)
 	if p.converts {
-		plan = append(plan, (*program).scale)
+		plan = append(plan, (*program).scaleUnderLimits)
 	}
 	for range n {
 		plan = append(plan, oneOf(p, urn...).run)

@@ -23,7 +23,9 @@ var (
 )
 
 const (
-	programsPerCluster = 6
+	programsPerCluster = 6 // and one with many busy keys
+	// busyProgram is the number of that one. It stands for twins without a bucket, of which one is converted.
+	busyProgram = 11
 	// settleTimeout bounds the wait for work in the background, such as an upload or a dead letter.
 	settleTimeout = 60 * time.Second
 )
@@ -39,7 +41,7 @@ func TestTwins(t *testing.T) {
 	for ; seed == *seedFlag || time.Now().Before(end); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runPrograms(t, seed, &total) })
 	}
-	t.Logf("%d programs, %d steps, %d commands, %d scales, %d splits", (seed-*seedFlag)*programsPerCluster,
+	t.Logf("%d programs, %d steps, %d commands, %d scales, %d splits", (seed-*seedFlag)*(programsPerCluster+1),
 		total.steps.Load(), total.commands.Load(), total.scales.Load(), total.splits.Load())
 }
 
@@ -61,6 +63,11 @@ func runPrograms(t *testing.T, seed uint64, total *totals) {
 			})
 		})
 	}
+	running.Go(func() {
+		t.Run("busy-keys", func(t *testing.T) {
+			newProgram(t, s, rand.New(rand.NewPCG(seed, busyProgram)), busyProgram).runBusyKeys()
+		})
+	})
 	running.Wait()
 }
 
