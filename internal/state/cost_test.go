@@ -114,6 +114,11 @@ func crowdRig(t *testing.T) *statetest.Rig {
 // with a write, all replicas run them while the shard waits.
 func TestReadsCost(t *testing.T) {
 	r := crowdRig(t)
+	var reads []string
+	for i := range 1999 {
+		reads = append(reads, fmt.Sprintf("XREADGROUP GROUP g0 c%d COUNT 1 STREAMS s >", i))
+	}
+	r.Apply(statetest.Commands(reads...)...)
 	for _, tc := range []struct {
 		line  string
 		least int
