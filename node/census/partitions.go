@@ -14,6 +14,7 @@ import (
 	"millrace/internal/format/changes"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 )
 
@@ -41,6 +42,7 @@ type groupSum struct {
 	*admin.Group
 	consumers map[uint64]struct{} // hashes of names
 	behind    bool                // Position is that of a partition with a lag
+	heldBy    string              // see streams.SumHeldBy
 }
 
 // shardCursor is how far a count has come in the partitions that one shard has.
@@ -232,8 +234,8 @@ func (g *groupSum) add(part *admin.Group, hashes []byte) {
 	g.DeadLetters, g.DeadDepth = g.DeadLetters+part.DeadLetters, g.DeadDepth+part.DeadDepth
 	g.Missed += part.Missed
 	g.OldestPendingMS = max(g.OldestPendingMS, part.OldestPendingMS)
-	// parked has an alert, and key-pending holds back only some keys.
-	if g.HeldBy == "" || part.HeldBy == "parked" || g.HeldBy == "key-pending" && part.HeldBy != "" {
-		g.HeldBy = part.HeldBy
+	g.heldBy = streams.SumHeldBy(g.heldBy, part.HeldBy)
+	if g.HeldBy = g.heldBy; g.heldBy == streams.HeldByNothing {
+		g.HeldBy = ""
 	}
 }

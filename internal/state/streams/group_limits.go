@@ -85,7 +85,7 @@ type limitUsage struct {
 	loans     loans      // zero unless the stream has had an origin below level.GroupLedger
 
 	timeouts   timeouts   // see group_timeouts.go
-	allowances allowances // of a partition; an ordinary stream uses only claimedMS
+	allowances allowances // of a partition; an ordinary stream uses only refused
 	ledger     ledger     // of a root
 	recountMS  int64      // the time from which ownerless may be counted again, because it may be too low; or countIsExact
 }
@@ -310,7 +310,7 @@ func (tx *Tx) noteOwnerless(h *Head, g *group, n int) {
 	u := &g.retry.usage
 	u.ownerless = uint64(max(int64(u.ownerless)+int64(n), 0)) // it may have begun too low; see Tx.countOwnerless
 	tx.changedGroup(h, g)
-	if u.ownerless == 0 && tx.claimWaitsFor(g, ofMaxPending) { // its place is free for new entries again
+	if u.ownerless == 0 && tx.keepsFor(g, ofMaxPending) { // its place is free for new entries again
 		tx.TouchKey(&h.Key)
 	}
 }
@@ -447,6 +447,25 @@ func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 	return "", nil
 }
 
+// shownHeldBy is heldBy for a reply. A partition that has an unused allowance for its waiting entries answers [HeldByNothing]. The
+// other partitions then lack their units only because nobody reads.
+func (tx *Tx) shownHeldBy(h *Head, g *group) (string, error) {
+	held, err := tx.heldBy(h, g)
+	if held == "" && tx.hasAllowances(h, g) && !g.withholds() && tx.allowed(h, g, 0, g.countFresh(h)) > 0 {
+		held = HeldByNothing
+	}
+	return held, err
+}
+
+// HeldByNothing is the held-by of a partition that could deliver. In the sum of all partitions, it cancels rate and max-pending.
+const HeldByNothing = "none"
+
+// SumHeldBy returns the reason that holds up most of a group, out of those of two partitions. Busy keys hold up only themselves.
+func SumHeldBy(a, b string) string {
+	reasons := []string{"", "key-pending", "max-pending", "rate", HeldByNothing, "parked", "paused"}
+	return reasons[max(slices.Index(reasons, a), slices.Index(reasons, b), 0)]
+}
+
 // showsHeldBy reports whether XINFO and the census name what keeps entries from the consumers of g.
 func (tx *Tx) showsHeldBy(g *group) bool {
 	return !g.limits().none() || g.ordered() && tx.Level >= level.HeldByNamesAll
@@ -458,7 +477,7 @@ func (tx *Tx) withLimits(h *Head, g *group, policy resp.Value) (resp.Value, erro
 	if !tx.showsHeldBy(g) {
 		return policy, nil
 	}
-	held, err := tx.heldBy(h, g)
+	held, err := tx.shownHeldBy(h, g)
 	policy.Elems = append(policy.Elems,
 		resp.BulkString("max-pending"), numberOrNull(l.maxPending),
 		resp.BulkString("rate"), textOrNull(l.rateText()),

@@ -314,13 +314,13 @@ func (tx *Tx) prepareLimits(r *groupRead, a *command.Read) error {
 	if err != nil || !refused {
 		return err
 	}
-	return tx.noteRefusedClaim(r.h, r.g, [limitKinds]bool{ofMaxPending: tx.lacksPlace(r.h, r.g), ofRate: tx.rateLeft(r.h, r.g) <= 0})
+	return tx.noteRefusedClaim(r.h, r.g, [limitKinds]bool{ofMaxPending: tx.lacksPlace(r.h, r.g), ofRate: tx.rateLeft(r.h, r.g) <= 0}, true)
 }
 
 // claimLacksAllowance reports whether a read with CLAIM could take an entry but for the allowances of its partition, and has yet to say so.
 func (tx *Tx) claimLacksAllowance(r *groupRead, a *command.Read) (bool, error) {
 	claims := a.Claims && tx.hasAllowances(r.h, r.g) && !r.g.retry.on() && !r.g.paused()
-	if !claims || tx.claimWaits(r.g) || tx.rateLeft(r.h, r.g) > 0 && !tx.lacksPlace(r.h, r.g) {
+	if !claims || tx.keepsFor(r.g, ofMaxPending) || tx.keepsFor(r.g, ofRate) || tx.rateLeft(r.h, r.g) > 0 && !tx.lacksPlace(r.h, r.g) {
 		return false, nil
 	}
 	return tx.canClaim(&groupRead{h: r.h, g: r.g}, claimableBelow(tx.NowMS, a.MinIdleMS))

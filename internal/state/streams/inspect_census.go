@@ -222,7 +222,7 @@ func (c *censusWalk) group(h *Head, g *group) (resp.Value, error) {
 	if err != nil || !c.tx.showsHeldBy(g) && !g.order.stopped() {
 		return row, err
 	}
-	held, err := c.tx.heldBy(h, g)
+	held, err := c.tx.shownHeldBy(h, g)
 	row.Elems = append(row.Elems, resp.BulkString(fair), countValue(l.maxPending), countValue(l.rate), countValue(l.periodMS),
 		countValue(l.shownKeyPending()), resp.BulkString(held))
 	return row, err

@@ -14,6 +14,7 @@ import (
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state/statetest"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
 )
@@ -198,13 +199,15 @@ func TestClaimGetsATokenFromABusyPartition(t *testing.T) {
 	c.put(keyIn(0, 2), 1)
 	c.wantWork(1)
 	c.put(keyIn(1, 2), 50)
-	c.Sleep(2 * time.Second)
-	c.wantWork(5)
 	claim := "XCLAIM @s g d 0 " + c.held[0].id
-	if got := changeText(c.on("s", 0, claim)); got != "" {
-		t.Fatalf("a sixth delivery: %s", got)
+	for range 4 {
+		c.Sleep(2 * time.Second)
+		c.wantWork(5)
+		if got := changeText(c.on("s", 0, claim)); got != "" {
+			t.Fatalf("a sixth delivery: %s", got)
+		}
+		c.rest()
 	}
-	c.rest()
 	c.Sleep(2 * time.Second)
 	c.wantWork(4)
 	c.expect(0, claim, c.held[0].id)
@@ -454,23 +457,76 @@ func TestMaxPendingAfterAYearOfNames(t *testing.T) {
 	c.wantWork(2)
 }
 
+// A sweep every 3 s meets a group whose workers take each free place at once. It gets all entries that were given back, and the workers
+// lose little.
 func TestBacklogDoesNotStarveAClaim(t *testing.T) {
 	for _, partitions := range []int{0, 4} {
-		c := newCrew(t, partitions, "MAX-PENDING 2")
-		c.put(keyIn(0, 4), 20)
-		c.wantWork(2)
-		id := c.held[0].id
-		claim := func() string { return changeText(c.at(0, "XCLAIM @ g d 0 "+id+" JUSTID")) }
+		c := newCrew(t, partitions, "MAX-PENDING 3")
+		for p := range 3 {
+			c.put(keyIn(p, 4), 1)
+		}
+		c.wantWork(3)
+		c.send(3, "XNACK @ g FAIL IDS 1 #")
+		c.put(keyIn(3, 4), 200)
+		const sweeps = 30
+		claimed, worked := 0, 0
+		for range sweeps {
+			worked += c.work()
+			for p := range c.holders() {
+				for _, id := range c.at(p, "XAUTOCLAIM @ g d 60000 0 JUSTID").Elems[1].Elems {
+					claimed += int(c.at(p, "XACK @ g "+string(id.Str)).Int)
+				}
+			}
+			c.rest()
+			c.Sleep(3 * time.Second)
+			c.ackAll()
+		}
+		if claimed != 3 || 10*worked < 9*3*sweeps {
+			t.Errorf("%d partitions: %d entries were claimed, and %d delivered", partitions, claimed, worked)
+		}
+	}
+}
+
+func TestClaimsGetPlacesThatNobodyWants(t *testing.T) {
+	c := newCrew(t, 4, "MAX-PENDING 1")
+	for p := range 4 {
+		c.put(keyIn(p, 4), 1)
+		c.wantWork(1)
 		c.send(1, "XNACK @ g FAIL IDS 1 #")
-		c.wantWork(1)
-		if got := claim(); got != "" {
-			t.Fatalf("%d partitions: a third place for %s", partitions, got)
+	}
+	claimed := 0
+	for range 8 {
+		for p := range 4 {
+			for _, id := range c.at(p, "XAUTOCLAIM @ g d 60000 0 JUSTID").Elems[1].Elems {
+				claimed += int(c.at(p, "XACK @ g "+string(id.Str)).Int)
+			}
 		}
-		c.ackAll()
-		c.wantWork(1)
-		if got := claim(); got != id {
-			t.Errorf("%d partitions: the repeated claim gets %q", partitions, got)
+		c.rest()
+		c.rest()
+	}
+	if claimed != 4 {
+		t.Errorf("%d entries were claimed", claimed)
+	}
+}
+
+func TestHeldByNeedsAReader(t *testing.T) {
+	c := newCrew(t, 2, "RATE 1/1s")
+	c.put(keyIn(0, 2), 5)
+	c.put(keyIn(1, 2), 5)
+	heldBy := func() (sum string) {
+		for p := range 2 {
+			row := c.at(p, "XINFO GROUPS @ POLICY").Elems[0].Elems
+			i := slices.IndexFunc(row, func(v resp.Value) bool { return string(v.Str) == "held-by" })
+			sum = streams.SumHeldBy(sum, string(row[i+1].Str))
 		}
+		return sum
+	}
+	if c.wantWork(1); heldBy() != "rate" {
+		t.Errorf("after a delivery it is held by %q", heldBy())
+	}
+	c.Sleep(1500 * time.Millisecond)
+	if c.rest(); heldBy() != streams.HeldByNothing {
+		t.Errorf("without readers it is held by %q", heldBy())
 	}
 }
 
@@ -481,11 +537,18 @@ func TestClaimThatIsNotRepeatedFreesItsPlace(t *testing.T) {
 	wantOrdered(r, 1)
 	r.Do("XNACK s g FAIL IDS 1 1-0")
 	wantOrdered(r, 2)
-	r.Do("XCLAIM s g d 0 1-0")
+	for range 10 {
+		r.NowMS += 1000
+		r.Do("XCLAIM s g d 0 1-0")
+	}
 	r.Do("XACK s g 2-0")
 	wantAvailable(r, 0)
+	refusedMS := r.NowMS
 	if woken := sleepUntilDue(r); !woken && !sleepUntilDue(r) { // the first _DUE may have been overdue
 		t.Fatal("nothing wakes the readers")
+	}
+	if r.NowMS > refusedMS+3000 {
+		t.Errorf("the place was idle for %d ms", r.NowMS-refusedMS)
 	}
 	wantOrdered(r, 3)
 	r.Check(t)

@@ -59,19 +59,19 @@ func readNeed(r *keyspace.Reader) quota.Need {
 // allowances are the part of a partition's group that the root's ledger sets.
 //
 //	+--------------------------+------------------------------------------------+
-//	| since, askedMS: uvarints | for each limit: claimedMS uvarint, allowance   |
+//	| since, askedMS: uvarints | for each limit: refusedClaims, allowance       |
 //	+--------------------------+------------------------------------------------+
 type allowances struct {
-	since     uint64            // ledgers with a lower number are of earlier limits, or of an earlier group with this name
-	askedMS   int64             // the time of an _XWANT that no _XALLOW has followed yet, or zero
-	claimedMS [limitKinds]int64 // the time at which the limit has refused the latest claim, or zero
-	of        [limitKinds]allowance
+	since   uint64 // ledgers with a lower number are of earlier limits, or of an earlier group with this name
+	askedMS int64  // the time of an _XWANT that no _XALLOW has followed yet, or zero
+	refused [limitKinds]refusedClaims
+	of      [limitKinds]allowance
 }
 
 func (all *allowances) append(b []byte) []byte {
 	b = keyspace.AppendUvarints(b, all.since, uint64(all.askedMS))
 	for k, a := range all.of {
-		b = a.append(keyspace.AppendUvarints(b, uint64(all.claimedMS[k])))
+		b = a.append(all.refused[k].append(b))
 	}
 	return b
 }
@@ -79,7 +79,7 @@ func (all *allowances) append(b []byte) []byte {
 func readAllowances(r *keyspace.Reader) allowances {
 	all := allowances{since: r.Uvarint(), askedMS: int64(r.Uvarint())}
 	for k := range all.of {
-		all.claimedMS[k], all.of[k] = int64(r.Uvarint()), readAllowance(r)
+		all.refused[k], all.of[k] = readRefusedClaims(r), readAllowance(r)
 	}
 	return all
 }
@@ -208,6 +208,9 @@ func runXAllow(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	for k := range all.of {
 		all.of[k].allowed, all.of[k].scarce = min(r.Uvarint(), maxLimit), r.Bool()
+		if all.of[k].scarce && !all.refused[k].keeps { // others want the unit
+			all.refused[k].untilMS = 0
+		}
 	}
 	needs, err := tx.needs(h, g)
 	var answer []byte

@@ -68,12 +68,16 @@ func foldYes(values []resp.Value) resp.Value {
 	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return string(v.Str) == "YES" }), 0)]
 }
 
-// foldHeldBy returns the reason that holds up most of a group. Busy keys come last, because they hold up only themselves.
+// foldHeldBy returns the reason that holds up most of a group, or null.
 func foldHeldBy(values []resp.Value) resp.Value {
-	reasons := []string{"", "key-pending", "parked", "max-pending", "rate", "paused"}
-	return slices.MaxFunc(values, func(a, b resp.Value) int {
-		return slices.Index(reasons, string(a.Str)) - slices.Index(reasons, string(b.Str))
-	})
+	sum := ""
+	for _, v := range values {
+		sum = streams.SumHeldBy(sum, string(v.Str))
+	}
+	if sum == "" || sum == streams.HeldByNothing {
+		return resp.Null()
+	}
+	return resp.BulkString(sum)
 }
 
 // foldID returns the greatest or the least of the IDs that are not 0-0.
