@@ -417,7 +417,7 @@ func (tx *Tx) usageUnder(h *Head, g *group, l groupLimits) (u limitUsage, err er
 func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 	unread := h.Length > 0 && g.delivered.Less(h.LastEntry)
 	waiting := unread || g.parked() > 0
-	rateSpent, placesSpent := tx.rateLeft(h, g) <= 0, tx.roomForNew(h, g) <= 0
+	rateSpent, placesSpent := tx.rateLeft(h, g) <= tx.keptTokens(g), tx.roomForNew(h, g) <= 0
 	if tx.hasAllowances(h, g) { // otherwise the partition only has to ask
 		rateSpent, placesSpent = rateSpent && tx.wantsInVain(g, ofRate), placesSpent && tx.wantsInVain(g, ofMaxPending)
 	}

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
 	"millrace/internal/state/keyspace"
 )
@@ -72,15 +73,13 @@ func (tx *Tx) barsClaim(h *Head, g *group, a *claimArgs, owned bool) (bool, erro
 	if bars[ofMaxPending] || bars[ofRate] {
 		return true, tx.noteRefusedClaim(h, g, bars, false)
 	}
-	if !a.justID || !owned {
-		tx.forgetRefusedClaim(h, g)
-	}
+	tx.forgetRefusedClaim(h, g, [limitKinds]bool{ofMaxPending: !owned, ofRate: !a.justID})
 	return false, nil
 }
 
 // noteRefusedClaim notes which limits have refused a claim. ofReader says that it is a read with CLAIM, which takes the unit at once.
 func (tx *Tx) noteRefusedClaim(h *Head, g *group, refused [limitKinds]bool, ofReader bool) (err error) {
-	refused[ofRate] = refused[ofRate] && tx.hasAllowances(h, g)
+	refused[ofRate] = refused[ofRate] && tx.Level >= level.PlacesAreJobs
 	for k := range limitKinds {
 		if !refused[k] {
 			continue
@@ -96,14 +95,15 @@ func (tx *Tx) noteRefusedClaim(h *Head, g *group, refused [limitKinds]bool, ofRe
 	return err
 }
 
-// forgetRefusedClaim frees the units that g keeps for a claim.
-func (tx *Tx) forgetRefusedClaim(h *Head, g *group) {
-	if g.retry == nil || g.retry.usage.allowances.refused == [limitKinds]refusedClaims{} {
-		return
+// forgetRefusedClaim follows a claim that has got a unit of some limits.
+func (tx *Tx) forgetRefusedClaim(h *Head, g *group, got [limitKinds]bool) {
+	for k := range limitKinds {
+		if got[k] && g.retry != nil && g.retry.usage.allowances.refused[k] != (refusedClaims{}) {
+			g.retry.usage.allowances.refused[k] = refusedClaims{}
+			tx.changedGroup(h, g)
+			tx.TouchKey(&h.Key)
+		}
 	}
-	g.retry.usage.allowances.refused = [limitKinds]refusedClaims{}
-	tx.changedGroup(h, g)
-	tx.TouchKey(&h.Key)
 }
 
 // tendRefusedClaim frees the units of a claim that was not repeated in time. Until then it returns that time.
@@ -137,11 +137,22 @@ func (tx *Tx) keepsFor(g *group, k limitKind) bool {
 }
 
 // roomForNew is pendingLeft for the entries that were never delivered. Without a retry policy, only a claim delivers an entry that
-// was given back, so a place may stay free for it.
+// was given back, or that of a dead worker. So a place or a token may stay free for it.
 func (tx *Tx) roomForNew(h *Head, g *group) int64 {
 	room := tx.pendingLeft(h, g)
 	if g.limits().maxPending != 0 && !g.retry.on() && g.retry.usage.ownerless > 0 && tx.keepsFor(g, ofMaxPending) {
 		room--
 	}
+	if tx.keptTokens(g) > 0 {
+		room = min(room, tx.rateLeft(h, g)-1)
+	}
 	return room
+}
+
+// keptTokens returns how many deliveries of its RATE g keeps for a claim.
+func (tx *Tx) keptTokens(g *group) int64 {
+	if g.limits().rate != 0 && !g.retry.on() && tx.keepsFor(g, ofRate) {
+		return 1
+	}
+	return 0
 }

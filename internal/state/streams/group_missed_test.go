@@ -57,6 +57,8 @@ func TestMissedEntries(t *testing.T) {
 		{"XDEL behind", from0 + read + "XACKDEL s g IDS 2 2-0 3-0; XTRIM s MINID 8", 4},
 		{"XSETID", from0 + read + "XSETID s 10-0 ENTRIESADDED 99; XTRIM s MAXLEN 3", 4},
 		{"RENAME", from0 + "XTRIM s MAXLEN 4; RENAME s {s}2; RENAME {s}2 s", 6},
+		{"parked before an XACKDEL", "XGROUP CREATE s g 0 ORDERED k; XADD s 11-0 k b; " + read + "XACKDEL s g IDS 1 11-0; XACK s g 1-0; " +
+			"XTRIM s MAXLEN 0; XADD s 12-0 k c; " + read, 9},
 		{"parked", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4; " + read, 5},
 		{"parked, DELREF", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4 DELREF", 5},
 	} {

@@ -130,7 +130,11 @@ func (tx *Tx) nextTokenMS(h *Head, g *group) int64 {
 	if l.rate == 0 {
 		return 0
 	}
-	return tx.rateBelowMS(g, tx.permitted(h, g, ofRate))
+	most := tx.permitted(h, g, ofRate)
+	if most > 1 {
+		most -= tx.keptTokens(g)
+	}
+	return tx.rateBelowMS(g, most)
 }
 
 // spendRate counts n deliveries of g.

@@ -424,7 +424,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 		}
 		v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
 		take.add(v)
-		tx.forgetRefusedClaim(r.h, r.g)
+		tx.forgetRefusedClaim(r.h, r.g, [limitKinds]bool{ofMaxPending: p.cid == 0, ofRate: true})
 		p.time = uint64(tx.NowMS)
 		p.delivered()
 		c.activeMS = tx.NowMS

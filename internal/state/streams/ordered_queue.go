@@ -165,7 +165,8 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	if b.stopped() {
 		b.tx.TouchKey(&b.h.Key)
 	}
-	wasTrimmed := b.h.startsAfter(id) && b.h.MaxDeleted.Less(id)
+	// Workers that delete their entries raise MaxDeleted too. But only compaction deletes parked entries as a rule.
+	wasTrimmed := b.h.startsAfter(id) && (b.h.MaxDeleted.Less(id) || b.h.removed.trimmed > 0 && b.h.compaction.field == "")
 	if wasTrimmed {
 		b.tx.addMissed(b.h, b.g, 1)
 	}

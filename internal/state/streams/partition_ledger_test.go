@@ -487,6 +487,27 @@ func TestBacklogDoesNotStarveAClaim(t *testing.T) {
 	}
 }
 
+func TestBacklogLeavesATokenForAClaim(t *testing.T) {
+	for _, partitions := range []int{0, 1} {
+		c := newCrew(t, partitions, "RATE 10/1s")
+		c.put("a", 100)
+		c.wantWork(10)
+		claim := func() string { return changeText(c.at(0, "XCLAIM @ g d 0 "+c.held[0].id)) }
+		for _, fresh := range []int{10, 9} {
+			if got := claim(); got != "" {
+				t.Fatalf("%d partitions: one delivery too many: %s", partitions, got)
+			}
+			c.Sleep(1100 * time.Millisecond)
+			c.wantWork(fresh)
+		}
+		if claim() == "" {
+			t.Errorf("%d partitions: the claim gets nothing", partitions)
+		}
+		c.Sleep(1100 * time.Millisecond)
+		c.wantWork(10)
+	}
+}
+
 func TestClaimsGetPlacesThatNobodyWants(t *testing.T) {
 	c := newCrew(t, 4, "MAX-PENDING 1")
 	for p := range 4 {

@@ -146,7 +146,7 @@ func (tx *Tx) mustAsk(h *Head, g *group) (needs [limitKinds]quota.Need, must boo
 		return needs, false, nil
 	}
 	all := &g.retry.usage.allowances.of
-	usedUp := [limitKinds]bool{ofMaxPending: tx.roomForNew(h, g) <= 0, ofRate: tx.rateLeft(h, g) <= 0}
+	usedUp := [limitKinds]bool{ofMaxPending: tx.roomForNew(h, g) <= 0, ofRate: tx.rateLeft(h, g) <= tx.keptTokens(g)}
 	atEase := true
 	for k, a := range all {
 		atEase = atEase && !usedUp[k] && !a.scarce && a.told.Over == 0

@@ -68,16 +68,21 @@ func foldYes(values []resp.Value) resp.Value {
 	return values[max(slices.IndexFunc(values, func(v resp.Value) bool { return string(v.Str) == "YES" }), 0)]
 }
 
-// foldHeldBy returns the reason that holds up most of a group, or null.
+// foldHeldBy returns the reason that holds up most of a group.
 func foldHeldBy(values []resp.Value) resp.Value {
 	sum := ""
 	for _, v := range values {
 		sum = streams.SumHeldBy(sum, string(v.Str))
 	}
-	if sum == "" || sum == streams.HeldByNothing {
+	return resp.BulkString(sum)
+}
+
+// shownHeldBy returns a sum of foldHeldBy, or the value of a single partition, as clients know it.
+func shownHeldBy(values []resp.Value) resp.Value {
+	if sum := string(values[0].Str); sum == "" || sum == streams.HeldByNothing {
 		return resp.Null()
 	}
-	return resp.BulkString(sum)
+	return values[0]
 }
 
 // foldID returns the greatest or the least of the IDs that are not 0-0.

@@ -7,11 +7,21 @@ import (
 	"millrace/resp"
 )
 
-func TestBusyKeysHideNoLimit(t *testing.T) {
-	none, keys, rate := resp.Null(), resp.BulkString("key-pending"), resp.BulkString("rate")
-	for want, partitions := range map[string][]resp.Value{"": {none, rate, resp.BulkString(streams.HeldByNothing)}, "key-pending": {none, keys}, "rate": {keys, rate, none}} {
-		if got := foldHeldBy(partitions); string(got.Str) != want || got.IsNull() != (want == "") {
-			t.Errorf("held by %v, want %q", got, want)
+func TestHeldByOfPartitions(t *testing.T) {
+	idle, keys, rate, free := resp.Null(), resp.BulkString("key-pending"), resp.BulkString("rate"), resp.BulkString(streams.HeldByNothing)
+	for _, tc := range []struct {
+		partitions []resp.Value
+		want       string
+	}{
+		{[]resp.Value{free}, ""}, {[]resp.Value{idle, idle}, ""}, {[]resp.Value{free, idle, rate}, ""},
+		{[]resp.Value{idle, keys}, "key-pending"}, {[]resp.Value{keys, rate, idle}, "rate"},
+	} {
+		sum := tc.partitions[0]
+		for _, v := range tc.partitions[1:] {
+			sum = foldHeldBy([]resp.Value{sum, v})
+		}
+		if got := shownHeldBy([]resp.Value{sum}); string(got.Str) != tc.want || got.IsNull() != (tc.want == "") {
+			t.Errorf("%v: held by %v, want %q", tc.partitions, got, tc.want)
 		}
 	}
 }

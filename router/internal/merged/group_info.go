@@ -41,7 +41,7 @@ func (r *Request) groupPolicies() ([]byte, error) {
 	var list []resp.Value
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		if seen[name] == r.Layout.Holders() {
-			list = append(list, rows[name])
+			list = append(list, foldMaps([]resp.Value{rows[name]}, folds{"held-by": shownHeldBy}))
 		}
 	}
 	return resp.Encode(resp.Array(list...), int(r.Proto)), nil
