@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha1" //nolint:gosec // the name of a script is its SHA-1
 	"fmt"
+	"strconv"
 
 	"millrace/internal/tool/bench/wire"
 )
@@ -143,6 +144,29 @@ func expect(c *wire.Conn, n int, suffix []byte) error {
 		}
 	}
 	return nil
+}
+
+// askNumber returns the reply to a command: an integer, or a string that holds one. Null counts as 0.
+func askNumber(c *wire.Conn, args ...string) (int, error) {
+	v, err := c.Ask(args...)
+	switch {
+	case err != nil:
+		return 0, err
+	case v.IsErr():
+		return 0, fmt.Errorf("%s: %s", args[0], v.Str)
+	case len(v.Str) > 0:
+		return strconv.Atoi(string(v.Str))
+	}
+	return int(v.Int), nil
+}
+
+// expectNumber returns an error unless the reply to a command is want.
+func expectNumber(c *wire.Conn, want int, args ...string) error {
+	got, err := askNumber(c, args...)
+	if err == nil && got != want {
+		err = fmt.Errorf("%q answered %d instead of %d", args[:min(len(args), 6)], got, want)
+	}
+	return err
 }
 
 // dialEach returns n connections, to the addresses that addr names, or none.

@@ -23,6 +23,7 @@ type options struct {
 	memory   int64         // bytes of entries that row memory writes
 	long     time.Duration // of the only turn of each long row
 	replay   int64         // bytes of the stream that row replay reads
+	waiting  int           // jobs that wait in row bullmq-waiting
 	profiles string        // directory for CPU profiles; empty for none
 	only     string        // keys of rows
 	peers    string        // keys of systems
@@ -47,6 +48,7 @@ func main() {
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
 	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay, of both loads of row tier-xadd, of the stall of row tier-stall, and of all three clusters of the rows nodes and nodes-deep")
 	flag.Int64Var(&o.replay, "replay-bytes", 1<<30, "bytes of the stream that row replay reads; a node has 512 MiB of memory. Row tier-size has as many cold bytes, and row tier-scan a quarter")
+	flag.IntVar(&o.waiting, "waiting", 1_000_000, "jobs that wait in row bullmq-waiting")
 	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each node of Millrace in each row, from its last turn")
 	flag.StringVar(&o.only, "only", "", "rows, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")
 	flag.StringVar(&o.peers, "peers", strings.Join(systemKeys, ","), "systems to compare with Millrace")

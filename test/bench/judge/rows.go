@@ -201,6 +201,15 @@ var rows = []row{
 		key: "script", title: "a script moves a job between a list, a hash and a stream, 50 clients, 16 queues", unit: " jobs/s",
 		load: on(load{loadMoveJob, pipeline("script", 50, 16, moveJobs)}, millrace, redis),
 	}, {
+		key: "asynq", title: "asynq's library enqueues, runs and finishes a job, 50 workers, 10 queues", unit: " jobs/s",
+		load: on(load{buildAsynq, asynqTurn}, millrace, redis),
+	}, {
+		key: "bullmq-like", title: "two scripts shaped like BullMQ's add, take and finish a job, 50 clients, 5 queues", unit: " jobs/s",
+		load: on(bullLoad("bullmq-like", constant(0)), millrace, redis),
+	}, {
+		key: "bullmq-waiting", title: "the same while a million jobs wait, or as many as -waiting says", unit: " jobs/s", slow: true,
+		load: on(bullLoad("bullmq-waiting", func(b *bench) int { return b.waiting }), millrace, redis),
+	}, {
 		key: "publish", title: "PUBLISH to 100 subscribers on all nodes, 16 in flight", unit: " messages/s",
 		load: on(load{turn: publishTurn}, millrace, redis),
 	}, {
