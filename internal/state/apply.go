@@ -259,6 +259,7 @@ func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (rep
 
 // undo takes b back to p. The caches hold what the call has changed, so they are dropped.
 func (s *State) undo(b kv.Batch, p keyspace.Savepoint) error {
+	s.scripts.ForgetSources()
 	if !mutant.UndoKeepsCache {
 		s.streams.Reset()
 	}

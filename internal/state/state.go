@@ -87,6 +87,7 @@ func (s *State) Committed() {
 
 // Reset drops everything in memory, because the stored state was replaced by a snapshot.
 func (s *State) Reset() {
+	s.scripts.ForgetSources()
 	s.streams.Reset()
 	s.store.Changes.Lose()
 	s.changed.Commit(&s.store.Changes)

@@ -11,10 +11,12 @@ import (
 // Only the pins are the same on all replicas: the scripts that the present record has run. They are not evicted.
 type compileCache struct {
 	bySource map[string]compiled
-	bytes    int // of the sources, with compiledOverhead for each
+	bytes    int                // of the sources, with compiledOverhead for each
+	bySHA    map[digest]*source // some of them; see sources.go
 
 	pins        map[string]struct{}
-	pinnedBytes int // counted like bytes
+	unpinned    uint64 // calls of unpin so far
+	pinnedBytes int    // counted like bytes
 }
 
 // compiled is a script, or the refusal of its source.
@@ -58,6 +60,7 @@ func (c *compileCache) add(e compiled) {
 		if _, pinned := c.pins[old]; !pinned {
 			delete(c.bySource, old)
 			c.bytes -= len(old) + compiledOverhead
+			c.bySHA = nil
 		}
 	}
 	c.bySource[e.source] = e
@@ -91,4 +94,5 @@ func (c *compileCache) unpin() {
 		clear(c.pins)
 		c.pinnedBytes = 0
 	}
+	c.unpinned++
 }

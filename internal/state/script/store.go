@@ -97,6 +97,14 @@ func storedBySHA(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error) 
 		s.running, s.found = s.fetchedAs, true
 		return s.fetched, nil, nil
 	}
+	if src := s.compiled.bySHA[sha]; src != nil && tx.Metered() {
+		s.running, s.found = identity{sha, src.text}, true
+		if err := src.step(tx, sha); err != nil {
+			return nil, &ErrNoScript, err
+		}
+		s.lastScript, s.fetched, s.fetchedAs = sha, src.script, s.running
+		return src.script, nil, nil
+	}
 	source, ok, err := tx.KV.Get(sourceKey(tx.FirstSlot, sha))
 	if ok {
 		s.running, s.found = identity{sha, source}, true
@@ -107,6 +115,9 @@ func storedBySHA(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error) 
 	script, refusal := s.compiled.get(source)
 	if tx.Metered() {
 		s.lastScript, s.fetched, s.fetchedAs = sha, script, s.running
+	}
+	if script != nil {
+		s.compiled.remember(sha, source, script)
 	}
 	return script, refusal, nil
 }
@@ -195,6 +206,7 @@ func addToDirectory(tx *keyspace.Tx, s storedScript) (fits bool, err error) {
 func dropScripts(tx *keyspace.Tx, d directory) error {
 	stateOf(tx).fetched = nil
 	for _, s := range d {
+		delete(stateOf(tx).compiled.bySHA, s.sha)
 		if err := keyspace.FirstError(tx.Step(1), tx.Batch.Delete(sourceKey(tx.FirstSlot, s.sha))); err != nil {
 			return err
 		}
