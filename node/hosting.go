@@ -178,7 +178,8 @@ func (h *hosting) open(s *placement.Shard) error {
 	state.ObserveTakes(&h.space.ledger)
 	state.OnUnattended(h.replicas.unattended.Send)
 	state.ShareLargeCalls(&h.limits.largeCall)
-	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, func() bool { return h.space.lacking(s.ID) }))
+	replicas := func() int { return len(h.replicas.all()) }
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, replicas, func() bool { return h.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
 	old, err := h.onDisk(s.ID)
 	if err != nil {

@@ -254,7 +254,7 @@ func (a *applier) runBatch(logs []*raft.Log) (n int, at format.Position, opened 
 // term that one of them has opened for this replica, or 0.
 func (a *applier) fill(b *writeback.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
-	var kv kv.Batch = watchedBatch{b, &a.progress.reads}
+	var kv kv.Batch = notedBatch{watchedBatch{b, &a.progress.reads}, b}
 	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
 		l := logs[n]
 		n++

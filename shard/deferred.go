@@ -7,15 +7,21 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/mutant"
+	"millrace/internal/format/ability"
 	"millrace/shard/internal/writeback"
 )
 
 // deferFor is the time after which the writes of an applied record go to Pebble.
 const deferFor = 500 * time.Millisecond
 
-func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
+// newCache returns the cache for a machine. Without the ability m, all batches pass it by.
+func newCache(cfg *Config, m ability.Deferrable, reads *readWatch) *writeback.Cache {
+	maxBytes := func() int { return 0 }
+	if m != nil {
+		maxBytes = m.CacheBytes
+	}
 	return writeback.New(writeback.Config{
-		DB: cfg.State, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
+		DB: cfg.State, MaxBytes: maxBytes, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
 		Written: func(bytes int, work time.Duration) {
 			if cfg.Flusher != nil {
 				cfg.Flusher.Wrote(bytes)
@@ -24,6 +30,15 @@ func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
 		},
 	})
 }
+
+// notedBatch is a watchedBatch that passes on what the machine says about missing keys; see keyspace.MissingNoter.
+type notedBatch struct {
+	watchedBatch
+	cached *writeback.Batch
+}
+
+func (b notedBatch) NoteNewKey(key []byte)      { b.cached.NoteNewKey(key) }
+func (b notedBatch) NoteNewValue(prefix []byte) { b.cached.NoteNewValue(prefix) }
 
 // defers reports whether the writes of these records are worth keeping in memory. Those of the first batch are not,
 // because its applied index tells other shards who owns the slots.

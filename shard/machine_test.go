@@ -33,7 +33,7 @@ type listMachine struct {
 // record may.
 func (m *listMachine) Spent() int { return m.spent }
 
-func (*listMachine) AllowDeferredWrites() {}
+func (*listMachine) CacheBytes() int { return 1 << 20 }
 
 type listHead struct{ first, next uint64 } // values [first, next)
 

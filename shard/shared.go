@@ -80,7 +80,7 @@ func newShared(cfg *Config) *shared {
 		standing:   new(standing),
 		orders:     newOrders(),
 	}
-	sh.cache = newCache(cfg, &sh.progress.reads)
+	sh.cache = newCache(cfg, can.Deferrable, &sh.progress.reads)
 	sh.lo, sh.hi = kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
 	return sh
 }

@@ -6,6 +6,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/state"
+	"millrace/internal/state/keyspace"
 	"millrace/kv"
 )
 
@@ -88,6 +89,8 @@ func testGroupsOnAllReplicas(t *testing.T) {
 // streamMachine is the state machine of Redis Streams, as package node hands it in.
 type streamMachine struct{ *state.State }
 
-func (streamMachine) AllowDeferredWrites() {}
+var _ keyspace.MissingNoter = notedBatch{}
+
+func (streamMachine) CacheBytes() int { return 1 << 20 }
 
 func (m streamMachine) Block(argv [][]byte) Blocked { return m.State.Block(argv) }

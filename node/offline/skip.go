@@ -137,7 +137,7 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 		return RecordFailure{}, err
 	}
 	if state, ok := cfg.Machine.(*state.State); ok { // the machine of a running replica
-		cfg.Machine = machine.New(state, 0, func() bool { return false })
+		cfg.Machine = machine.New(state, 0, func() int { return 1 }, func() bool { return false })
 	}
 	defer begin(0)
 	return shard.Try(cfg, cmp.Or(o.Index, math.MaxUint64), begin)

@@ -158,7 +158,10 @@ type Coordinator interface {
 
 // Deferrable is implemented by a Machine that reads the state only through the batches and views that the shard hands it.
 // The shard may keep the writes of such a machine in memory for a while; see package writeback.
-type Deferrable interface{ AllowDeferredWrites() }
+type Deferrable interface {
+	// CacheBytes returns the memory that the shard may use for that. It is called for each batch.
+	CacheBytes() int
+}
 
 // MemoryOwner is implemented by a Machine that knows how much memory its node has.
 type MemoryOwner interface {

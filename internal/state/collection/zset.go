@@ -347,7 +347,7 @@ func writeMember(tx *keyspace.Tx, m *meta, member []byte, score, was float64, th
 		err = tx.Batch.Delete(scoreKey(tx, m, was, member))
 	}
 	tx.ValueBuf = appendScore(tx.ValueBuf[:0], score)
-	return keyspace.FirstError(err, putElement(tx, m, member, tx.ValueBuf), tx.Batch.Set(scoreKey(tx, m, score, member), nil))
+	return keyspace.FirstError(err, putElement(tx, m, member, tx.ValueBuf), tx.Batch.Set(tx.NewKey(scoreKey(tx, m, score, member)), nil))
 }
 
 // writeLongMember is writeMember for a long member. A new score leaves its chunks as they are.

@@ -104,7 +104,7 @@ func (tx *Tx) AddTime(tag byte, name []byte, atMS int64) error {
 		tx.countKey(sec, name, 0, +1)
 	}
 	tx.ChangeSection(sec)
-	if err := tx.Batch.Set(TimeKey(sec.Slot, tag, atMS, name), nil); err != nil {
+	if err := tx.Batch.Set(tx.NewKey(TimeKey(sec.Slot, tag, atMS, name)), nil); err != nil {
 		return fmt.Errorf("enter %q at %d: %w", name, atMS, err)
 	}
 	return nil

@@ -155,6 +155,9 @@ func (tx *Tx) Register(k *Key) error {
 	err := tx.addName(k)
 	k.Number = k.Modified
 	k.Prefix = ValuePrefix(kv.Slot(k.Name), k.Number)
+	if n, ok := tx.missingNoter(); ok && err == nil {
+		n.NoteNewValue(k.Prefix)
+	}
 	return err
 }
 
@@ -195,7 +198,8 @@ func (tx *Tx) addName(k *Key) error {
 	}
 	tx.ChangeSection(sec)
 	tx.Modify(k)
-	if err := tx.Batch.Set(IndexKey(k.Name), nil); err != nil {
+	tx.NewKey(MetaKey(k.Name)) // Flush writes it
+	if err := tx.Batch.Set(tx.NewKey(IndexKey(k.Name)), nil); err != nil {
 		return fmt.Errorf("index %q: %w", k.Name, err)
 	}
 	return tx.Observer.KeyAdded(k)

@@ -14,6 +14,13 @@ import (
 // carefulSteps is the number of elements at the start of a walk that avoid old versions; see access.mustSeek.
 const carefulSteps = 1024
 
+// In a record, a shard answers seeks from its cache, and the first step after one from the storage. So in a list with gaps that may fit
+// the cache, a few elements behind a seek are sought too. This changes no units.
+const (
+	nearGap      = 16
+	cachedLength = 16_384
+)
+
 // access reads and writes the elements of one list for a command, and takes the units for that (cost.go). A command that searches
 // pays for all its writes before the first one, so that a refusal has changed nothing.
 type access struct {
@@ -148,8 +155,12 @@ func (l access) iterate(position int64, toward End, f func(e *element, sought bo
 	}
 	defer func() { err = keyspace.FirstError(err, it.Close()) }()
 	var e element
-	for steps, seek := 0, true; ; steps++ {
-		if e, err = l.advance(it, position, toward, seek); err != nil {
+	prefersSeeks := l.tx.Batch != nil && l.hasGaps() && l.Length <= cachedLength
+	for steps, seek, sought := 0, true, 0; ; steps++ {
+		if seek {
+			sought = steps
+		}
+		if e, err = l.advance(it, position, toward, seek || prefersSeeks && steps-sought < nearGap); err != nil {
 			return err
 		}
 		if more, err := f(&e, seek); err != nil || !more || position == ends[toward] {

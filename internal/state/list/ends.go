@@ -146,6 +146,7 @@ func (l access) push(end End, elements ...[]byte) error {
 		if l.outer[end] > 0 {
 			l.noteGap(l.ends[end], e.position)
 		}
+		l.tx.NewKey(l.recordKey(e.position))
 		if err := l.put(&e); err != nil {
 			return err
 		}

@@ -174,7 +174,7 @@ func grant(tx *keyspace.Tx, l *lease) error {
 	return keyspace.FirstError(
 		tx.StepWrite(len(value)),
 		tx.Batch.Set(leaseKey(sec.Slot, l.id), value),
-		tx.Batch.Set(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, l.atMS, l.name()), nil))
+		tx.Batch.Set(tx.NewKey(keyspace.TimeKey(sec.Slot, kv.SystemLeaseTime, l.atMS, l.name())), nil))
 }
 
 // endLease deletes the lease that has this time and this name in the time index of sec.

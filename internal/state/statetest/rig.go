@@ -161,7 +161,7 @@ func (r *Rig) Apply(cmds ...[][]byte) []resp.Value {
 	r.T.Helper()
 	b := r.DB.NewIndexedBatch()
 	defer b.Close()
-	kv := pebblekv.NewBatch(b)
+	kv := checkedBatch{pebblekv.NewBatch(b)}
 	replies, refusal, err := r.State.Apply(kv, r.NowMS, cmds)
 	if err == nil {
 		err = r.State.Flush(kv)
@@ -304,7 +304,7 @@ func (r *Rig) Commit(f func(b kv.Batch) error) {
 	r.T.Helper()
 	b := r.DB.NewIndexedBatch()
 	defer b.Close()
-	batch := pebblekv.NewBatch(b)
+	batch := checkedBatch{pebblekv.NewBatch(b)}
 	err := f(batch)
 	if err == nil {
 		err = r.State.Flush(batch)

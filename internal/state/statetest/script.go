@@ -183,7 +183,7 @@ func (s *Session) Do(cmds ...[][]byte) []resp.Value {
 	}
 	switch {
 	case s.mode >= BatchWhole:
-		replies, refusal, err := s.Rig.State.Apply(pebblekv.NewBatch(s.Batch), s.Rig.NowMS, cmds)
+		replies, refusal, err := s.Rig.State.Apply(checkedBatch{pebblekv.NewBatch(s.Batch)}, s.Rig.NowMS, cmds)
 		if err != nil || refusal != nil {
 			s.Rig.T.Fatalf("%s: %v, %v", cmds, refusal, err)
 		}

@@ -9,10 +9,10 @@ import (
 	"millrace/shard"
 )
 
-// New returns the machine over state, on a node with so much memory. The leader calls noSpace to learn whether the shard refuses commands
+// New returns the machine over state, on a node with so much memory and so many replicas. The leader calls noSpace to learn whether the shard refuses commands
 // that need room. In a build with the tag faults, the machine cannot apply some records.
-func New(state *state.State, memoryBytes int64, noSpace func() bool) shard.Machine {
-	return withFaults(streamMachine{state, noSpace, memoryBytes})
+func New(state *state.State, memoryBytes int64, replicas func() int, noSpace func() bool) shard.Machine {
+	return withFaults(streamMachine{state, noSpace, memoryBytes, replicas})
 }
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package state does
@@ -21,6 +21,7 @@ type streamMachine struct {
 	*state.State
 	noSpace     func() bool // whether the shard refuses commands that need room
 	memoryBytes int64       // of the node
+	replicas    func() int  // on the node
 }
 
 var (
@@ -39,8 +40,18 @@ func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int
 // OwnMemoryHalvings returns how often this node, as the leader, halves the budget of memory of a call.
 func (m streamMachine) OwnMemoryHalvings() uint8 { return state.MemoryHalvings(m.memoryBytes) }
 
-// AllowDeferredWrites tells the shard that the state is read only through the shard's batches and views.
-func (streamMachine) AllowDeferredWrites() {}
+// The replicas of a node divide 1/cacheShare of its memory among their caches of deferred writes. One needs the least to hold a
+// batch, and has no use for more than the most.
+const (
+	cacheShare    = 16
+	minCacheBytes = 256 << 10
+	maxCacheBytes = 8 << 20
+)
+
+// CacheBytes implements ability.Deferrable.
+func (m streamMachine) CacheBytes() int {
+	return int(min(max(m.memoryBytes/cacheShare/int64(max(m.replicas(), 1)), minCacheBytes), maxCacheBytes))
+}
 
 // Block implements shard.Blocker.
 func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }

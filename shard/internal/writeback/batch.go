@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"time"
@@ -13,16 +14,21 @@ import (
 
 // A batch that exceeds one of these bounds goes on without the cache.
 const (
-	// SmallBytes bounds the writes of a batch, and the values that it reads into the cache one by one.
-	SmallBytes = 128 << 10
+	// SmallBytes bounds the writes of a batch.
+	SmallBytes = 512 << 10
 	// maxChanged bounds the keys that it writes.
-	maxChanged = 512
-	// maxIterators bounds its iterators, because each one searches all unwritten keys.
+	maxChanged = 4096
+	// maxIterators bounds its iterators over other keys than those of one value, because each one searches all unwritten keys.
 	maxIterators = 64
+	// maxCopied bounds the entries that iterators copy, because their value changes while they are open.
+	maxCopied = 4096
 )
 
+// maxReadBytes bounds a record that Get reads into the cache.
+const maxReadBytes = 128 << 10
+
 // Batch is a kv.Batch on top of a Cache. It begins small, and keeps its writes in the cache's entries. It becomes large when
-// it writes much, deletes a range or undoes a write. Then it is an indexed batch of Pebble, and the cache is empty.
+// it writes much, deletes a range beyond one value, or undoes a write. Then it is an indexed batch of Pebble, and the cache is empty.
 type Batch struct {
 	cache *Cache
 
@@ -31,8 +37,11 @@ type Batch struct {
 	// While the batch is small:
 	log       *pebble.Batch // has each write in order, so a Mark stays valid when the batch becomes large; nil in Cache.Read
 	changed   []*entry
+	deleted   spans // its range deletions
 	iterators int
+	copied    int // see maxCopied
 	urgent    bool
+	overgrown bool // a value is beyond maxWritten
 }
 
 // Begin opens a batch, which the caller closes. A batch that is known to become large saves work with small set to false.
@@ -73,7 +82,7 @@ func (c *Cache) openBatch() (*Batch, error) {
 	if c.err != nil {
 		return nil, c.err
 	}
-	c.open = true
+	c.open, c.used, c.maxBytes = true, true, c.cfg.MaxBytes()
 	return &c.batch, nil
 }
 
@@ -109,7 +118,7 @@ func (b *Batch) enlarge() error {
 
 func (b *Batch) forgetChanged() {
 	clear(b.changed)
-	b.changed = b.changed[:0]
+	b.changed, b.deleted = b.changed[:0], nil
 }
 
 // Len returns the size of the writes, as Pebble encodes them.
@@ -127,13 +136,31 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 		}
 		return nil, false, nil
 	}
+	if isOfValue(key) {
+		if v := c.values[prefix(key)]; v != nil && v.complete.contain(key) {
+			c.bypass.saved(1)
+			return nil, false, nil
+		}
+	}
 	value, found, err := pebblekv.Reader{R: c.cfg.DB}.Get(key)
-	if err == nil && len(key)+len(value) <= SmallBytes && c.bytes < maxBytes {
-		e := c.add(key)
-		e.absent = !found
-		c.setCommitted(e, version{value, found})
+	if err == nil && len(key)+len(value) <= maxReadBytes && !c.isNearlyFull() {
+		c.addRead(key, version{value, found})
 	}
 	return value, found, err
+}
+
+// NoteNewKey says that key is missing. If it is written and deleted before the next write-back, Pebble then needs no tombstone.
+func (b *Batch) NoteNewKey(key []byte) {
+	if !b.isLarge() && b.cache.entries[string(key)] == nil {
+		b.cache.add(key).absent = true
+	}
+}
+
+// NoteNewValue says that no key begins with the prefix of a value.
+func (b *Batch) NoteNewValue(p []byte) {
+	if !b.isLarge() && isOfValue(p) {
+		b.cache.addComplete(b.cache.valueOf(p), span{bytes.Clone(p), prefix(p).end()})
+	}
 }
 
 // Set implements kv.Batch.
@@ -165,7 +192,7 @@ func (b *Batch) Delete(key []byte) error {
 
 // makeRoom makes the batch large if a write of n bytes does not fit a small one.
 func (b *Batch) makeRoom(n int) error {
-	if !b.isLarge() && (b.log.Len()+n > SmallBytes || len(b.changed) == maxChanged) {
+	if !b.isLarge() && (b.log.Len()+n > SmallBytes || len(b.changed) >= maxChanged || len(b.deleted) >= maxDeleted || b.copied > maxCopied) {
 		return b.enlarge()
 	}
 	return nil
@@ -176,6 +203,10 @@ func (b *Batch) change(key []byte, v version) {
 	if e == nil {
 		e = b.cache.add(key)
 	}
+	if e.of != nil {
+		e.of.list(e, key, v.present)
+		b.overgrown = b.overgrown || len(e.of.written) > maxWritten
+	}
 	if !e.changed {
 		b.changed = append(b.changed, e)
 		b.urgent = b.urgent || b.cache.cfg.Urgent(key)
@@ -185,10 +216,34 @@ func (b *Batch) change(key []byte, v version) {
 
 // DeleteRange implements kv.Batch.
 func (b *Batch) DeleteRange(lo, hi []byte) error {
-	if err := b.enlarge(); err != nil {
+	err := b.makeRoom(len(lo) + len(hi))
+	if err == nil && !b.isLarge() && !b.mayDefer(lo, hi) {
+		err = b.enlarge()
+	}
+	if err != nil {
 		return err
 	}
-	return b.large.DeleteRange(lo, hi)
+	if b.isLarge() {
+		return b.large.DeleteRange(lo, hi)
+	}
+	v, s := b.cache.valueOf(lo), span{bytes.Clone(lo), bytes.Clone(hi)}
+	for _, e := range slices.Backward(slices.Concat(v.read, v.within(lo, hi))) {
+		if e.latest().present && string(lo) <= e.key && e.key < string(hi) {
+			b.change([]byte(e.key), version{})
+		}
+	}
+	b.cache.addComplete(v, s)
+	b.deleted = b.deleted.with(s)
+	return b.log.DeleteRange(lo, hi, nil)
+}
+
+// mayDefer reports whether a small batch can delete a range.
+func (b *Batch) mayDefer(lo, hi []byte) bool {
+	if !isOneValue(lo, hi) {
+		return false
+	}
+	v := b.cache.valueOf(lo)
+	return len(b.changed)+len(v.read)+len(v.within(lo, hi)) < maxChanged
 }
 
 // Mark implements kv.Batch.
@@ -209,27 +264,41 @@ func (b *Batch) Undo(m kv.Mark) error {
 
 // Iter implements kv.Reader.
 func (b *Batch) Iter(lo, hi []byte) (kv.Iterator, error) {
+	if !b.isLarge() && isOneValue(lo, hi) {
+		return b.iterValue(lo, hi), nil
+	}
 	if b.iterators++; b.iterators > maxIterators && b.log != nil {
 		if err := b.enlarge(); err != nil {
 			return nil, err
 		}
 	}
 	if b.isLarge() {
-		return b.large.Iter(lo, hi)
+		return b.iterLarge(lo, hi)
 	}
-	writes, err := b.unwritten(lo, hi) // first, so that a write-back between the two steps loses nothing
+	writes, deleted, err := b.unwritten(lo, hi) // first, so that a write-back between the two steps loses nothing
 	if err != nil {
 		return nil, err
 	}
-	stored, err := pebblekv.Reader{R: b.cache.cfg.DB}.Iter(lo, hi)
-	if err != nil || len(writes) == 0 {
-		return stored, err
+	if len(writes)+len(deleted) == 0 {
+		return pebblekv.Reader{R: b.cache.cfg.DB}.Iter(lo, hi)
 	}
-	return &mergedIter{stored: stored, writes: writes, i: len(writes), step: +1}, nil
+	it := &mergedIter{writes: writes}
+	it.init(b.cache, lo, hi, deleted.within(lo, hi))
+	return it, nil
 }
 
-// unwritten returns the keys in [lo, hi) that Pebble lacks, in order. A nil bound is none, as in Pebble.
-func (b *Batch) unwritten(lo, hi []byte) (writes []write, err error) {
+// iterLarge is Iter for a large batch.
+func (b *Batch) iterLarge(lo, hi []byte) (kv.Iterator, error) {
+	it, err := b.large.Iter(lo, hi)
+	if plain, ok := it.(*pebble.Iterator); ok && b.cache.bypass.left > 0 && isOneValue(lo, hi) {
+		return bypassingIter{plain, &b.cache.bypass}, err
+	}
+	return it, err
+}
+
+// unwritten returns the keys in [lo, hi) that Pebble lacks, in order, and the range deletions that it may lack there. A nil bound
+// is none, as in Pebble.
+func (b *Batch) unwritten(lo, hi []byte) (writes []write, deleted spans, err error) {
 	within := func(e *entry) bool { return e.key >= string(lo) && (hi == nil || e.key < string(hi)) }
 	for _, e := range b.changed {
 		if within(e) {
@@ -238,15 +307,24 @@ func (b *Batch) unwritten(lo, hi []byte) (writes []write, err error) {
 	}
 	c := b.cache
 	c.mu.Lock()
-	for _, e := range c.dirty {
-		if !e.changed && within(e) {
-			writes = append(writes, write{e.key, e.committed})
+	lists := c.dirty[:ofValues]
+	if !hasNoValues(lo, hi) {
+		lists = c.dirty[:]
+		for _, s := range slices.Concat(c.deleted, []span(b.deleted)) {
+			deleted = deleted.with(s)
+		}
+	}
+	for _, list := range lists {
+		for _, e := range list {
+			if !e.changed && within(e) {
+				writes = append(writes, write{e.key, e.committed})
+			}
 		}
 	}
 	err = c.err
 	c.mu.Unlock()
 	slices.SortFunc(writes, func(x, y write) int { return strings.Compare(x.key, y.key) })
-	return writes, err
+	return writes, deleted, err
 }
 
 // Commit makes the writes part of the state. They took work to compute. No iterator may be open, and only Close may follow.
@@ -259,18 +337,23 @@ func (b *Batch) Commit(work time.Duration) error {
 	defer c.committing.Unlock()
 	c.mu.Lock()
 	c.work += work
-	before := len(c.dirty)
+	c.deleted = append(c.deleted, b.deleted...)
+	added := 0
 	for _, e := range b.changed {
 		c.setCommitted(e, e.next)
-		if !e.dirty {
-			c.dirty = append(c.dirty, e)
+		e.absent = e.absent || b.deleted != nil && b.deleted.contain([]byte(e.key))
+		if !e.dirty && e.needsWrite() {
+			list := &c.dirty[e.list()]
+			*list, e.dirty = append(*list, e), true
+			added++
 		}
-		e.dirty, e.changed, e.next = true, false, version{}
+		e.changed, e.next = false, version{}
 	}
+	tooMany := c.hasTooManyDirty()
 	c.mu.Unlock()
-	c.bypass.note(int(b.log.Count()), len(c.dirty)-before)
+	c.bypass.note(int(b.log.Count()), added)
 	b.forgetChanged()
-	if b.urgent || len(c.dirty) >= maxDirty {
+	if b.urgent || tooMany {
 		return c.writeBack()
 	}
 	return c.err
@@ -279,7 +362,7 @@ func (b *Batch) Commit(work time.Duration) error {
 // Close ends the batch. Without a Commit before it, the writes are dropped.
 func (b *Batch) Close() {
 	c := b.cache
-	if dropped := len(b.changed) > 0; dropped || c.bytes >= maxBytes {
+	if dropped := len(b.changed)+len(b.deleted) > 0; dropped || b.overgrown || c.bytes >= c.maxBytes {
 		_ = c.Release() // the next caller gets the error
 	}
 	b.forgetChanged()

@@ -1,10 +1,14 @@
 package writeback
 
+import "github.com/cockroachdb/pebble/v2"
+
 const (
 	// judgedKeys is the number of keys after which a bypass judges the cache.
 	judgedKeys = 512
 	// bypassBatches is the number of batches that pass a cache by which has saved too little.
 	bypassBatches = 256
+	// manyPassed is the number of tombstones in the way of one iterator from which the cache is needed again.
+	manyPassed = 256
 )
 
 // bypass turns the cache off for a while if it saves less than a fifth of the writes, because then it only costs time.
@@ -26,6 +30,9 @@ func (p *bypass) note(writes, keys int) {
 	p.writes, p.keys = 0, 0
 }
 
+// saved counts reads that the cache has saved like so many writes.
+func (p *bypass) saved(n int) { p.writes += n }
+
 // takes reports whether the next batch passes the cache by.
 func (p *bypass) takes() bool {
 	if p.left == 0 {
@@ -33,4 +40,17 @@ func (p *bypass) takes() bool {
 	}
 	p.left--
 	return true
+}
+
+// bypassingIter is an iterator over a value while the cache is off. It ends the bypass if it passes many tombstones.
+type bypassingIter struct {
+	*pebble.Iterator
+	bypass *bypass
+}
+
+func (it bypassingIter) Close() error {
+	if passed(it.Iterator) >= manyPassed {
+		it.bypass.left = 0
+	}
+	return it.Iterator.Close()
 }

@@ -3,6 +3,7 @@
 // A client that sends one command at a time makes a record of each. Every record rewrites the same few keys: the applied
 // index, the shard's counters and the metadata of the client's key. A [Cache] writes such a key once for hundreds of
 // records. A key that is created and deleted meanwhile, such as the lease of a pop, never reaches Pebble.
+// The cache also saves reads, because it knows spans of keys for which Pebble need not be asked; see value.go.
 //
 //	open Batch ──Commit──► Cache ──WriteBack──► Pebble
 //

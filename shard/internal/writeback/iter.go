@@ -1,10 +1,8 @@
 package writeback
 
 import (
-	"slices"
-	"strings"
-
-	"millrace/kv"
+	"bytes"
+	"sort"
 )
 
 // write is a key whose version hides the one in Pebble.
@@ -13,44 +11,66 @@ type write struct {
 	version
 }
 
-// mergedIter walks the keys in Pebble and the unwritten ones together. After a move forward, stored and writes[i] are each at
+// mergedIter walks the keys in Pebble and the unwritten ones together. After a move forward, stored and write i are each at
 // their first key that is not below the present one. After a move backward, each is at its last key that is not above it.
 type mergedIter struct {
-	stored kv.Iterator
-	writes []write // in the order of their keys
-	i      int     // in writes; -1 or len(writes) beyond their ends
+	stored storedIter
+	// The writes are in one of these, in the order of their keys. Nobody may change shared or its entries meanwhile.
+	writes []write
+	shared []*entry
+	i      int // -1 or the number of writes beyond their ends
 
-	step    int    // +1 after a move forward, -1 after one backward; like Pebble, it begins behind the last key
-	atWrite bool   // whether the present key is that of writes[i]
-	key     []byte // of that write
+	// step is +1 after a move forward, and -1 after one backward. Like Pebble, it begins behind the last key. It is zero if stored and i
+	// are not in place.
+	step       int
+	atWrite    bool   // whether the present key is that of a write
+	key, value []byte // of that write
 }
 
-func (it *mergedIter) First() bool {
-	it.stored.First()
-	return it.settle(0, +1)
+// init makes an iterator over the keys in [lo, hi), in which Pebble is not asked for some spans.
+func (it *mergedIter) init(c *Cache, lo, hi []byte, skip spans) {
+	bounds := append(append(make([]byte, 0, len(lo)+len(hi)), lo...), hi...)
+	it.stored = storedIter{db: c.cfg.DB, lo: bounds[:len(lo):len(lo)], skip: skip}
+	if hi != nil {
+		it.stored.hi = bounds[len(lo):]
+	}
+	it.i, it.step = it.len(), +1
 }
+
+func (it *mergedIter) len() int { return len(it.writes) + len(it.shared) }
+
+func (it *mergedIter) at(i int) write {
+	if it.shared != nil {
+		return write{it.shared[i].key, it.shared[i].latest()}
+	}
+	return it.writes[i]
+}
+
+func (it *mergedIter) First() bool { return it.SeekGE(it.stored.lo) }
 
 func (it *mergedIter) Last() bool {
-	it.stored.Last()
-	return it.settle(len(it.writes)-1, -1)
+	it.stored.seekLT(nil)
+	return it.settle(it.len()-1, -1)
 }
 
 func (it *mergedIter) SeekGE(key []byte) bool {
 	i := it.search(key)
-	it.stored.SeekGE(key)
+	it.stored.seekGE(key)
 	return it.settle(i, +1)
 }
 
 func (it *mergedIter) SeekLT(key []byte) bool {
+	if key == nil {
+		key = []byte{}
+	}
 	i := it.search(key)
-	it.stored.SeekLT(key)
+	it.stored.seekLT(key)
 	return it.settle(i-1, -1)
 }
 
 // search returns the index of the first write that is not below key.
 func (it *mergedIter) search(key []byte) int {
-	i, _ := slices.BinarySearchFunc(it.writes, string(key), func(w write, key string) int { return strings.Compare(w.key, key) })
-	return i
+	return sort.Search(it.len(), func(i int) bool { return it.at(i).key >= string(key) })
 }
 
 func (it *mergedIter) Next() bool {
@@ -58,7 +78,7 @@ func (it *mergedIter) Next() bool {
 	case it.step == +1:
 		return it.advance()
 	case it.Valid():
-		return it.SeekGE(append(slices.Clone(it.Key()), 0))
+		return it.SeekGE(successor(it.Key()))
 	}
 	return it.Error() == nil && it.First()
 }
@@ -68,7 +88,7 @@ func (it *mergedIter) Prev() bool {
 	case it.step == -1:
 		return it.advance()
 	case it.Valid():
-		return it.SeekLT(slices.Clone(it.Key()))
+		return it.SeekLT(bytes.Clone(it.Key()))
 	}
 	return it.Error() == nil && it.Last()
 }
@@ -78,7 +98,7 @@ func (it *mergedIter) advance() bool {
 	switch {
 	case it.atWrite:
 		it.i += it.step
-	case it.stored.Valid():
+	case it.stored.valid:
 		it.stepStored()
 	}
 	return it.settle(it.i, it.step)
@@ -86,52 +106,71 @@ func (it *mergedIter) advance() bool {
 
 func (it *mergedIter) stepStored() {
 	if it.step == +1 {
-		it.stored.Next()
+		it.stored.next()
 	} else {
-		it.stored.Prev()
+		it.stored.prev()
 	}
 }
 
-// settle finds the present key, from writes[i] and the key of stored on. It passes deleted keys, and the stored
-// versions that writes hide.
+// settle finds the present key, from write i and the key of stored on.
 func (it *mergedIter) settle(i, step int) bool {
-	it.atWrite, it.step = false, step
-	for it.i = i; 0 <= it.i && it.i < len(it.writes); it.i += step {
-		w := &it.writes[it.i]
-		if it.stored.Valid() {
-			key := it.stored.Key()
+	it.atWrite, it.step, it.i = false, step, i
+	it.passDeleted()
+	if passed := (it.i - i) * step; passed >= longWay && it.stored.learns && it.Error() == nil {
+		it.stored.empty = append(it.stored.empty, it.crossed([]byte(it.at(i).key)))
+	}
+	return it.Valid()
+}
+
+// crossed returns the span from a deleted key, which it includes, to the present one.
+func (it *mergedIter) crossed(deleted []byte) span {
+	if it.step == +1 {
+		return it.stored.ahead(deleted, it.Key())
+	}
+	return it.stored.behind(successor(deleted), it.Key())
+}
+
+// passDeleted passes deleted keys, and the stored versions that writes hide.
+func (it *mergedIter) passDeleted() {
+	for ; 0 <= it.i && it.i < it.len(); it.i += it.step {
+		w := it.at(it.i)
+		if key := it.stored.key(); key != nil {
 			if string(key) == w.key {
 				it.stepStored()
-			} else if (string(key) < w.key) == (step == +1) {
-				return true
+			} else if (string(key) < w.key) == (it.step == +1) {
+				return
 			}
 		}
-		if it.stored.Error() != nil {
-			return false
+		if it.stored.err != nil {
+			return
 		}
 		if w.present {
-			it.atWrite, it.key = true, append(it.key[:0], w.key...)
-			return true
+			it.stopAt(w)
+			return
 		}
 	}
-	return it.stored.Valid()
 }
 
-func (it *mergedIter) Valid() bool { return it.atWrite || it.stored.Valid() }
+func (it *mergedIter) stopAt(w write) {
+	it.atWrite, it.key, it.value = true, append(it.key[:0], w.key...), w.value
+}
 
+func (it *mergedIter) Valid() bool { return it.atWrite || it.stored.valid }
+
+// Key returns nil unless the iterator is valid.
 func (it *mergedIter) Key() []byte {
 	if it.atWrite {
 		return it.key
 	}
-	return it.stored.Key()
+	return it.stored.key()
 }
 
 func (it *mergedIter) Value() []byte {
 	if it.atWrite {
-		return it.writes[it.i].value
+		return it.value
 	}
-	return it.stored.Value()
+	return it.stored.it.Value()
 }
 
-func (it *mergedIter) Error() error { return it.stored.Error() }
-func (it *mergedIter) Close() error { return it.stored.Close() }
+func (it *mergedIter) Error() error { return it.stored.error() }
+func (it *mergedIter) Close() error { return it.stored.close() }

@@ -47,9 +47,11 @@ func openDB(t fataler, readOnly bool) *pebble.DB {
 	return db
 }
 
+const maxBytes = 1 << 20
+
 // newCache returns a cache for which the keys that begin with ! are urgent.
 func newCache(db *pebble.DB, delay time.Duration, written func(time.Duration)) *Cache {
-	return New(Config{DB: db, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: func(_ int, work time.Duration) { written(work) }, Waiting: func() {}})
+	return New(Config{DB: db, MaxBytes: func() int { return maxBytes }, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: func(_ int, work time.Duration) { written(work) }, Waiting: func() {}})
 }
 
 func dump(t fataler, db *pebble.DB) string {
@@ -75,14 +77,31 @@ type twins struct {
 	serial      int
 }
 
+const (
+	valueA = "\x00\x01\xff\xfd\x00\x00\x00\x00\x00\x00\x00\xff"
+	valueB = "\x00\x01\xff\xfd\x00\x00\x00\x00\x00\x00\x01\x00"
+)
+
 var (
-	keys = rapid.Map(rapid.StringMatching(`[a-d]\x00?[a-b]?`), func(s string) []byte { return []byte(s) })
+	// prefixes are of two neighbouring values, of system keys, and none.
+	prefixes = rapid.SampledFrom([]string{valueA, valueA, valueA, valueB, "\x00\x01\xff\xff", ""})
+	rests    = rapid.StringMatching(`([a-d]\x00?[a-b]?|m[0-4][0-9])`)
+	keys     = rapid.Custom(func(t *rapid.T) []byte { return []byte(prefixes.Draw(t, "prefix") + rests.Draw(t, "rest")) })
 	// rarely keeps most batches small.
 	rarely = rapid.Map(rapid.IntRange(0, 7), func(n int) bool { return n == 5 })
 )
 
 func bounds(t *rapid.T) (lo, hi []byte) {
-	if lo, hi = keys.Draw(t, "lo"), keys.Draw(t, "hi"); bytes.Compare(lo, hi) > 0 {
+	p := prefixes.Draw(t, "prefix")
+	switch lo, hi = []byte(p+rests.Draw(t, "lo")), []byte(p+rests.Draw(t, "hi")); rapid.IntRange(0, 5).Draw(t, "reach") {
+	case 1, 2:
+		if len(p) == prefixLen {
+			return []byte(p), prefix([]byte(p)).end()
+		}
+	case 3:
+		hi = keys.Draw(t, "far")
+	}
+	if bytes.Compare(lo, hi) > 0 {
 		lo, hi = hi, lo
 	}
 	return lo, append(hi, 0)
@@ -124,6 +143,56 @@ func (w *twins) set(t *rapid.T) {
 	must(t, w.batch.Set(key, value), w.plain.Set(key, value))
 	clear(key)
 	clear(value)
+}
+
+// sweep writes or deletes a run of keys, which is long enough to leave a span behind.
+func (w *twins) sweep(t *rapid.T) {
+	p, from, deletes := prefixes.Draw(t, "prefix"), rapid.IntRange(0, 30).Draw(t, "from"), rapid.Bool().Draw(t, "deletes")
+	for i := range rapid.IntRange(longWay, 50-from).Draw(t, "n") {
+		if key := fmt.Appendf(nil, "%sm%02d", p, from+i); deletes {
+			must(t, w.batch.Delete(key), w.plain.Delete(key))
+		} else {
+			must(t, w.batch.Set(key, key), w.plain.Set(key, key))
+		}
+	}
+}
+
+// note tells the batch of a key and of a value, if they are missing.
+func (w *twins) note(t *rapid.T) {
+	key := keys.Draw(t, "key")
+	if _, found, err := w.plain.Get(key); err == nil && !found {
+		w.batch.NoteNewKey(key)
+	}
+	if !isOfValue(key) {
+		return
+	}
+	it, err := w.plain.Iter(key[:prefixLen], prefix(key).end())
+	if must(t, err); !it.First() {
+		w.batch.NoteNewValue(key[:prefixLen])
+	}
+	must(t, it.Close())
+}
+
+// scan compares all keys of a range in one direction, with an iterator that is closed at once.
+func (w *twins) scan(t *rapid.T) {
+	lo, hi := bounds(t)
+	backward := rapid.Bool().Draw(t, "backward")
+	var shown [2][]string
+	for i, r := range []kv.Reader{w.batch, w.plain} {
+		it, err := r.Iter(lo, hi)
+		must(t, err)
+		first, next := it.First, it.Next
+		if backward {
+			first, next = it.Last, it.Prev
+		}
+		for ok := first(); ok; ok = next() {
+			shown[i] = append(shown[i], fmt.Sprintf("%q=%.20q", it.Key(), it.Value()))
+		}
+		must(t, it.Error(), it.Close())
+	}
+	if !slices.Equal(shown[0], shown[1]) {
+		t.Fatalf("from %q to %q: %s, want %s", lo, hi, shown[0], shown[1])
+	}
 }
 
 func (w *twins) get(t *rapid.T) {
@@ -202,6 +271,7 @@ func TestLikePlainBatch(t *testing.T) {
 		w.begin(t)
 		steps := map[string]func(*rapid.T){
 			"": w.check, "set": w.set, "set again": w.set, "get": w.get, "move": w.move, "undo": w.undo,
+			"sweep": w.sweep, "note": w.note, "scan": w.scan, "close": w.closeIters,
 			"mark":   func(*rapid.T) { w.marks = append(w.marks, w.batch.Mark()) },
 			"commit": func(t *rapid.T) { w.end(t, !rarely.Draw(t, "drop")); w.begin(t) },
 			"delete": func(t *rapid.T) {
@@ -209,7 +279,7 @@ func TestLikePlainBatch(t *testing.T) {
 				must(t, w.batch.Delete(key), w.plain.Delete(key))
 			},
 			"delete a range": func(t *rapid.T) {
-				if lo, hi := bounds(t); rarely.Draw(t, "really") {
+				if lo, hi := bounds(t); rarely.Draw(t, "really") || isOneValue(lo, hi) && rapid.Bool().Draw(t, "of one value") {
 					must(t, w.batch.DeleteRange(lo, hi), w.plain.DeleteRange(lo, hi))
 				}
 			},
@@ -247,6 +317,7 @@ func TestWritesThatReachPebble(t *testing.T) {
 	get := func(b *Batch) error { _, _, err := b.Get(lease); return err }
 	del := func(b *Batch) error { return b.Delete(lease) }
 	var many, scattered []func(*Batch) error
+	const maxDirty = 1024
 	for i := range maxDirty {
 		many = append(many, set(fmt.Sprint(i), "v"), set("0", "v"))
 	}
@@ -261,6 +332,10 @@ func TestWritesThatReachPebble(t *testing.T) {
 		{"rewritten", []func(*Batch) error{set("k", "1"), set("k", "2"), set("k", "3")}, 0, 1},
 		{"known to be new, and deleted", []func(*Batch) error{get, set("lease", "1"), del}, 0, 0},
 		{"perhaps old, and deleted", []func(*Batch) error{set("lease", "1"), del}, 0, 1},
+		{"a new value that is deleted", []func(*Batch) error{func(b *Batch) error { b.NoteNewValue([]byte(valueA)); return nil },
+			set(valueA+"f", "1"), func(b *Batch) error { return b.Delete([]byte(valueA + "f")) }}, 0, 0},
+		{"a range of a value", []func(*Batch) error{func(b *Batch) error { return b.DeleteRange([]byte(valueA), prefix([]byte(valueA)).end()) }}, 0, 1},
+		{"a range with a cached key", []func(*Batch) error{set(valueA+"f", "1"), func(b *Batch) error { return b.DeleteRange([]byte(valueA), []byte(valueA+"g")) }}, 0, 1},
 		{"urgent", []func(*Batch) error{set("k", "1"), set("!", "1"), set("k", "2")}, 2, 3},
 		{"large", []func(*Batch) error{set("k", "1"), set("l", strings.Repeat("v", SmallBytes))}, 2, 2},
 		{"many", many, maxDirty, maxDirty + 1},
@@ -401,4 +476,53 @@ func TestReadBesideStalledWriteBack(t *testing.T) {
 	}))
 	close(stalled)
 	must(t, <-done, c.Release(), db.Close())
+}
+
+// A queue gets an urgent member now and then, so that each pop begins before the tombstones of all earlier ones.
+func TestPopsCrossFewTombstones(t *testing.T) {
+	db := openDB(t, false)
+	c := newCache(db, time.Hour, func(time.Duration) {})
+	const pops = 3000
+	for i := range pops {
+		must(t, db.Set(fmt.Appendf(nil, "%slow%05d", valueA, i), nil, pebble.NoSync))
+	}
+	crossed := 0
+	for i := range pops {
+		commit(t, c, func(b *Batch) error {
+			if i%20 == 0 {
+				must(t, set(fmt.Sprintf("%shigh%05d", valueA, i), "")(b))
+			}
+			it, err := b.Iter([]byte(valueA), prefix([]byte(valueA)).end())
+			if must(t, err); !it.First() {
+				t.Fatal("the queue is empty")
+			}
+			v, ok := it.(*valueIter)
+			if !ok {
+				t.Fatal("the cache is off")
+			}
+			key := bytes.Clone(it.Key())
+			crossed += v.stored.steps + v.i
+			return errors.Join(it.Close(), b.Delete(key))
+		})
+	}
+	if crossed > 4*longWay*pops {
+		t.Errorf("a pop crosses %d keys", crossed/pops)
+	}
+	must(t, c.Release(), db.Close())
+}
+
+func TestRangeDeletionReachesWhatWasRead(t *testing.T) {
+	db, key := openDB(t, false), []byte(valueA+"f")
+	must(t, db.Set(key, nil, pebble.NoSync))
+	c := newCache(db, time.Hour, func(time.Duration) {})
+	commit(t, c, func(b *Batch) error {
+		_, before, err := b.Get(key)
+		must(t, err, b.DeleteRange([]byte(valueA), successor(key)))
+		_, after, err := b.Get(key)
+		if !before || after || b.isLarge() {
+			t.Errorf("found before: %t, after: %t, large: %t", before, after, b.isLarge())
+		}
+		return err
+	})
+	must(t, c.Release(), db.Close())
 }
