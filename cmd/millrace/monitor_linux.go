@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -25,25 +26,47 @@ const monitorSlack = 2 * time.Millisecond
 //
 // A thread may set only its own slack, and the monitor runs no code of ours. So all threads take the long slack,
 // and then all others go back to the usual one.
+//
+// A new thread inherits the slack of the thread that starts it. Two measures keep the long one from spreading:
+//
+//   - The runtime has a single place meanwhile. With more, a thread that finds work starts the next
+//     thread before it runs that work, which is before it has gone back to the usual slack.
+//   - Spare threads are started, because the monitor starts a thread whenever it finds no idle one for a place.
+//     The runtime never ends them.
 func relaxMonitor() error {
-	usual := ownSlack()
+	usual, places := ownSlack(), runtime.GOMAXPROCS(1)
+	defer restorePlaces(places)
+	workers := places + spareThreads
 	_, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(monitorSlack), 0)
 	if errno != 0 { // as in every build with cgo
-		return relaxMonitorPrivileged()
+		return relaxMonitorPrivileged(usual, workers)
 	}
-	if err := restoreOthers(usual); err != nil {
+	if err := restoreOthers(usual, workers); err != nil {
 		_, _, _ = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, usual, 0) // it has just worked
 		return err
 	}
 	return nil
 }
 
-// maxRestorers bounds the threads that restoreOthers occupies.
-const maxRestorers = 64
+// spareThreads is how many goroutines can be in system calls at once before the monitor may have to start a
+// thread. Such a thread works like any other, but its timers may be late by monitorSlack.
+const spareThreads = 64
 
-// restoreOthers gives all threads but the monitor a slack. Each goroutine that it starts keeps its thread to itself, and the
-// runtime takes idle threads before it makes new ones.
-func restoreOthers(slack uintptr) error {
+// restorePlaces sets GOMAXPROCS back to n. Unless the environment has chosen n, the runtime
+// goes on following the processor limit of the container.
+func restorePlaces(n int) {
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.SetDefaultGOMAXPROCS()
+		return
+	}
+	runtime.GOMAXPROCS(n)
+}
+
+// maxRetries bounds the further tries of restoreOthers to reach a thread that was not idle.
+const maxRetries = 16
+
+// restoreOthers gives all threads but the monitor a slack, and leaves at least so many workers.
+func restoreOthers(slack uintptr, workers int) error {
 	setOwnSlack(slack)
 	before, err := threads()
 	if err != nil {
@@ -52,36 +75,58 @@ func restoreOthers(slack uintptr) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	// The lock has started the runtime's template thread. That runs no goroutines, and has the slack of this thread.
-	done, err := threads()
-	if err != nil || ownSlack() != slack {
-		return errors.Join(err, errors.New("the main goroutine has changed its thread"))
+	if ownSlack() != slack {
+		return errors.New("the main goroutine has changed its thread")
 	}
-	done = append(otherThreads(done, before), syscall.Gettid(), before[monitorIndex])
-	restored, release := make(chan int), make(chan struct{})
-	defer close(release)
-	restore := func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		setOwnSlack(slack)
-		restored <- syscall.Gettid()
-		<-release
-	}
-	// A new thread has the slack of the one that starts it. The second round finds those that were started too early.
-	for range 2 {
-		wanted, err := threads()
-		if err != nil {
-			return err
+	r := newRestorers(slack)
+	defer r.release()
+	left := otherThreads(before, []int{syscall.Gettid(), before[monitorIndex]})
+	left = otherThreads(left, r.occupy(workers))
+	for try := 0; len(left) > 0; try++ {
+		if try == maxRetries {
+			return errors.New("a thread runs no goroutine")
 		}
-		for len(otherThreads(slices.Clone(wanted), done)) > 0 {
-			if len(done) > maxRestorers {
-				return errors.New("a thread runs no goroutine")
-			}
-			go restore()
-			done = append(done, <-restored)
-			time.Sleep(100 * time.Microsecond) // wakes a thread that waits in the poller
-		}
+		time.Sleep(time.Millisecond) // wakes a thread that waits in the poller
+		left = otherThreads(left, r.occupy(len(left)+1))
 	}
 	return nil
+}
+
+// restorers are goroutines that give their threads a slack. Each keeps its thread to itself, so that the next one
+// needs another. The runtime takes idle threads before it starts new ones.
+type restorers struct {
+	slack    uintptr
+	released chan struct{}
+	running  sync.WaitGroup
+}
+
+func newRestorers(slack uintptr) *restorers {
+	return &restorers{slack: slack, released: make(chan struct{})}
+}
+
+// occupy gives the slack to n more threads, and returns their IDs.
+func (r *restorers) occupy(n int) []int {
+	ids := make([]int, n)
+	var restored sync.WaitGroup
+	restored.Add(n)
+	for i := range ids {
+		r.running.Go(func() {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			setOwnSlack(r.slack)
+			ids[i] = syscall.Gettid()
+			restored.Done()
+			<-r.released
+		})
+	}
+	restored.Wait()
+	return ids
+}
+
+// release gives all threads back to the runtime.
+func (r *restorers) release() {
+	close(r.released)
+	r.running.Wait()
 }
 
 func otherThreads(list, others []int) []int {
@@ -99,13 +144,20 @@ func setOwnSlack(ns uintptr) {
 }
 
 // relaxMonitorPrivileged is relaxMonitor for a process with the capability CAP_SYS_NICE.
-func relaxMonitorPrivileged() error {
+func relaxMonitorPrivileged(usual uintptr, workers int) error {
 	all, err := threads()
 	if err != nil {
 		return err
 	}
 	// This directory exists for every thread, although only processes are listed in /proc.
-	return os.WriteFile(fmt.Sprintf("/proc/%d/timerslack_ns", all[monitorIndex]), strconv.AppendInt(nil, int64(monitorSlack), 10), 0)
+	file := fmt.Sprintf("/proc/%d/timerslack_ns", all[monitorIndex])
+	if err := os.WriteFile(file, strconv.AppendInt(nil, int64(monitorSlack), 10), 0); err != nil {
+		return err
+	}
+	r := newRestorers(usual)
+	r.occupy(workers)
+	r.release()
+	return nil
 }
 
 // monitorIndex is the place of the monitor among the threads, because it is the first that the runtime starts.

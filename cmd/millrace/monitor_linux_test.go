@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -25,18 +27,48 @@ func init() {
 		fmt.Println("cgo")
 		os.Exit(0)
 	}
-	all, _ := threads() // a later thread may be started by the monitor, and then inherits its slack
+	places := runtime.GOMAXPROCS(0)
 	err := relaxMonitor()
+	if now := runtime.GOMAXPROCS(0); now != places {
+		err = fmt.Errorf("GOMAXPROCS was %d, and is %d", places, now)
+	}
+	err = errors.Join(err, blockThreads(places+spareThreads/2))
+	all, _ := threads()
 	fmt.Println(err, strings.Trim(fmt.Sprint(all), "[]"))
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 	}
 	os.Exit(0)
 }
 
-// relaxMonitor changes the thread that sleeps between its looks, and no other that was there before.
+// blockThreads leaves n goroutines in system calls that never end. If they are more than GOMAXPROCS, the monitor
+// has to find threads for the later ones.
+func blockThreads(n int) error {
+	var pipe [2]int
+	if err := syscall.Pipe(pipe[:]); err != nil {
+		return err
+	}
+	var begun sync.WaitGroup
+	begun.Add(n)
+	for range n {
+		go func() {
+			begun.Done()
+			syscall.Read(pipe[0], make([]byte, 1))
+		}()
+	}
+	begun.Wait()
+	return nil
+}
+
+// relaxMonitor changes the thread that sleeps between its looks. No other thread has its slack, not even one that is needed later.
 func TestRelaxMonitor(t *testing.T) {
+	for _, places := range []string{"", "1", "4", "16"} {
+		t.Run("GOMAXPROCS="+places, func(t *testing.T) { testRelaxMonitor(t, places) })
+	}
+}
+
+func testRelaxMonitor(t *testing.T, places string) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), relaxVar+"=1")
+	cmd.Env = append(os.Environ(), relaxVar+"=1", "GOMAXPROCS="+places)
 	out, err := cmd.StdoutPipe()
 	if err = errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)
