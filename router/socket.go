@@ -58,11 +58,33 @@ func (s *socket) write(b []byte, limit time.Duration) error {
 	}
 	s.writing.Store(true)
 	n, err := s.nc.Write(b)
+	s.wrote(int64(n))
+	return err
+}
+
+// hasVectors reports whether writeVector needs only one system call. Other connections would make one for each part.
+func (s *socket) hasVectors() bool {
+	_, ok := s.nc.(*net.TCPConn)
+	return ok
+}
+
+// writeVector is write for several parts. It changes the elements of parts, but not their bytes.
+func (s *socket) writeVector(parts net.Buffers, limit time.Duration) error {
+	if err := s.nc.SetWriteDeadline(time.Now().Add(limit)); err != nil {
+		return err
+	}
+	s.writing.Store(true)
+	n, err := parts.WriteTo(s.nc)
+	s.wrote(n)
+	return err
+}
+
+// wrote notes the end of a write of n bytes.
+func (s *socket) wrote(n int64) {
 	s.writing.Store(false)
 	s.stats.writes.Add(1)
-	s.stats.bytesOut.Add(int64(n))
-	s.bytesOut.Add(int64(n))
-	return err
+	s.stats.bytesOut.Add(n)
+	s.bytesOut.Add(n)
 }
 
 // extendWrite gives a write that is under way so much time from now on.

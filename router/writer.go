@@ -13,6 +13,8 @@ const (
 	// writeBuffer is how many bytes of replies are collected before they are sent;
 	// a single reply from that size on is sent from where it is.
 	writeBuffer = 32 << 10
+	// leastVectorPart is the least average size of the replies in a vectored write. Smaller ones are cheaper to copy.
+	leastVectorPart = 1 << 10
 )
 
 // writeBuffers are lent to writers for one round each, so that idle connections hold none.
@@ -138,15 +140,7 @@ func (w *writer) render(done []*request, parts [][]byte) output {
 
 // send writes o to the client, and reports whether the connection goes on.
 func (w *writer) send(o *output) bool {
-	held := writeBuffers.Get().(*[]byte)
-	defer writeBuffers.Put(held)
-	buf := (*held)[:0]
-	for _, part := range o.parts {
-		if !w.collect(&buf, part) {
-			return false
-		}
-	}
-	if !w.put(buf) {
+	if !w.putAll(o.parts) {
 		return false
 	}
 	for _, lease := range o.leases {
@@ -159,6 +153,42 @@ func (w *writer) send(o *output) bool {
 	}
 	w.pipe.sent(o.freed)
 	return true
+}
+
+// putAll writes parts to the client, and reports whether the connection goes on. It may change the elements of parts.
+func (w *writer) putAll(parts [][]byte) bool {
+	sock := w.pipe.sock
+	for n := vectorLen(parts); n > 0 && sock.hasVectors(); n = vectorLen(parts) {
+		if !w.survives(sock.writeVector(parts[:n], w.stall())) {
+			return false
+		}
+		parts = parts[n:]
+	}
+	held := writeBuffers.Get().(*[]byte)
+	defer writeBuffers.Put(held)
+	buf := (*held)[:0]
+	for _, part := range parts {
+		if !w.collect(&buf, part) {
+			return false
+		}
+	}
+	return w.put(buf)
+}
+
+// vectorLen returns how many of the first parts to send from where they are, in one write. It returns zero if they are
+// better collected. A large reply is never among them, because it may have to wait for the large-rate.
+func vectorLen(parts [][]byte) int {
+	n, size := 0, 0
+	for _, part := range parts {
+		if len(part) > sizes.Large || size+len(part) > sizes.Burst {
+			break
+		}
+		n, size = n+1, size+len(part)
+	}
+	if size <= writeBuffer || size < n*leastVectorPart {
+		return 0
+	}
+	return n
 }
 
 // collect adds reply to buf, or sends both if they do not fit. It reports whether the connection goes on.
@@ -184,15 +214,20 @@ func (w *writer) put(b []byte) bool {
 		if large && w.large.on() {
 			w.large.wait(len(chunk))
 		}
-		if err := w.pipe.sock.write(chunk, w.stall()); err != nil {
-			if errors.Is(err, os.ErrDeadlineExceeded) {
-				w.closeStalled()
-			}
+		if !w.survives(w.pipe.sock.write(chunk, w.stall())) {
 			return false
 		}
 		b = b[len(chunk):]
 	}
 	return true
+}
+
+// survives reports whether the connection goes on after a write that returned err.
+func (w *writer) survives(err error) bool {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		w.closeStalled()
+	}
+	return err == nil
 }
 
 // stall is how long the client may take for a chunk: less if it holds memory that others
