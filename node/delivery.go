@@ -37,6 +37,9 @@ func (d *delivery) Submit(node string, calls ...*call.Call) {
 	d.peers.Submit(node, d.local.tracer.Follow("forward", calls)...)
 }
 
+// KeepsNoReplies implements replybuf.Carrier. So no wrapper of a read's Done may use the reply after it has passed it on.
+func (d *delivery) KeepsNoReplies() {}
+
 // Cancel implements router.Backend.
 func (d *delivery) Cancel(node string, c *call.Call) {
 	if d.isLocal(node) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/internal/base/account"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/wake"
 	"millrace/internal/state/pop"
 )
@@ -26,6 +27,7 @@ import (
 // output is replies on their way to the socket.
 type output struct {
 	parts  [][]byte
+	held   []*replybuf.Buffer // to release once the parts are sent
 	freed  int                // bytes of memUsage.outBytes
 	leases []pop.Confirmation // to confirm once the parts are sent
 	last   bool               // the connection ends behind them,
@@ -33,6 +35,7 @@ type output struct {
 }
 
 // add appends more to o. It copies the small parts, so that they keep no other memory alive.
+// It leaves the buffers of more to the garbage collector.
 func (o *output) add(more *output) {
 	for _, part := range more.parts {
 		switch n := len(o.parts) - 1; {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
@@ -43,6 +44,8 @@ type pipeline struct {
 	readerDone bool               // no more requests come
 	dead       bool               // nothing is sent any more
 	calls      *dispatch.Pipeline // takes the jobs of the requests to their shards
+
+	buffers map[*request]*replybuf.Buffer // the holds of requests in the list; guarded by mu; see buffers.go
 }
 
 func newPipeline(b *budget, sock *socket, d *dispatch.Dispatcher, authed bool) *pipeline {
@@ -487,7 +490,7 @@ func (p *pipeline) killLocked() bool {
 	p.dead, p.mem.released = true, true
 	p.releaseTurn()
 	p.calls.Close()
-	p.head, p.tail = nil, nil // otherwise the calls under way would keep all replies
+	p.head, p.tail, p.buffers = nil, nil, nil // otherwise the calls under way would keep all replies
 	p.mem.report()
 	if !p.readerDone {
 		close(p.gone)

@@ -84,17 +84,20 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 			}
 		}
 		done = p.takeDone(done[:0])
+		held := p.takeBuffers(out.held[:0], done)
 		w.routes.reopen(false)
 		p.mu.Unlock()
 		if len(done) == 0 {
 			continue
 		}
 		out = w.render(done, out.parts[:0])
+		out.held = held
 		clear(done)
 		if !deliver(&out) {
 			return false
 		}
 		clear(out.parts)
+		clear(out.held)
 	}
 }
 
@@ -142,6 +145,9 @@ func (w *writer) render(done []*request, parts [][]byte) output {
 func (w *writer) send(o *output) bool {
 	if !w.putAll(o.parts) {
 		return false
+	}
+	for _, b := range o.held {
+		b.Release()
 	}
 	for _, lease := range o.leases {
 		w.confirms.add(lease)

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"runtime"
@@ -12,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/base/timing"
 	"millrace/internal/base/wake"
@@ -378,16 +378,16 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		timing.Report(c.Tag, len(ends), laps.next())
 		switch {
 		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
-			return call.Result{Reply: bytes.Clone(*buf), Ends: append([]int{}, ends...)}, true
+			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: append([]int{}, ends...)}, true
 		case len(ends) > 0 && missIn(err) != nil: // it comes again as the first of a call
-			return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, true
+			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, true
 		case err != nil:
 			return call.Result{Err: err}, true
 		case taken > sizes.Bulk/2: // an XREAD may have ended its reply early
-			return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, len(ends) > 0
+			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, len(ends) > 0
 		}
 		if len(cmds) == len(c.Cmds) {
-			return call.Result{Reply: resp.Encode(val, int(c.Proto))}, true
+			return call.Result{Reply: replybuf.Encode(c.Tag, val, int(c.Proto))}, true
 		}
 		if ends == nil {
 			ends = make([]int, 0, len(c.Cmds))
@@ -398,7 +398,7 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 			break
 		}
 	}
-	return call.Result{Reply: bytes.Clone(*buf), Ends: ends}, true
+	return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, true
 }
 
 // firstOf returns the commands of a call that have one reply: the first one, or all of an EXEC.

@@ -184,7 +184,7 @@ var packageRules = []rule{
 		pkg:    "millrace/internal/service/dispatch",
 		forbid: []string{"millrace/…", "net"},
 		allow: []string{"millrace/call", "millrace/internal/base/mutant", "millrace/internal/base/sizes", "millrace/internal/base/tick", "millrace/internal/base/timing",
-			"millrace/internal/base/wake"},
+			"millrace/internal/base/replybuf", "millrace/internal/base/wake"},
 		why: "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
 	},
 	{

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"millrace/call"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/timing"
 )
 
@@ -94,8 +95,11 @@ func (a *attempt) Ran(i int, micros uint32) {
 	}
 }
 
-// done takes the answer from any goroutine.
-func (a *attempt) done(p *Pipeline, res call.Result) {
+// done takes the answer from any goroutine. Unless buf is nil, the replies are in it, and done ends the attempt's hold.
+func (a *attempt) done(p *Pipeline, res call.Result, buf *replybuf.Buffer) {
+	if buf != nil {
+		defer buf.Release()
+	}
 	p.d.learn(a.call.Shard, res.Err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,5 +121,8 @@ func (a *attempt) done(p *Pipeline, res call.Result) {
 			}
 		}
 		j.lane.answered(j, own)
+		if buf != nil && own.Err == nil {
+			holdFor(j, buf)
+		}
 	}
 }

@@ -1,0 +1,130 @@
+package router
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"millrace/call"
+	"millrace/internal/base/replybuf"
+)
+
+// buffering is a backend that answers in reused buffers, as a shard does.
+type buffering struct {
+	*cluster
+	takers atomic.Int64 // calls that have asked for a buffer
+}
+
+func (b *buffering) Submit(node string, calls ...*call.Call) {
+	for _, c := range calls {
+		if _, ok := c.Tag.(replybuf.Taker); ok {
+			b.takers.Add(1)
+		}
+		inner := *c
+		inner.Done = func(res call.Result) {
+			res.Reply = replybuf.Clone(c.Tag, res.Reply)
+			c.Done(res)
+			overwriteFree(len(res.Reply))
+		}
+		b.cluster.Submit(node, &inner)
+	}
+}
+
+// taken is a replybuf.Taker that collects its buffers.
+type taken []*replybuf.Buffer
+
+func (t *taken) Take(b *replybuf.Buffer) { *t = append(*t, b) }
+
+// overwriteFree fills some free buffers for n bytes with rubbish, so that a reply whose hold has ended too early shows.
+func overwriteFree(n int) {
+	var all taken
+	for range 8 {
+		replybuf.Clone(&all, bytes.Repeat([]byte("!"), n))
+	}
+	for _, b := range all {
+		b.Release()
+	}
+}
+
+type carrier struct{ *buffering }
+
+func (carrier) KeepsNoReplies() {}
+
+// Each client gets its own data, although buffers are reused, and other clients read late or leave without their replies.
+func TestReusedBuffers(t *testing.T) { onFakeClock(t, testReusedBuffers) }
+
+func testReusedBuffers(t *testing.T) {
+	const clients, keys, rounds = 4, 6, 20
+	backend := &buffering{cluster: newCluster(t, 3)}
+	g := startRig(t, backend.cluster, 0, func(c *Config) { c.Backend = carrier{backend} })
+	key := func(client, i int) string { return fmt.Sprintf("{%d}%d-%d", i/2, client, i) } // pairs share a call
+	value := func(client, i int) string { return strings.Repeat(string(rune('A'+client*keys+i)), 9000) }
+	var all sync.WaitGroup
+	for n := range clients {
+		c := g.dial()
+		var reads []string
+		for i := range keys {
+			c.want("SET "+key(n, i)+" "+value(n, i), "+OK")
+			reads = append(reads, "GET "+key(n, i))
+		}
+		joins := n%2 == 1 // a joined reply keeps the buffers of its calls from being reused
+		if joins {
+			reads = append(reads, "MGET "+key(n, 0)+" "+key(n, keys-1))
+		}
+		check := func(c *client) {
+			for i := range keys {
+				if v, err := c.read(); err != nil || string(v.Str) != value(n, i) {
+					t.Errorf("client %d, key %d: got %.20q, %v", n, i, v.Str, err)
+				}
+			}
+			if !joins {
+				return
+			}
+			v, err := c.read()
+			if err != nil || len(v.Elems) != 2 || !bytes.Equal(v.Elems[1].Str, []byte(value(n, keys-1))) {
+				t.Errorf("client %d, MGET: got %.40s, %v", n, show(v), err)
+			}
+		}
+		late, leaver := g.dial(), g.dial()
+		all.Go(func() {
+			for range rounds {
+				late.send(reads...)
+				leaver.send(reads...)
+			}
+			leaver.nc.Close()
+			for range rounds {
+				c.send(reads...)
+				check(c)
+			}
+			for range rounds {
+				check(late)
+			}
+		})
+	}
+	all.Wait()
+	if backend.takers.Load() == 0 {
+		t.Error("no call has asked for a buffer")
+	}
+	for _, c := range g.r.clients() {
+		c.pipe.locked(func() {
+			if n := len(c.pipe.buffers); n > 0 && c.pipe.head == nil {
+				t.Errorf("an idle client holds %d buffers", n)
+			}
+		})
+	}
+}
+
+// A backend of another program may keep the replies that pass through it.
+func TestNoBuffersForOtherBackends(t *testing.T) { onFakeClock(t, testNoBuffersForOtherBackends) }
+
+func testNoBuffersForOtherBackends(t *testing.T) {
+	backend := &buffering{cluster: newCluster(t, 1)}
+	c := startRig(t, backend.cluster, 0, func(c *Config) { c.Backend = backend }).dial()
+	c.do("GET k")
+	if backend.takers.Load() > 0 {
+		t.Error("a call has asked for a buffer")
+	}
+}
