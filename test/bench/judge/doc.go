@@ -17,7 +17,8 @@
 // The rows of failover.go kill or suspend a leader, and measure how long writes stop. Redis gets sentinels for them.
 //
 // With -scale it measures one node of Millrace instead, and how the costs of its commands rise
-// with the number of entries, streams, groups and more (scale.go).
+// with the number of entries, streams, groups and more (scale.go). With -commands it measures the commands
+// of job frameworks on one node and on Redis, as keys grow and age (commands.go).
 //
 // The load generator shares the processors with the servers. So it builds requests before
 // the clock starts and then renews only their values. It parses only the replies that the

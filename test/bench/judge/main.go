@@ -36,6 +36,9 @@ type options struct {
 	scaleBy  int    // multiplies the last size of each growth
 	anyNode  bool   // connections go to the nodes in turn instead of to the leaders
 
+	commands bool // print how the commands of job frameworks grow beside Redis instead of comparing
+	passed   int  // elements that pass through each used key of commands
+
 	single     bool // each system of Millrace has one node
 	beforeCaps bool // the binaries of before keep the capabilities of this process
 }
@@ -62,6 +65,8 @@ func main() {
 	flag.BoolVar(&o.anyNode, "any-node", false, "connect to the nodes in turn, as a client does that does not know the cluster's leaders")
 	flag.BoolVar(&o.scale, "scale", false, "print how the costs of one node rise with the numbers of entries, streams and more; -only chooses among "+strings.Join(growthKeys(), ", "))
 	flag.IntVar(&o.scaleBy, "scale-by", 1, "multiplies the larger sizes of -scale: with 20, a stream has 20 million entries")
+	flag.BoolVar(&o.commands, "commands", false, "print how the cost of each command of job frameworks grows beside Redis; -only chooses among these keys and their rows: "+commandKeys())
+	flag.IntVar(&o.passed, "passed", 1_000_000, "elements that pass through each used key of -commands")
 	flag.Parse()
 	if o.quick {
 		o.rounds, o.duration, o.growth, o.memory = 1, 1500*time.Millisecond, 9*time.Second, 256<<20
@@ -80,6 +85,9 @@ func main() {
 func run(ctx context.Context, o *options) error {
 	if o.scale {
 		return runScale(ctx, o)
+	}
+	if o.commands {
+		return runCommands(ctx, o)
 	}
 	rows, err := chosenRows(o.only, o.quick, o.single)
 	if err != nil {
