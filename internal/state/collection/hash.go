@@ -396,7 +396,7 @@ var hgetall = keyspace.Command{
 		Categories: []string{"read", "hash", "slow"},
 		Since:      "2.0.0", Group: "hash",
 		Summary:    "Answers all fields of a hash with their values.",
-		Complexity: "O(N) for N fields.",
+		Complexity: "O(N) for N fields. Recently removed fields add to the time.",
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], true, true) },
 }

@@ -165,7 +165,7 @@ var smembers = keyspace.Command{
 		Categories: []string{"read", "set", "slow"},
 		Since:      "1.0.0", Group: "set",
 		Summary:    "Lists every member of a set.",
-		Complexity: "O(N) for N members.",
+		Complexity: "O(N) for N members. Recently removed members add to the time.",
 		Tips:       []string{"nondeterministic_output_order"},
 	},
 	Run: runSMembers,

@@ -21,7 +21,7 @@ var spop = keyspace.Command{
 		Categories: []string{"write", "set", "fast"},
 		Since:      "1.0.0", Group: "set",
 		Summary:    "Takes members out of a set by chance, and answers them.",
-		Complexity: "O(N) for N members that are removed.",
+		Complexity: "O(N) for N members that are removed. Members that were removed shortly before add to the time.",
 		History:    []string{"3.2.0 `count` is new."},
 		Tips:       []string{"nondeterministic_output"},
 		Check:      checkPopCount,

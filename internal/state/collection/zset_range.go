@@ -48,7 +48,7 @@ var zrangebyscore = rangeCommand(zrangeForm{by: byScore, forward: true}, command
 	Categories: []string{"read", "sortedset", "slow"},
 	Since:      "1.0.5", Group: "sorted-set",
 	Summary:    "Answers the members of a sorted set in a range of scores.",
-	Complexity: "O(S + M) for M members that are answered, after S that are skipped.",
+	Complexity: "O(S + M) for M members that are answered, after S that are skipped. Recently removed members of the range add to the time.",
 })
 
 // ZREVRANGEBYSCORE key max min [WITHSCORES] [LIMIT offset count]: ZRANGE with BYSCORE and REV.
@@ -452,7 +452,7 @@ var zrank = keyspace.Command{
 		Categories: []string{"read", "sortedset", "fast"},
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Answers the rank of a member of a sorted set.",
-		Complexity: "O(R) for R members between it and the nearer end.",
+		Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
 		Check:      checkRank,
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, false) },
@@ -468,7 +468,7 @@ var zrevrank = keyspace.Command{
 		Categories: []string{"read", "sortedset", "fast"},
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Answers the rank of a member of a sorted set from the end.",
-		Complexity: "O(R) for R members between it and the nearer end.",
+		Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
 		Check:      checkRank,
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, true) },
