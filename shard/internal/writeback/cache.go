@@ -51,7 +51,9 @@ type Cache struct {
 	values   map[prefix]*value
 	bytes    int // of entries and values
 	maxBytes int
-	bypass   bypass
+	// The lengths of the maps before they were last emptied. The next ones begin with that room.
+	lastEntries, lastValues int
+	bypass                  bypass
 
 	// committing is held during a write-back, which may wait for the disk, and by the commit of a small batch. It comes before mu.
 	committing sync.Mutex
@@ -137,7 +139,8 @@ func (c *Cache) emptyLocked() {
 	if c.timer != nil {
 		c.timer.Stop()
 	}
-	c.timer, c.entries, c.values, c.bytes = nil, nil, nil, 0
+	c.timer, c.lastEntries, c.lastValues = nil, len(c.entries), len(c.values)
+	c.entries, c.values, c.bytes = nil, nil, 0
 }
 
 // expire writes back, and empties the cache unless it is in use and has room for more reads.
@@ -230,7 +233,7 @@ func (c *Cache) commit(b *pebble.Batch, work time.Duration) error {
 // add returns a new entry for key.
 func (c *Cache) add(key []byte) *entry {
 	if c.entries == nil {
-		c.entries = make(map[string]*entry)
+		c.entries = make(map[string]*entry, c.lastEntries)
 	}
 	e := &entry{key: string(key)}
 	c.entries[e.key] = e

@@ -60,6 +60,7 @@ func hasNoValues(lo, hi []byte) bool {
 type value struct {
 	// written has the entries that batches have written, in order. A deleted one is left out within complete.
 	written []*entry
+	near    int // the result of the last search in it
 	// read has the entries that were present when they were read from Pebble.
 	read []*entry
 	// complete are the spans in which written has all keys.
@@ -73,7 +74,7 @@ func (c *Cache) valueOf(key []byte) *value {
 	v := c.values[prefix(key)]
 	if v == nil {
 		if c.values == nil {
-			c.values = make(map[prefix]*value)
+			c.values = make(map[prefix]*value, c.lastValues)
 		}
 		v = new(value)
 		c.values[prefix(key)] = v
@@ -82,9 +83,19 @@ func (c *Cache) valueOf(key []byte) *value {
 	return v
 }
 
-// search returns the index of the first written entry that is not below key.
+// search returns the index of the first written entry that is not below key. A queue mostly goes on where it was last.
 func (v *value) search(key []byte) int {
-	return sort.Search(len(v.written), func(i int) bool { return v.written[i].key >= string(key) })
+	n := len(v.written)
+	reaches := func(i int) bool { return i >= n || v.written[i].key >= string(key) }
+	switch i := min(v.near, n); {
+	case !reaches(i) && reaches(i+1):
+		v.near = i + 1
+	case reaches(i) && (i == 0 || !reaches(i-1)):
+		v.near = i
+	default:
+		v.near = sort.Search(n, reaches)
+	}
+	return v.near
 }
 
 // within returns the written entries in [lo, hi).
