@@ -62,6 +62,12 @@ const (
 	// OldNamesCostLittle lets XPENDING, and XINFO GROUPS of a partitioned stream, answer however many consumers a group has had.
 	OldNamesCostLittle = Five
 
+	// CountedRanges lets a sorted set keep the results of a script's ZCOUNTs up to date.
+	CountedRanges = Five
+
+	// InsertsLeaveGaps lets a LINSERT that moves many elements leave room for the next ones, and a walk step between distant gaps.
+	InsertsLeaveGaps = Five
+
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
 	NewCommandRules = Five
 )

@@ -116,5 +116,17 @@ func (c *checker) Finish() error {
 		err.That(ok && other == score, "%q has the score %v, and the place of %v (%v)", member, score, other, ok)
 		err.That(m.large || len(member) <= compactBytes, "member %q is too large for a listpack", member)
 	}
+	for _, r := range m.counted {
+		err.Count("members in a counted range", r.members, c.membersIn(r))
+	}
 	return err.First
+}
+
+func (c *checker) membersIn(r countedRange) (n uint64) {
+	for _, score := range c.members {
+		if r.contains(score) {
+			n++
+		}
+	}
+	return n
 }

@@ -59,6 +59,11 @@ const (
 //	+---------------+----------+-----------------------------------------------------+
 //
 // The metadata of a collection with long names has longMetaVersion, and ends with longBytes as a uvarint.
+// That of a sorted set with counted ranges has countedMetaVersion, and ends with
+//
+//	+-------------------+-----------+-------------------------------------------+
+//	| longBytes uvarint | ranges u8 | for each: lo u64, hi u64, members uvarint |
+//	+-------------------+-----------+-------------------------------------------+
 type meta struct {
 	keyspace.Key
 	// added counts the elements that were ever added.
@@ -74,13 +79,18 @@ type meta struct {
 	loose uint64
 	// longBytes is the sum of the lengths of all long names.
 	longBytes uint64
+	// counted has the results of earlier ZCOUNTs. putMember and dropMember keep them right.
+	counted countedRanges
 
 	// ahead belongs to the command that runs, and is not stored. It is nil if that command has read nothing ahead.
 	ahead lookahead
 }
 
-// longMetaVersion follows keyspace.MetaVersion.
-const longMetaVersion = 4
+// The versions that follow keyspace.MetaVersion.
+const (
+	longMetaVersion    = 4
+	countedMetaVersion = 5
+)
 
 func newMeta() *meta {
 	m := new(meta)
@@ -100,6 +110,13 @@ func (m *meta) AppendMeta(b []byte) ([]byte, byte) {
 	case keyspace.TypeZSet:
 		b = wire.AppendBytes(wire.AppendBytes(binary.AppendUvarint(b, m.loose), m.least), m.greatest)
 	}
+	if len(m.counted) > 0 {
+		b = append(binary.AppendUvarint(b, m.longBytes), byte(len(m.counted)))
+		for _, r := range m.counted {
+			b = binary.AppendUvarint(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.lo), r.hi), r.members)
+		}
+		return b, countedMetaVersion
+	}
 	if m.longBytes > 0 {
 		return binary.AppendUvarint(b, m.longBytes), longMetaVersion
 	}
@@ -115,9 +132,16 @@ func decodeMeta(t keyspace.Type, version byte, b []byte) (*keyspace.Key, bool) {
 	case keyspace.TypeZSet:
 		m.loose, m.least, m.greatest = r.Uvarint(), bytes.Clone(r.Bytes()), bytes.Clone(r.Bytes())
 	}
-	if version == longMetaVersion {
+	switch version {
+	case longMetaVersion:
 		m.longBytes = r.Uvarint()
 		r.Require(m.longBytes > 0)
+	case countedMetaVersion:
+		m.longBytes = r.Uvarint()
+		for range r.U8() {
+			m.counted = append(m.counted, countedRange{lo: r.U64(), hi: r.U64(), members: r.Uvarint()})
+		}
+		r.Require(t == keyspace.TypeZSet && 0 < len(m.counted) && len(m.counted) <= maxCountedRanges)
 	}
 	return &m.Key, r.Done()
 }
@@ -132,6 +156,9 @@ func (m *meta) PrintMeta() string {
 	}
 	if m.longBytes > 0 {
 		text += fmt.Sprintf(" longBytes=%d", m.longBytes)
+	}
+	for _, r := range m.counted {
+		text += fmt.Sprintf(" counted[%v,%v]=%d", scoreOf(r.lo), scoreOf(r.hi-1), r.members)
 	}
 	return text
 }

@@ -24,6 +24,10 @@ func TestMetaBytes(t *testing.T) {
 			&SortedSet, &meta{Key: keyspace.Key{Length: 2}, added: 3, least: least, greatest: greatest, loose: 5},
 			"0403004d460203000509400fffffffffffff6109c00400000000000062",
 		},
+		{
+			&SortedSet, &meta{Key: keyspace.Key{Length: 2}, added: 3, least: least, greatest: greatest, counted: countedRanges{{sortable(0), sortable(4), 1}}},
+			"0405004d460203000009400fffffffffffff6109c00400000000000062" + "00018000000000000000c01000000000000001",
+		},
 	} {
 		t.Run(c.typ.Name, func(t *testing.T) {
 			m := c.m

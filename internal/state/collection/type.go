@@ -49,7 +49,7 @@ var SortedSet = dataType(keyspace.DataType{
 func dataType(t keyspace.DataType, holds func(v *rdb.Value) bool) keyspace.DataType {
 	t.MeteredKinds, t.PrintKey, t.PrintRecord = t.Kinds, printKey, printRecord
 	t.Kinds += string(chunkKind(t.Number)) // not metered: no read crosses the chunks of a removed name
-	t.Knows = func(version byte) bool { return version == keyspace.MetaVersion || version == longMetaVersion }
+	t.Knows = func(version byte) bool { return keyspace.MetaVersion <= version && version <= countedMetaVersion }
 	t.Decode = func(version byte, b []byte) (*keyspace.Key, bool) { return decodeMeta(t.Number, version, b) }
 	for _, c := range t.Commands {
 		if c.CheckAt != nil {

@@ -321,7 +321,9 @@ func memberScore(tx *keyspace.Tx, m *meta, member []byte) (score float64, ok boo
 
 // putMember gives a member of m a score. was is its score so far if it is there.
 func putMember(tx *keyspace.Tx, m *meta, member []byte, score float64, was float64, there bool) error {
+	m.counted.add(score)
 	if there {
+		m.counted.remove(was)
 		m.loose++
 	} else {
 		m.added++
@@ -367,6 +369,7 @@ func writeLongMember(tx *keyspace.Tx, m *meta, member []byte, score, was float64
 
 // dropMember removes a member of m.
 func dropMember(tx *keyspace.Tx, m *meta, member []byte, score float64) (err error) {
+	m.counted.remove(score)
 	m.Length--
 	m.loose++
 	tx.MarkDirty(&m.Key)
