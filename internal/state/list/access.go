@@ -14,6 +14,10 @@ import (
 // carefulSteps is the number of elements at the start of a walk that avoid old versions; see access.mustSeek.
 const carefulSteps = 1024
 
+// carefulRun ends those seeks after so many elements without a gap, from level.InsertsLeaveGaps on. Otherwise the few gaps of
+// LINSERT would make each search in a backlog expensive.
+const carefulRun = 32
+
 // In a record, a shard answers seeks from its cache, and the first step after one from the storage. So in a list with gaps that may fit
 // the cache, a few elements behind a seek are sought too. This changes no units.
 const (
@@ -156,6 +160,7 @@ func (l access) iterate(position int64, toward End, f func(e *element, sought bo
 	defer func() { err = keyspace.FirstError(err, it.Close()) }()
 	var e element
 	prefersSeeks := l.tx.Batch != nil && l.hasGaps() && l.Length <= cachedLength
+	run := 0 // elements since the last gap
 	for steps, seek, sought := 0, true, 0; ; steps++ {
 		if seek {
 			sought = steps
@@ -167,7 +172,11 @@ func (l access) iterate(position int64, toward End, f func(e *element, sought bo
 			return err
 		}
 		next := e.neighbour(toward)
-		seek = e.gaps[toward] > 0 || steps < carefulSteps && (l.mustSeek(position) || l.mustSeek(next))
+		if run++; e.gaps[toward] > 0 {
+			run = 0
+		}
+		careful := steps < carefulSteps && (run < carefulRun || next == ends[toward] || l.tx.Level < level.InsertsLeaveGaps)
+		seek = run == 0 || careful && (l.mustSeek(position) || l.mustSeek(next))
 		position = next
 	}
 }

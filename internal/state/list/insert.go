@@ -1,0 +1,251 @@
+package list
+
+import (
+	"bytes"
+
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// LINSERT key BEFORE|AFTER pivot element: inserts element beside the first one that equals pivot. It answers
+// the new length, or -1 if there is no pivot.
+var linsert = keyspace.Command{
+	Command: command.Command{
+		Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Usage:      "key where:(BEFORE|AFTER) pivot element",
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+		Categories: []string{"write", "list", "slow"},
+		Since:      "2.2.0", Group: "list",
+		Summary:    "Inserts an element into a list, before or after another.",
+		Complexity: "O(N) for N elements up to the pivot.",
+		Check:      checkLInsert,
+	},
+	Work: searchWork,
+	Run:  runLInsert,
+}
+
+func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
+	if refusal := checkLInsert(argv); refusal != nil {
+		return *refusal, nil
+	}
+	side := Left
+	if command.IsWord(argv[2], "AFTER") {
+		side = Right
+	}
+	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
+		s, found, err := l.findShift(argv[3], side == Right)
+		if err == nil && found && s.count >= longShift && tx.Level >= level.InsertsLeaveGaps {
+			s, err = l.openGap(s, side)
+		}
+		if err != nil || !found {
+			return resp.Int(-1), err
+		}
+		err = l.insert(s, argv[4])
+		return resp.Int(int64(l.Length)), err
+	})
+}
+
+func checkLInsert(argv [][]byte) *resp.Value {
+	if !command.IsWord(argv[2], "BEFORE") && !command.IsWord(argv[2], "AFTER") {
+		return &command.ErrSyntax
+	}
+	return checkNewElements(argv[4:])
+}
+
+// shift says which elements move by one position to make room for a new one.
+type shift struct {
+	toward End
+	count  int64 // may be zero
+	edge   int64 // the position of the last element before the gap or the end that the shift grows into
+}
+
+// findShift searches for the pivot, and returns the shorter one of the shifts to the left and to the right.
+func (l access) findShift(pivot []byte, after bool) (s shift, found bool, err error) {
+	left := shift{toward: Left, edge: l.ends[Left]}
+	right := shift{toward: Right, edge: l.ends[Right]}
+	cut := int64(0) // the first position that a shift to the right moves
+	err = l.search(l.ends[Left], Right, func(e *element) (bool, error) {
+		if e.gaps[Left] > 0 {
+			left.edge = e.position
+		}
+		if !found && bytes.Equal(e.value, pivot) {
+			if found, cut = true, e.position; after {
+				cut++
+			}
+			left.count = cut - left.edge
+		}
+		if found && e.gaps[Right] > 0 {
+			right.edge = e.position
+			return false, nil
+		}
+		return !found || l.hasGaps() && e.position < min(cut+left.count, l.gapped[Right]), nil
+	})
+	if right.count = right.edge - cut + 1; right.count < left.count {
+		return right, found, err
+	}
+	return left, found, err
+}
+
+// insert shifts elements, and puts value in the position that this frees.
+func (l access) insert(s shift, value []byte) error {
+	edge, err := l.get(s.edge)
+	if err != nil {
+		return err
+	}
+	if s.count > 0 {
+		err = l.payShift(s)
+	}
+	var changed []element // neighbours that note another gap now
+	outermost := element{position: s.toward.from(s.edge, 1)}
+	atEnd := s.edge == l.ends[s.toward]
+	if err == nil && !atEnd {
+		var beyond element
+		beyond, err = l.get(edge.neighbour(s.toward))
+		beyond.gaps[s.toward.opposite()]--
+		outermost.gaps[s.toward], changed = edge.gaps[s.toward]-1, append(changed, beyond)
+	}
+	if s.count == 0 && edge.gaps[s.toward] > 0 {
+		edge.gaps[s.toward] = 0
+		changed = append(changed, edge)
+	}
+	err = keyspace.FirstError(err, l.payWrite(len(value)))
+	for i := range changed {
+		err = keyspace.FirstError(err, l.payWrite(len(changed[i].value)))
+	}
+	if err != nil {
+		return err
+	}
+	freed, err := l.move(s, outermost)
+	if err != nil {
+		return err
+	}
+	freed.value, freed.pushedMS = value, pushTime(l.tx)
+	changed = append(changed, freed)
+	for i := range changed {
+		if err := l.put(&changed[i]); err != nil {
+			return err
+		}
+	}
+	if atEnd {
+		l.endAt(s.toward, &outermost)
+	}
+	// A bound of the gaps follows the elements that fill a gap, so that LINDEX finds the newest one without a walk.
+	bound := &l.gapped[s.toward.opposite()]
+	if !atEnd && *bound == s.edge && l.tx.Level >= level.InsertsLeaveGaps {
+		*bound = outermost.position
+	}
+	l.Length++
+	l.Flow.Arrived++
+	return l.changed()
+}
+
+// move writes the value at the edge of s into free, the place beyond the edge, and each further value into the place of the one before.
+// It returns the place that is free then. The caller has paid.
+func (l access) move(s shift, free element) (element, error) {
+	if s.count == 0 {
+		return free, nil
+	}
+	err := l.iterate(s.edge, s.toward.opposite(), func(e *element, _ bool) (bool, error) {
+		free.value, free.pushedMS = e.value, e.pushedMS
+		err := l.put(&free)
+		free, s.count = element{position: e.position}, s.count-1
+		return s.count > 0, err
+	})
+	return free, err
+}
+
+const (
+	// longShift is the number of elements from which a shift leaves a gap.
+	longShift = 128
+	// maxNewGap bounds the width of that gap, because each of its positions takes a deletion.
+	maxNewGap = 4096
+)
+
+// openGap makes a long shift by many positions at once. It returns the shift of no elements that then puts a new element on
+// a side of the pivot, or s itself if there is no room. Bull inserts each job before the last one of the same priority, so the
+// next jobs fill the gap and move nothing. With a width of 3:
+//
+//	before               . . . a b c P d e f
+//	LINSERT BEFORE P x   a b c . . x P d e f
+//	LINSERT BEFORE x y   a b c . y x P d e f
+//
+// The list is sound afterwards and has the same elements, so the insertion may still be refused.
+func (l access) openGap(s shift, side End) (shift, error) {
+	edge, err := l.get(s.edge)
+	width, inward := min(s.count, maxNewGap), s.toward.opposite()
+	atEnd := s.edge == l.ends[s.toward]
+	if !atEnd {
+		width = min(width, edge.gaps[s.toward]/2) // another priority may need the other half
+	}
+	if err != nil || width < 2 {
+		return s, err
+	}
+	// The gap lies between these two positions.
+	moved, staying := inward.from(s.edge, s.count-1-width), inward.from(s.edge, s.count)
+	neighbours := []int64{staying}
+	if !atEnd {
+		neighbours = append(neighbours, edge.neighbour(s.toward))
+	}
+	if err := l.paySlide(s, width, neighbours); err != nil {
+		return s, err
+	}
+	err = keyspace.FirstError(l.slide(s, width), l.setGap(staying, s.toward, width))
+	if atEnd {
+		l.ends[s.toward] = s.toward.from(s.edge, width)
+	} else if err == nil {
+		err = l.setGap(edge.neighbour(s.toward), inward, edge.gaps[s.toward]-width)
+	}
+	l.noteGap(moved, staying)
+	l.tx.QueueFlush(&l.Key)
+	if side == s.toward {
+		return shift{toward: side, edge: staying}, err
+	}
+	return shift{toward: side, edge: moved}, err
+}
+
+// paySlide takes the price of slide, and of rewriting the elements at some more positions.
+func (l access) paySlide(s shift, width int64, neighbours []int64) error {
+	err := l.payShift(s)
+	for ; width > 0 && err == nil; width-- {
+		err = l.payWrite(0)
+	}
+	for _, position := range neighbours {
+		e, readErr := l.get(position)
+		err = keyspace.FirstError(readErr, err, l.payRewrite(len(e.value)))
+	}
+	return err
+}
+
+// payShift takes the price of rewriting the elements of s, which has at least one.
+func (l access) payShift(s shift) error {
+	return l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error { return l.payWrite(len(e.value)) })
+}
+
+// slide moves the elements of s by width positions, where width is at most s.count. The bounds of the gaps follow their elements.
+func (l access) slide(s shift, width int64) error {
+	inward, gapped := s.toward.opposite(), l.gapped
+	err := l.iterate(s.edge, inward, func(e *element, _ bool) (bool, error) {
+		moved := *e
+		moved.position = s.toward.from(e.position, width)
+		if e.position == s.edge && e.position != l.ends[s.toward] {
+			moved.gaps[s.toward] -= width
+		}
+		if s.count--; s.count == 0 {
+			moved.gaps[inward] = width
+		}
+		for end, bound := range l.gapped {
+			if l.hasGaps() && bound == e.position {
+				gapped[end] = moved.position
+			}
+		}
+		err := l.put(&moved)
+		if err == nil && s.count < width { // no later element takes this position
+			err = l.tx.Batch.Delete(l.recordKey(e.position))
+		}
+		return s.count > 0, err
+	})
+	l.gapped = gapped
+	return err
+}

@@ -1,0 +1,80 @@
+package list_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"millrace/internal/base/level"
+	"millrace/internal/state/statetest"
+)
+
+// The lists of TestListsAgainstModel are too short for a LINSERT to open a gap.
+func TestLongInsertsAgainstModel(t *testing.T) {
+	for seed := range uint64(12) {
+		r, rnd := statetest.NewRig(t), rand.New(rand.NewPCG(seed, 0))
+		model, at := make([]string, 300+100*seed), 150
+		pushNumbers(r, "l", len(model))
+		for i := range model {
+			model[i] = fmt.Sprint(i)
+		}
+		for step := range 60 {
+			if at >= len(model) || rnd.IntN(2) == 0 {
+				at = rnd.IntN(len(model))
+			}
+			line, v := "", fmt.Sprint("new", step)
+			switch kind := rnd.IntN(12); kind {
+			case 0:
+				line = "LREM l 1 " + model[at]
+				model = slices.Delete(model, at, at+1)
+			case 1:
+				line, model = fmt.Sprint("LPOP l ", at/8), model[at/8:]
+			case 2:
+				line, model = "RPOPLPUSH l l", slices.Concat(model[len(model)-1:], model[:len(model)-1])
+			default:
+				line = fmt.Sprint("LINSERT l ", []string{"BEFORE ", "AFTER "}[kind%2], model[at], " ", v)
+				at += kind % 2
+				model = slices.Insert(model, at, v)
+			}
+			ways[rnd.IntN(len(ways))](r, line)
+			r.Check(t)
+			var got []string
+			for _, e := range r.Do("LRANGE l 0 -1").Elems {
+				got = append(got, string(e.Str))
+			}
+			i := rnd.IntN(len(model))
+			if !slices.Equal(got, model) || string(r.Do(fmt.Sprint("LINDEX l ", i)).Str) != model[i] {
+				t.Fatalf("seed %d, step %d: after %s, the list or its index %d differs from the model", seed, step, line, i)
+			}
+		}
+	}
+}
+
+// Bull inserts each job before the last one of the same priority.
+func TestInsertsByPriorityMoveLittle(t *testing.T) {
+	const waiting, added = 6000, 300
+	units := func(featureLevel uint8, priorities int) (sum int) {
+		r := statetest.NewLargeRig(t)
+		r.State.SetLevel(featureLevel)
+		pushNumbers(r, "l", waiting)
+		jobs := added
+		if featureLevel == level.Four { // each round costs the same
+			jobs = priorities
+		}
+		for i := range jobs {
+			pivot := waiting + i - priorities
+			if i < priorities {
+				pivot = i * waiting / priorities
+			}
+			expectStarts(r, fmt.Sprint("LINSERT l BEFORE ", pivot, " ", waiting+i), fmt.Sprint(":", waiting+i+1))
+			sum += r.State.Spent()
+		}
+		return sum / jobs
+	}
+	for _, priorities := range []int{2, 3, 10} {
+		if with, without := units(level.InsertsLeaveGaps, priorities), units(level.Four, priorities); with > without/4 {
+			t.Errorf("%d priorities: a job takes %d units, and %d without gaps", priorities, with, without)
+		}
+	}
+}
