@@ -165,7 +165,7 @@ func (l access) iterate(position int64, toward End, f func(e *element, sought bo
 		if seek {
 			sought = steps
 		}
-		if e, err = l.advance(it, position, toward, seek || prefersSeeks && steps-sought < nearGap); err != nil {
+		if err := l.advance(it, &e, position, toward, seek || prefersSeeks && steps-sought < nearGap); err != nil {
 			return err
 		}
 		if more, err := f(&e, seek); err != nil || !more || position == ends[toward] {
@@ -188,8 +188,8 @@ func (l access) mustSeek(position int64) bool {
 		l.hasGaps() && l.gapped[Left] <= position && position <= l.gapped[Right]
 }
 
-// advance moves an iterator to the element at a position, by a seek or by one step.
-func (l access) advance(it kv.Iterator, position int64, toward End, seek bool) (element, error) {
+// advance moves an iterator to the element at a position, by a seek or by one step, and reads it into e.
+func (l access) advance(it kv.Iterator, e *element, position int64, toward End, seek bool) error {
 	var ok bool
 	switch {
 	case seek:
@@ -200,9 +200,9 @@ func (l access) advance(it kv.Iterator, position int64, toward End, seek bool) (
 		ok = it.Prev()
 	}
 	if !ok || positionOfKey(it.Key()) != position {
-		return element{}, keyspace.FirstError(it.Error(), l.errMissing(position))
+		return keyspace.FirstError(it.Error(), l.errMissing(position))
 	}
-	return decodeElement(position, it.Value())
+	return e.decode(position, it.Value())
 }
 
 // take is walk for at most n elements, where n is at least 1.

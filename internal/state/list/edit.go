@@ -124,7 +124,8 @@ func (l access) planRemoval(start End, count int64, value []byte) (r removal, er
 		case inGap:
 			r.ends[start] = new(*e)
 		}
-		kept, anyKept, inGap = *e, true, false
+		kept.position, kept.gaps[Left], kept.gaps[Right], kept.value = e.position, e.gaps[Left], e.gaps[Right], e.value
+		anyKept, inGap = true, false
 		return count > 0, err
 	})
 	if inGap && anyKept {

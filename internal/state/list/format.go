@@ -139,7 +139,13 @@ func (e *element) append(b []byte) []byte {
 }
 
 // decodeElement reads the record at a position. The value shares memory with it.
-func decodeElement(position int64, record []byte) (element, error) {
+func decodeElement(position int64, record []byte) (e element, err error) {
+	err = e.decode(position, record)
+	return e, err
+}
+
+// decode is decodeElement in place. Copies of elements would take a quarter of the time of a search.
+func (e *element) decode(position int64, record []byte) error {
 	r := keyspace.NewReader(record)
 	version, left, right := r.U8(), r.Uvarint(), r.Uvarint()
 	var pushedMS uint64
@@ -148,9 +154,10 @@ func decodeElement(position int64, record []byte) (element, error) {
 	}
 	value, known := r.Bytes(), version == elementVersion || pushedMS != 0
 	if !r.Done() || !known || max(left, right, pushedMS) > math.MaxInt64 {
-		return element{}, fmt.Errorf("stream: the element of a list at %d cannot be decoded", position)
+		return fmt.Errorf("stream: the element of a list at %d cannot be decoded", position)
 	}
-	return element{position, [2]int64{int64(left), int64(right)}, int64(pushedMS), value}, nil
+	e.position, e.gaps[Left], e.gaps[Right], e.pushedMS, e.value = position, int64(left), int64(right), int64(pushedMS), value
+	return nil
 }
 
 const positionBytes = 8
