@@ -249,13 +249,13 @@ func (a *applier) runBatch(logs []*raft.Log) (n int, at format.Position, opened 
 	return n, at, opened, nil
 }
 
-// fill runs records from the front of logs on b, until b holds Limits.ApplyBytes or a
+// fill runs records from the front of logs on b, until b holds Limits.ApplyBytes, might outgrow the cache, or a
 // digest or a sample is due. It returns their number and the position after the last. opened is the
 // term that one of them has opened for this replica, or 0.
 func (a *applier) fill(b *writeback.Batch, logs []*raft.Log) (n int, at format.Position, opened uint64, err error) {
 	at = a.now
 	var kv kv.Batch = notedBatch{watchedBatch{b, &a.progress.reads}, b}
-	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes) {
+	for n < len(logs) && (n == 0 || b.Len() < a.cfg.Limits.ApplyBytes && !b.IsHalfFull()) {
 		l := logs[n]
 		n++
 		before := at

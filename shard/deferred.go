@@ -40,14 +40,19 @@ type notedBatch struct {
 func (b notedBatch) NoteNewKey(key []byte)      { b.cached.NoteNewKey(key) }
 func (b notedBatch) NoteNewValue(prefix []byte) { b.cached.NoteNewValue(prefix) }
 
+// smallRecord is the mean size up to which the records of a long run are worth the cache.
+const smallRecord = 8 << 10
+
 // defers reports whether the writes of these records are worth keeping in memory. Those of the first batch are not,
-// because its applied index tells other shards who owns the slots.
+// because its applied index tells other shards who owns the slots. A follower may get hundreds of small records at
+// once. It applies them in several batches, because one large batch would empty the cache.
 func (a *applier) defers(logs []*raft.Log) bool {
 	bytes := 0
 	for _, l := range logs {
 		bytes += len(l.Data)
 	}
-	return a.can.Deferrable != nil && !a.still && a.now.Index > 0 && bytes <= writeback.SmallBytes/4
+	small := bytes <= max(writeback.SmallBytes/4, len(logs)*smallRecord)
+	return a.can.Deferrable != nil && !a.still && a.now.Index > 0 && small
 }
 
 // newIter returns an iterator over the state with all records that were applied.

@@ -124,6 +124,12 @@ func (b *Batch) forgetChanged() {
 // Len returns the size of the writes, as Pebble encodes them.
 func (b *Batch) Len() int { return b.Mark().Bytes }
 
+// IsHalfFull reports whether a small batch has used half of one of its bounds. A caller that commits then keeps the cache.
+func (b *Batch) IsHalfFull() bool {
+	return !b.isLarge() && (b.log.Len() > SmallBytes/2 || len(b.changed) > maxChanged/2 ||
+		len(b.deleted) > maxDeleted/2 || b.copied > maxCopied/2 || b.iterators > maxIterators/2)
+}
+
 // Get implements kv.Reader.
 func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 	if b.isLarge() {
