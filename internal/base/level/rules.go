@@ -65,7 +65,7 @@ const (
 	// CountedRanges lets a sorted set keep the results of a script's ZCOUNTs up to date.
 	CountedRanges = Five
 
-	// InsertsLeaveGaps lets a LINSERT that moves many elements leave room for the next ones, and a walk step between distant gaps.
+	// InsertsLeaveGaps lets a script's LINSERT that moves many elements leave room for the next ones, and a walk step between distant gaps.
 	InsertsLeaveGaps = Five
 
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.

@@ -14,8 +14,8 @@ import (
 // carefulSteps is the number of elements at the start of a walk that avoid old versions; see access.mustSeek.
 const carefulSteps = 1024
 
-// carefulRun ends those seeks after so many elements without a gap, from level.InsertsLeaveGaps on. Otherwise the few gaps of
-// LINSERT would make each search in a backlog expensive.
+// carefulRun is the number of elements without a gap after which a walk steps instead of seeking, from level.InsertsLeaveGaps on.
+// Otherwise the few gaps of LINSERT would make each search in a backlog expensive.
 const carefulRun = 32
 
 // In a record, a shard answers seeks from its cache, and the first step after one from the storage. So in a list with gaps that may fit

@@ -19,7 +19,7 @@ var lset = keyspace.Command{
 		Categories: []string{"write", "list", "slow"},
 		Since:      "1.0.0", Group: "list",
 		Summary:    "Replaces the element of a list that has an index.",
-		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
+		Complexity: "O(1), or O(N) if LREM or a script's LINSERT has left gaps on both sides of the element.",
 	},
 	Work: searchWork,
 	Run:  runLSet,
@@ -124,6 +124,7 @@ func (l access) planRemoval(start End, count int64, value []byte) (r removal, er
 		case inGap:
 			r.ends[start] = new(*e)
 		}
+		// These are the fields that are needed, and a copy of all of e is much slower.
 		kept.position, kept.gaps[Left], kept.gaps[Right], kept.value = e.position, e.gaps[Left], e.gaps[Right], e.value
 		anyKept, inGap = true, false
 		return count > 0, err

@@ -36,7 +36,8 @@ func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
 		s, found, err := l.findShift(argv[3], side == Right)
-		if err == nil && found && s.count >= longShift && tx.Level >= level.InsertsLeaveGaps {
+		mayOpenGap := tx.InScript && tx.Metered() && tx.Level >= level.InsertsLeaveGaps
+		if err == nil && found && mayOpenGap && s.count >= longShift {
 			s, err = l.openGap(s, side)
 		}
 		if err != nil || !found {
@@ -95,7 +96,7 @@ func (l access) insert(s shift, value []byte) error {
 		return err
 	}
 	if s.count > 0 {
-		err = l.payShift(s)
+		err = l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error { return l.payWrite(len(e.value)) })
 	}
 	var changed []element // neighbours that note another gap now
 	outermost := element{position: s.toward.from(s.edge, 1)}
@@ -131,7 +132,7 @@ func (l access) insert(s shift, value []byte) error {
 	if atEnd {
 		l.endAt(s.toward, &outermost)
 	}
-	// A bound of the gaps follows the elements that fill a gap, so that LINDEX finds the newest one without a walk.
+	// A bound of the gaps follows the elements that fill a gap, so that LINDEX finds the newest element without a walk.
 	bound := &l.gapped[s.toward.opposite()]
 	if !atEnd && *bound == s.edge && l.tx.Level >= level.InsertsLeaveGaps {
 		*bound = outermost.position
@@ -159,22 +160,24 @@ func (l access) move(s shift, free element) (element, error) {
 const (
 	// longShift is the number of elements from which a shift leaves a gap.
 	longShift = 128
-	// maxNewGap bounds the width of that gap, because each of its positions takes a deletion.
+	// maxNewGap bounds the width of that gap, because each of its positions takes a deletion. For the same reason, the gap
+	// is narrower than the moved elements: it then costs fewer units than a plain shift, which reads them twice.
 	maxNewGap = 4096
 )
 
-// openGap makes a long shift by many positions at once. It returns the shift of no elements that then puts a new element on
-// a side of the pivot, or s itself if there is no room. Bull inserts each job before the last one of the same priority, so the
-// next jobs fill the gap and move nothing. With a width of 3:
+// openGap moves the elements of s by many positions instead of one, which opens a gap on one side of the pivot. It returns the
+// shift that insert still has to make: an empty one, or s if there was no room. Bull inserts each job before the last one of
+// the same priority, so the next jobs fill the gap and move nothing. With a width of 3:
 //
 //	before               . . . a b c P d e f
 //	LINSERT BEFORE P x   a b c . . x P d e f
 //	LINSERT BEFORE x y   a b c . y x P d e f
 //
-// The list is sound afterwards and has the same elements, so the insertion may still be refused.
+// Only a script opens gaps, because they make an index between them cost a walk. A script is undone beyond its budget, so
+// openGap need not pay before it writes.
 func (l access) openGap(s shift, side End) (shift, error) {
 	edge, err := l.get(s.edge)
-	width, inward := min(s.count, maxNewGap), s.toward.opposite()
+	width, inward := min(s.count*3/4, maxNewGap), s.toward.opposite()
 	atEnd := s.edge == l.ends[s.toward]
 	if !atEnd {
 		width = min(width, edge.gaps[s.toward]/2) // another priority may need the other half
@@ -184,43 +187,20 @@ func (l access) openGap(s shift, side End) (shift, error) {
 	}
 	// The gap lies between these two positions.
 	moved, staying := inward.from(s.edge, s.count-1-width), inward.from(s.edge, s.count)
-	neighbours := []int64{staying}
-	if !atEnd {
-		neighbours = append(neighbours, edge.neighbour(s.toward))
-	}
-	if err := l.paySlide(s, width, neighbours); err != nil {
+	if err := l.slide(s, width); err != nil {
 		return s, err
 	}
-	err = keyspace.FirstError(l.slide(s, width), l.setGap(staying, s.toward, width))
+	err = l.setGap(staying, s.toward, width)
 	if atEnd {
 		l.ends[s.toward] = s.toward.from(s.edge, width)
 	} else if err == nil {
 		err = l.setGap(edge.neighbour(s.toward), inward, edge.gaps[s.toward]-width)
 	}
 	l.noteGap(moved, staying)
-	l.tx.QueueFlush(&l.Key)
 	if side == s.toward {
 		return shift{toward: side, edge: staying}, err
 	}
 	return shift{toward: side, edge: moved}, err
-}
-
-// paySlide takes the price of slide, and of rewriting the elements at some more positions.
-func (l access) paySlide(s shift, width int64, neighbours []int64) error {
-	err := l.payShift(s)
-	for ; width > 0 && err == nil; width-- {
-		err = l.payWrite(0)
-	}
-	for _, position := range neighbours {
-		e, readErr := l.get(position)
-		err = keyspace.FirstError(readErr, err, l.payRewrite(len(e.value)))
-	}
-	return err
-}
-
-// payShift takes the price of rewriting the elements of s, which has at least one.
-func (l access) payShift(s shift) error {
-	return l.take(s.edge, s.toward.opposite(), s.count, func(e *element) error { return l.payWrite(len(e.value)) })
 }
 
 // slide moves the elements of s by width positions, where width is at most s.count. The bounds of the gaps follow their elements.
@@ -240,7 +220,7 @@ func (l access) slide(s shift, width int64) error {
 				gapped[end] = moved.position
 			}
 		}
-		err := l.put(&moved)
+		err := keyspace.FirstError(l.payWrite(len(e.value)), l.put(&moved))
 		if err == nil && s.count < width { // no later element takes this position
 			err = l.tx.Batch.Delete(l.recordKey(e.position))
 		}

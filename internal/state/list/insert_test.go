@@ -10,6 +10,9 @@ import (
 	"millrace/internal/state/statetest"
 )
 
+// inScript is an index of ways.
+const inScript = 2
+
 // The lists of TestListsAgainstModel are too short for a LINSERT to open a gap.
 func TestLongInsertsAgainstModel(t *testing.T) {
 	for seed := range uint64(12) {
@@ -37,7 +40,7 @@ func TestLongInsertsAgainstModel(t *testing.T) {
 				at += kind % 2
 				model = slices.Insert(model, at, v)
 			}
-			ways[rnd.IntN(len(ways))](r, line)
+			ways[min(rnd.IntN(8), inScript)](r, line)
 			r.Check(t)
 			var got []string
 			for _, e := range r.Do("LRANGE l 0 -1").Elems {
@@ -67,7 +70,9 @@ func TestInsertsByPriorityMoveLittle(t *testing.T) {
 			if i < priorities {
 				pivot = i * waiting / priorities
 			}
-			expectStarts(r, fmt.Sprint("LINSERT l BEFORE ", pivot, " ", waiting+i), fmt.Sprint(":", waiting+i+1))
+			if got := ways[inScript](r, fmt.Sprint("LINSERT l BEFORE ", pivot, " ", waiting+i)); got.Int != int64(waiting+i+1) {
+				t.Fatalf("job %d: %v", i, got)
+			}
 			sum += r.State.Spent()
 		}
 		return sum / jobs
@@ -76,5 +81,20 @@ func TestInsertsByPriorityMoveLittle(t *testing.T) {
 		if with, without := units(level.InsertsLeaveGaps, priorities), units(level.Four, priorities); with > without/4 {
 			t.Errorf("%d priorities: a job takes %d units, and %d without gaps", priorities, with, without)
 		}
+	}
+}
+
+// A script that fitted its budget at level 4 must still fit.
+func TestGapCostsNoMoreThanShift(t *testing.T) {
+	var units []int
+	for _, featureLevel := range []uint8{level.Four, level.InsertsLeaveGaps} {
+		r := statetest.NewRig(t)
+		r.State.SetLevel(featureLevel)
+		pushNumbers(r, "l", 8000)
+		ways[inScript](r, "LINSERT l BEFORE 4000 x")
+		units = append(units, r.State.Spent())
+	}
+	if units[1] > units[0] {
+		t.Errorf("a gap takes %d units, and a shift %d", units[1], units[0])
 	}
 }

@@ -5,7 +5,7 @@ import "github.com/cockroachdb/pebble/v2"
 const (
 	// judgedKeys is the number of keys after which a bypass judges the cache.
 	judgedKeys = 512
-	// bypassBatches is the number of batches that pass a cache by which has saved too little.
+	// bypassBatches is the number of batches that run without the cache after it has saved too little.
 	bypassBatches = 256
 	// manyPassed is the number of tombstones in the way of one iterator from which the cache is needed again.
 	manyPassed = 256

@@ -36,7 +36,7 @@ func isOfValue(key []byte) bool {
 // end returns the least key behind all that begin with p.
 func (p prefix) end() []byte {
 	b := bytes.Clone(p[:])
-	for b[len(b)-1] == 0xFF { // valueTag ends this
+	for b[len(b)-1] == 0xFF { // the loop stops at valueTag at the latest
 		b = b[:len(b)-1]
 	}
 	b[len(b)-1]++
@@ -110,7 +110,7 @@ func (v *value) freeze() {
 	v.open = v.open[:0]
 }
 
-// list keeps written right before a write of e, whose key is key. present says that the write is no deletion.
+// list updates v.written for a write of e, whose key is key. present says that the write is no deletion.
 func (v *value) list(e *entry, key []byte, present bool) {
 	v.freeze()
 	switch listed := present || !v.complete.contain(key); {

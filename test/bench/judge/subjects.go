@@ -28,7 +28,7 @@ func sentBy(frameworks, key string, lines ...string) commandRow {
 const notPerJob = ""
 
 // subjects has a read in a script wherever the framework does, because Millrace runs a script in a record of the Raft log and a plain read on a view.
-// Writes take the same path with and without a script, except for the removal of a range. Frameworks that use the opposite ends of a list share a row.
+// Writes take the same path with and without a script, except for LINSERT and the removal of a range. Frameworks that use the opposite ends of a list share a row.
 var subjects = []subject{
 	{
 		key: "waiting", fill: []string{"LPUSH k ... j<n>"}, drain: []string{"RPOP k <count>"}, length: "LLEN k",
@@ -40,7 +40,7 @@ var subjects = []subject{
 			sentBy("BullMQ", "llen", "script LLEN k"),
 			sentBy("Bull with priorities", "lindex", "script LINDEX k <half>"),
 			// This measures the search only, because each LINSERT fills the gap that the last LREM has left.
-			sentBy("Bull with priorities", "linsert", "LINSERT k BEFORE j<mid> urgent", "LREM k 1 urgent"),
+			sentBy("Bull with priorities", "linsert", "script LINSERT k BEFORE j<mid> urgent", "LREM k 1 urgent"),
 		},
 	}, {
 		// One slow job stays at the end, so that the finished ones leave a gap in front of it.
