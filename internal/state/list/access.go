@@ -213,10 +213,10 @@ func (l access) take(position int64, toward End, n int64, f func(e *element) err
 	})
 }
 
-// locate returns the position of the element with an index from 0 to Length-1. It walks only if there are gaps on both sides.
+// locate returns the position of the element with an index from 0 to Length-1. It walks only if there are gaps on both sides, and no table.
 func (l access) locate(index int64) (position int64, err error) {
-	if !l.hasGaps() {
-		return l.ends[Left] + index, nil
+	if !l.hasGaps() || len(l.table) > 0 {
+		return l.table.position(l.ends[Left], index), nil
 	}
 	// The number of elements from each bound of the gaps inwards. It is negative for an element outside of that bound.
 	inwards := [2]int64{

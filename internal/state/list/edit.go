@@ -19,7 +19,7 @@ var lset = keyspace.Command{
 		Categories: []string{"write", "list", "slow"},
 		Since:      "1.0.0", Group: "list",
 		Summary:    "Replaces the element of a list that has an index.",
-		Complexity: "O(1), or O(N) if LREM or a script's LINSERT has left gaps on both sides of the element.",
+		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
 	},
 	Work: searchWork,
 	Run:  runLSet,

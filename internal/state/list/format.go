@@ -53,6 +53,12 @@ func (end End) from(position, n int64) int64 {
 //	+----------------------------------------------------+
 //	| ends, outer, gapped: left and right, each a varint |
 //	+----------------------------------------------------+
+//
+// The metadata of a list with a table of gaps has tableMetaVersion, and ends with
+//
+//	+---------+---------------------------------------------------+
+//	| gaps u8 | for each: left and right neighbour, each a varint |
+//	+---------+---------------------------------------------------+
 type meta struct {
 	keyspace.Key
 	// ends are the positions of the first and the last element.
@@ -63,7 +69,11 @@ type meta struct {
 	// gapped are the positions of two elements that have all gaps between them. Outside of them, an index is a
 	// subtraction. Both are zero in a list without gaps.
 	gapped [2]int64
+	table  gapTable
 }
+
+// tableMetaVersion follows keyspace.MetaVersion, from level.InsertsLeaveGaps on.
+const tableMetaVersion = 4
 
 func newMeta() *meta {
 	m := new(meta)
@@ -75,33 +85,52 @@ func (m *meta) AppendMeta(b []byte) ([]byte, byte) {
 	for _, pair := range [...][2]int64{m.ends, m.outer, m.gapped} {
 		b = binary.AppendVarint(binary.AppendVarint(b, pair[Left]), pair[Right])
 	}
-	return b, keyspace.MetaVersion
+	if len(m.table) == 0 {
+		return b, keyspace.MetaVersion
+	}
+	b = append(b, byte(len(m.table)))
+	for _, gap := range m.table {
+		b = binary.AppendVarint(binary.AppendVarint(b, gap[Left]), gap[Right])
+	}
+	return b, tableMetaVersion
 }
 
-func decodeMeta(_ byte, b []byte) (*keyspace.Key, bool) {
+func decodeMeta(version byte, b []byte) (*keyspace.Key, bool) {
 	m, r := newMeta(), keyspace.NewReader(b)
 	for _, pair := range [...]*[2]int64{&m.ends, &m.outer, &m.gapped} {
 		pair[Left], pair[Right] = r.Varint(), r.Varint()
+	}
+	if version == tableMetaVersion {
+		for range r.U8() {
+			m.table = append(m.table, [2]int64{r.Varint(), r.Varint()})
+		}
+		r.Require(0 < len(m.table) && len(m.table) <= maxTableGaps)
 	}
 	return &m.Key, r.Done()
 }
 
 func (m *meta) PrintMeta() string {
-	return fmt.Sprintf(" ends=%v outer=%v gapped=%v", m.ends, m.outer, m.gapped)
+	text := fmt.Sprintf(" ends=%v outer=%v gapped=%v", m.ends, m.outer, m.gapped)
+	if len(m.table) > 0 {
+		text += fmt.Sprintf(" table=%v", m.table)
+	}
+	return text
 }
 
 func (m *meta) hasGaps() bool { return m.gapped[Left] != m.gapped[Right] }
 
 // noteGap notes a gap between the elements at the positions a and b.
 func (m *meta) noteGap(a, b int64) {
+	m.noteNeighbours(a, b)
 	if !m.hasGaps() {
 		m.gapped = [2]int64{a, a}
 	}
 	m.gapped = [2]int64{min(m.gapped[Left], a, b), max(m.gapped[Right], a, b)}
 }
 
-// narrow fits gapped to the ends, after elements were removed.
+// narrow fits gapped and the table to the ends, after elements were removed.
 func (m *meta) narrow() {
+	m.table = m.table.within(m.ends)
 	first, last := m.ends[Left], m.ends[Right]
 	if uint64(last-first+1) == m.Length {
 		m.gapped = [2]int64{}

@@ -16,6 +16,8 @@ func TestMetaBytes(t *testing.T) {
 	m.Prefix = keyspace.ValuePrefix(kv.Slot(m.Name), m.Number)
 	decode := func(b []byte) (*keyspace.Key, error) { return keyspace.Types{&Type}.DecodeKey(m.Name, b) }
 	checkBytes(t, &m.Key, m.Append(nil), "0503004d4603030a0200010a", 1, decode)
+	m.table = gapTable{{-1, 5}}
+	checkBytes(t, &m.Key, m.Append(nil), "0504004d4603030a0200010a01010a", 1, decode)
 }
 
 func TestElementBytes(t *testing.T) {

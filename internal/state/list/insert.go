@@ -36,7 +36,7 @@ func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
 		s, found, err := l.findShift(argv[3], side == Right)
-		mayOpenGap := tx.InScript && tx.Metered() && tx.Level >= level.InsertsLeaveGaps
+		mayOpenGap := tx.InScript && tx.Metered() && tx.Level >= level.InsertsLeaveGaps && l.hasRoomForGap()
 		if err == nil && found && mayOpenGap && s.count >= longShift {
 			s, err = l.openGap(s, side)
 		}
@@ -131,11 +131,8 @@ func (l access) insert(s shift, value []byte) error {
 	}
 	if atEnd {
 		l.endAt(s.toward, &outermost)
-	}
-	// A bound of the gaps follows the elements that fill a gap, so that LINDEX finds the newest element without a walk.
-	bound := &l.gapped[s.toward.opposite()]
-	if !atEnd && *bound == s.edge && l.tx.Level >= level.InsertsLeaveGaps {
-		*bound = outermost.position
+	} else {
+		l.noteNeighbours(outermost.position, outermost.neighbour(s.toward))
 	}
 	l.Length++
 	l.Flow.Arrived++
@@ -173,8 +170,7 @@ const (
 //	LINSERT BEFORE P x   a b c . . x P d e f
 //	LINSERT BEFORE x y   a b c . y x P d e f
 //
-// Only a script opens gaps, because they make an index between them cost a walk. A script is undone beyond its budget, so
-// openGap need not pay before it writes.
+// Only a script opens gaps, because openGap pays as it writes, and a script is undone beyond its budget.
 func (l access) openGap(s shift, side End) (shift, error) {
 	edge, err := l.get(s.edge)
 	width, inward := min(s.count*3/4, maxNewGap), s.toward.opposite()
@@ -195,7 +191,9 @@ func (l access) openGap(s shift, side End) (shift, error) {
 		l.ends[s.toward] = s.toward.from(s.edge, width)
 	} else if err == nil {
 		err = l.setGap(edge.neighbour(s.toward), inward, edge.gaps[s.toward]-width)
+		l.noteNeighbours(s.toward.from(s.edge, width), edge.neighbour(s.toward))
 	}
+	l.table = l.table.with(moved, staying) // this may begin the table
 	l.noteGap(moved, staying)
 	if side == s.toward {
 		return shift{toward: side, edge: staying}, err

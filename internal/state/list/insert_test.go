@@ -35,6 +35,8 @@ func TestLongInsertsAgainstModel(t *testing.T) {
 				line, model = fmt.Sprint("LPOP l ", at/8), model[at/8:]
 			case 2:
 				line, model = "RPOPLPUSH l l", slices.Concat(model[len(model)-1:], model[:len(model)-1])
+			case 3:
+				line, model = fmt.Sprint("LTRIM l 1 ", -1-at/8), model[1:len(model)-at/8]
 			default:
 				line = fmt.Sprint("LINSERT l ", []string{"BEFORE ", "AFTER "}[kind%2], model[at], " ", v)
 				at += kind % 2
@@ -97,4 +99,21 @@ func TestGapCostsNoMoreThanShift(t *testing.T) {
 	if units[1] > units[0] {
 		t.Errorf("a gap takes %d units, and a shift %d", units[1], units[0])
 	}
+}
+
+func TestIndexBetweenOpenedGaps(t *testing.T) {
+	r := statetest.NewRig(t)
+	pushNumbers(r, "l", 8000)
+	for _, line := range []string{"LINSERT l BEFORE 500 x", "LINSERT l BEFORE 7500 y", "LREM l 1 7", "RPOP l 501", "RPUSH l z"} {
+		ways[inScript](r, line)
+	}
+	r.State.Reset()
+	if got := ways[inScript](r, "LINDEX l 4000"); string(got.Str) != "4000" || r.State.Spent() > 200 {
+		t.Errorf("LINDEX answers %q for %d units", got.Str, r.State.Spent())
+	}
+	r.Check(t)
+	for i := range 150 { // more gaps than a table holds
+		expectStarts(r, fmt.Sprint("LREM l 1 ", 10+2*i), ":1", "LINDEX l 4000", fmt.Sprintf(`"%d"`, 4001+i))
+	}
+	r.Check(t)
 }

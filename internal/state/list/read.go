@@ -37,7 +37,7 @@ var lindex = keyspace.Command{
 		Categories: []string{"read", "list", "slow"},
 		Since:      "1.0.0", Group: "list",
 		Summary:    "Answers the element of a list that has an index.",
-		Complexity: "O(1), or O(N) if LREM or a script's LINSERT has left gaps on both sides of the element.",
+		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
 	},
 	Run: runLIndex,
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -19,6 +20,7 @@ var Type = keyspace.DataType{
 	},
 	Counted:     true,
 	Kinds:       string(kindElement),
+	Knows:       func(version byte) bool { return version == keyspace.MetaVersion || version == tableMetaVersion },
 	Decode:      decodeMeta,
 	PrintKey:    printKey,
 	PrintRecord: printElement,
@@ -150,8 +152,9 @@ func restore(tx *keyspace.Tx, key []byte, v *rdb.Value, expireAtMS int64) error 
 type checker struct {
 	m           *meta
 	count       uint64
-	first, last element // without their values
-	bounds      int     // elements at the positions of meta.gapped
+	first, last element  // without their values
+	bounds      int      // elements at the positions of meta.gapped
+	table       gapTable // the gaps so far, if m has a table
 	err         keyspace.Findings
 }
 
@@ -170,6 +173,9 @@ func (c *checker) Add(_ byte, rest, value []byte) error {
 			"the elements at %d and %d note the gaps %d and %d", c.last.position, e.position, c.last.gaps[Right], e.gaps[Left])
 		c.err.That(e.gaps[Left] == 0 || gapped[Left] <= c.last.position && e.position <= gapped[Right],
 			"the gap before %d is outside of %v", e.position, gapped)
+		if e.gaps[Left] > 0 && len(c.m.table) > 0 {
+			c.table = append(c.table, [2]int64{c.last.position, e.position})
+		}
 	}
 	if e.position == gapped[Left] || e.position == gapped[Right] {
 		c.bounds++
@@ -186,5 +192,6 @@ func (c *checker) Finish() error {
 	err.That(m.ends == ends, "its ends are %v, not %v", ends, m.ends)
 	err.That(m.outer == outer, "its outer gaps are %v, not %v", outer, m.outer)
 	err.That(!m.hasGaps() || c.bounds == 2, "the bounds of its gaps, %v, are not elements", m.gapped)
+	err.That(slices.Equal(m.table, c.table), "its gaps are %v, not %v", c.table, m.table)
 	return err.First
 }
