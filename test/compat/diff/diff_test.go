@@ -249,7 +249,11 @@ func (p *pair) run(s session) string {
 	}
 	late := time.Since(began) > lateBlock
 	p.both(ours, [][]string{{"DISCARD"}, {"UNWATCH"}, append([]string{"DEL"}, s.keys...)})
-	if i := p.differs(s.cmds, a, b); i >= 0 && !(late && isLate(s.cmds[i], a[i])) && !wentBack(p.oracle, s.cmds[i], a[i]) {
+	i := p.differs(s.cmds, a, b)
+	if i < 0 || addedToCorrupt(s.cmds[:i], b) {
+		return ""
+	}
+	if !(late && isLate(s.cmds[i], a[i])) && !wentBack(p.oracle, s.cmds[i], a[i]) {
 		return strings.ReplaceAll(transcript(s.cmds, a, b, i), "{"+s.prefix, "{")
 	}
 	return ""

@@ -244,6 +244,18 @@ func wentBack(oracle version, argv []string, ours resp.Value) bool {
 		ours.String() == "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id"
 }
 
+// addedToCorrupt reports whether Redis has refused one of cmds as a PFADD to a corrupt HyperLogLog. It keeps the elements that
+// it has added before it met the damage, whereas a refusal changes nothing here. The replies after it are not compared.
+func addedToCorrupt(cmds [][]string, theirs []resp.Value) bool {
+	for i, argv := range cmds {
+		mayAdd := is(argv[0], "PFADD") || is(argv[0], "EXEC")
+		if mayAdd && strings.Contains(theirs[i].String(), "-INVALIDOBJ ") {
+			return true
+		}
+	}
+	return false
+}
+
 // isExplained reports whether two replies to a command are equal apart from intended
 // differences. restored tells that dumps were exchanged before.
 func isExplained(oracle version, restored bool, argv []string, ours, theirs resp.Value) bool {
