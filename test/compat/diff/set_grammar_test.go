@@ -91,6 +91,10 @@ func (g *gen) saneSets(words []string) []string {
 			if number(i) > 1000 && number(i) < 1<<32 {
 				words[i] = "1000"
 			}
+			// Redis's check of a signed SET overflows for such a value, and SAT then stores the greatest number instead of the least.
+			if is(words[i-3], "SET") && number(i) < -3<<61 {
+				words[i] = "-4611686018427387905"
+			}
 		}
 	}
 	return words
