@@ -157,10 +157,15 @@ func (m *meta) PrintMeta() string {
 	if m.longBytes > 0 {
 		text += fmt.Sprintf(" longBytes=%d", m.longBytes)
 	}
-	for _, r := range m.counted {
-		text += fmt.Sprintf(" counted[%v,%v]=%d", scoreOf(r.lo), scoreOf(r.hi-1), r.members)
+	return text + printCounted(m.counted)
+}
+
+func printCounted(ranges countedRanges) string {
+	var text []byte
+	for _, r := range ranges {
+		text = fmt.Appendf(text, " counted[%v,%v]=%d", scoreOf(r.lo), scoreOf(r.hi-1), r.members)
 	}
-	return text
+	return string(text)
 }
 
 func printBound(b []byte) string {
