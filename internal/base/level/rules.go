@@ -65,6 +65,9 @@ const (
 	// CountedRanges lets a sorted set keep the results of a script's ZCOUNTs up to date.
 	CountedRanges = Five
 
+	// GapTables lets the metadata of a list name each of its gaps.
+	GapTables = Five
+
 	// InsertsLeaveGaps lets a script's LINSERT that moves many elements leave room for the next ones, and a walk step between distant gaps.
 	InsertsLeaveGaps = Five
 

@@ -161,11 +161,11 @@ func (l access) iterate(position int64, toward End, f func(e *element, sought bo
 	var e element
 	prefersSeeks := l.tx.Batch != nil && l.hasGaps() && l.Length <= cachedLength
 	run := 0 // elements since the last gap
-	for steps, seek, sought := 0, true, 0; ; steps++ {
+	for steps, seek, lastSeek := 0, true, 0; ; steps++ {
 		if seek {
-			sought = steps
+			lastSeek = steps
 		}
-		if err := l.advance(it, &e, position, toward, seek || prefersSeeks && steps-sought < nearGap); err != nil {
+		if err := l.advance(it, &e, position, toward, seek || prefersSeeks && steps-lastSeek < nearGap); err != nil {
 			return err
 		}
 		if more, err := f(&e, seek); err != nil || !more || position == ends[toward] {

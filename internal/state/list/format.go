@@ -69,10 +69,11 @@ type meta struct {
 	// gapped are the positions of two elements that have all gaps between them. Outside of them, an index is a
 	// subtraction. Both are zero in a list without gaps.
 	gapped [2]int64
-	table  gapTable
+	// table has each of these gaps. It is empty if they are too many, or if the oldest is from before level.GapTables.
+	table gapTable
 }
 
-// tableMetaVersion follows keyspace.MetaVersion, from level.InsertsLeaveGaps on.
+// tableMetaVersion follows keyspace.MetaVersion, from level.GapTables on.
 const tableMetaVersion = 4
 
 func newMeta() *meta {
@@ -118,15 +119,6 @@ func (m *meta) PrintMeta() string {
 }
 
 func (m *meta) hasGaps() bool { return m.gapped[Left] != m.gapped[Right] }
-
-// noteGap notes a gap between the elements at the positions a and b.
-func (m *meta) noteGap(a, b int64) {
-	m.noteNeighbours(a, b)
-	if !m.hasGaps() {
-		m.gapped = [2]int64{a, a}
-	}
-	m.gapped = [2]int64{min(m.gapped[Left], a, b), max(m.gapped[Right], a, b)}
-}
 
 // narrow fits gapped and the table to the ends, after elements were removed.
 func (m *meta) narrow() {

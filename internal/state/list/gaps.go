@@ -1,6 +1,10 @@
 package list
 
-import "slices"
+import (
+	"slices"
+
+	"millrace/internal/base/level"
+)
 
 const (
 	// maxOpenedGaps is the number of gaps from which LINSERT opens no more.
@@ -9,8 +13,8 @@ const (
 	maxTableGaps = 128
 )
 
-// gapTable has all gaps of a list from left to right, each as the positions of its two neighbours. A list gets one when
-// LINSERT opens a gap, so that such gaps do not make an index cost a walk. An empty table says nothing about the list.
+// gapTable has all gaps of a list from left to right, each as the positions of its two neighbours. With it, an index
+// between gaps needs no walk. An empty table says nothing about the list.
 type gapTable [][2]int64
 
 // with returns the table after the elements at the positions a and b have become neighbours. It reuses the memory of t.
@@ -46,14 +50,26 @@ func (t gapTable) position(first, index int64) int64 {
 	return position
 }
 
-// noteNeighbours tells the table, if m has one, that no element lies between those at the positions a and b.
-func (m *meta) noteNeighbours(a, b int64) {
+// noteGap notes a gap between the elements at the positions a and b. The first gap of a list begins its table.
+func (l access) noteGap(a, b int64) {
+	if !l.hasGaps() {
+		l.gapped = [2]int64{a, a}
+		if l.tx.Level >= level.GapTables {
+			l.table = l.table.with(a, b)
+		}
+	}
+	l.updateTable(a, b)
+	l.gapped = [2]int64{min(l.gapped[Left], a, b), max(l.gapped[Right], a, b)}
+}
+
+// updateTable tells the table, if m has one, that no element lies between those at the positions a and b.
+func (m *meta) updateTable(a, b int64) {
 	if len(m.table) > 0 {
 		m.table = m.table.with(a, b)
 	}
 }
 
-// hasRoomForGap reports whether a table would have all gaps of m after LINSERT has opened one.
-func (m *meta) hasRoomForGap() bool {
+// hasFewGaps reports whether the gaps of m are all known, and fewer than maxOpenedGaps.
+func (m *meta) hasFewGaps() bool {
 	return !m.hasGaps() || 0 < len(m.table) && len(m.table) < maxOpenedGaps
 }

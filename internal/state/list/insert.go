@@ -36,7 +36,7 @@ func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	return updateList(tx, argv[1], resp.Int(0), func(l access) (resp.Value, error) {
 		s, found, err := l.findShift(argv[3], side == Right)
-		mayOpenGap := tx.InScript && tx.Metered() && tx.Level >= level.InsertsLeaveGaps && l.hasRoomForGap()
+		mayOpenGap := tx.InScript && tx.Metered() && tx.Level >= level.InsertsLeaveGaps && l.hasFewGaps()
 		if err == nil && found && mayOpenGap && s.count >= longShift {
 			s, err = l.openGap(s, side)
 		}
@@ -132,7 +132,7 @@ func (l access) insert(s shift, value []byte) error {
 	if atEnd {
 		l.endAt(s.toward, &outermost)
 	} else {
-		l.noteNeighbours(outermost.position, outermost.neighbour(s.toward))
+		l.updateTable(outermost.position, outermost.neighbour(s.toward))
 	}
 	l.Length++
 	l.Flow.Arrived++
@@ -160,6 +160,8 @@ const (
 	// maxNewGap bounds the width of that gap, because each of its positions takes a deletion. For the same reason, the gap
 	// is narrower than the moved elements: it then costs fewer units than a plain shift, which reads them twice.
 	maxNewGap = 4096
+	// maxNeighbourBytes bounds the element that stays beside a new gap. Each insert into the gap rewrites it, which a plain shift does not.
+	maxNeighbourBytes = 4 << 10
 )
 
 // openGap moves the elements of s by many positions instead of one, which opens a gap on one side of the pivot. It returns the
@@ -183,22 +185,27 @@ func (l access) openGap(s shift, side End) (shift, error) {
 	}
 	// The gap lies between these two positions.
 	moved, staying := inward.from(s.edge, s.count-1-width), inward.from(s.edge, s.count)
-	if err := l.slide(s, width); err != nil {
+	neighbour, err := l.get(staying)
+	if err != nil || len(neighbour.value) > maxNeighbourBytes {
 		return s, err
 	}
-	err = l.setGap(staying, s.toward, width)
+	neighbour.gaps[s.toward] = width
+	if err := keyspace.FirstError(l.payWrite(len(neighbour.value)), l.slide(s, width), l.put(&neighbour)); err != nil {
+		return s, err
+	}
 	if atEnd {
 		l.ends[s.toward] = s.toward.from(s.edge, width)
-	} else if err == nil {
-		err = l.setGap(edge.neighbour(s.toward), inward, edge.gaps[s.toward]-width)
-		l.noteNeighbours(s.toward.from(s.edge, width), edge.neighbour(s.toward))
+	} else {
+		if err := l.setGap(edge.neighbour(s.toward), inward, edge.gaps[s.toward]-width); err != nil {
+			return s, err
+		}
+		l.updateTable(s.toward.from(s.edge, width), edge.neighbour(s.toward))
 	}
-	l.table = l.table.with(moved, staying) // this may begin the table
 	l.noteGap(moved, staying)
 	if side == s.toward {
-		return shift{toward: side, edge: staying}, err
+		return shift{toward: side, edge: staying}, nil
 	}
-	return shift{toward: side, edge: moved}, err
+	return shift{toward: side, edge: moved}, nil
 }
 
 // slide moves the elements of s by width positions, where width is at most s.count. The bounds of the gaps follow their elements.

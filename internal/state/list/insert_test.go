@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"millrace/internal/base/level"
@@ -98,6 +99,37 @@ func TestGapCostsNoMoreThanShift(t *testing.T) {
 	}
 	if units[1] > units[0] {
 		t.Errorf("a gap takes %d units, and a shift %d", units[1], units[0])
+	}
+}
+
+// Each insert into a gap rewrites both of its neighbours.
+func TestNoGapBesideLargeElement(t *testing.T) {
+	r := statetest.NewLargeRig(t)
+	pushNumbers(r, "l", 200)
+	r.Do("RPUSH l " + strings.Repeat("x", 1<<20) + strings.Repeat(" y", 300))
+	for range 3 {
+		if got := ways[inScript](r, "LINSERT l AFTER 199 new"); got.Int < 500 || r.State.Spent() > 2000 {
+			t.Fatalf("LINSERT answers %v for %d units", got, r.State.Spent())
+		}
+	}
+}
+
+// A cancelled job leaves a gap, and so may a push after pops.
+func TestGapOpensBesideOtherGaps(t *testing.T) {
+	for _, before := range [][]string{
+		{"LREM l 1 7990"},
+		{"LREM l 1 7990", "LREM l 1 7000"},
+		{"LINSERT l AFTER 7499 x", "RPOP l 500", "RPUSH l z"},
+	} {
+		r := statetest.NewLargeRig(t)
+		pushNumbers(r, "l", 8000)
+		for _, line := range append(before, "LINSERT l BEFORE 3000 first", "LINSERT l BEFORE first second") {
+			ways[inScript](r, line)
+		}
+		if units := r.State.Spent(); units > 1000 {
+			t.Errorf("after %q, the second insert takes %d units", before, units)
+		}
+		r.Check(t)
 	}
 }
 
