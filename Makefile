@@ -170,7 +170,7 @@ licenses: ## Rewrite THIRD_PARTY_LICENSES.md
 	./tools/licenses.sh >bin/licenses.md && mv bin/licenses.md THIRD_PARTY_LICENSES.md
 
 vulncheck: ## Look for known vulnerabilities in the code that is called
-	./tools/vulncheck.sh $(GOVULNCHECK) ./...
+	VULNCHECK=$(VULNCHECK) ./tools/vulncheck.sh $(GOVULNCHECK) ./...
 
 sbom: build ## List the modules in bin/millrace for scanners, in bin/millrace.cdx.json (CycloneDX)
 	./tools/sbom.sh $(CYCLONEDX) bin/millrace
@@ -226,8 +226,8 @@ chaos: ## Break a cluster of five in every known way for an hour (DURATION, SEED
 	$(GO) build -o bin/chaos ./test/chaos
 	bin/chaos -duration $(or $(DURATION),1h) -replay $(or $(REPLAY),2m) -nodes $(or $(NODES),5) -shards $(or $(SHARDS),9) -seed $(or $(SEED),0) -era 6m -rate 4000 $(ARGS)
 
-chaos-long: ## make chaos for a day, before a release
-	$(MAKE) chaos DURATION=$(or $(DURATION),24h)
+chaos-long: ## make chaos four times, each with a new seed, before a release
+	for run in 1 2 3 4; do $(MAKE) chaos SEED=0 || exit; done
 
 abuse-quick: ## Five patterns of make abuse, which the gate runs
 	$(RUNNER) -- -count=1 -vet=off ./test/abuse -abuse=exec-of-ranges,many-half-words,unread-ranges,flood-of-writes,strangers -abuse-redis=false
@@ -308,9 +308,11 @@ packages-test: ## Install, run, upgrade and purge the packages in bin/dist, in a
 release-notes: ## Print the notes of the release; fails without a clean tree, the tag of its version and its section in CHANGELOG.md
 	@./tools/release-notes.sh
 
-release: release-notes test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing
+release: VULNCHECK = required
+release: release-notes vulncheck test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing (VULNCHECK=optional: even if that check cannot run)
 	$(DIST) $(VERSION) all
 	./tools/release-notes.sh >bin/dist/NOTES.md
+	@./tools/go-patch.sh
 
 include test/drills.mk
 

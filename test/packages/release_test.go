@@ -35,6 +35,44 @@ func TestReleaseNotes(t *testing.T) {
 	sh.fails(`touch forgotten.go; "$NOTES"`, "forgotten.go")
 }
 
+// withGo returns a shell in which a script stands in for the go command. $TOOLS is the directory of the release's scripts.
+func withGo(t *testing.T, script string) shell {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip(err)
+	}
+	tools, err := filepath.Abs(root + "/tools")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	sh := shell{t: t, dir: dir, env: []string{"TOOLS=" + tools, "PATH=" + dir + ":" + os.Getenv("PATH"), "SCRIPT=" + script}}
+	sh.run(`printf '#!/bin/sh\n%s\n' "$SCRIPT" >go; chmod +x go`)
+	return sh
+}
+
+func TestReleaseNeedsVulncheck(t *testing.T) {
+	sh := withGo(t, `echo "govulncheck: fetching vulnerabilities: dial tcp: no such host"; echo "exit status 1"; exit 1`)
+	sh.fails(`VULNCHECK=required "$TOOLS/vulncheck.sh" v1`, "were not checked")
+	sh.run(`VULNCHECK=optional "$TOOLS/vulncheck.sh" v1`, "SKIPPED")
+	sh.run(`VULNCHECK= "$TOOLS/vulncheck.sh" v1`, "SKIPPED")
+
+	sh = withGo(t, `echo "Vulnerability #1"; echo "exit status 3"; exit 1`)
+	sh.fails(`VULNCHECK=optional "$TOOLS/vulncheck.sh" v1`, "Vulnerability #1")
+}
+
+func TestReleaseNamesOldGo(t *testing.T) {
+	sh := withGo(t, `[ "$1" = env ] && echo "$OWN" && exit; [ "$5" = go@1.26 ] && [ -n "$NEWEST" ] && echo "$NEWEST"`)
+	for _, c := range []struct{ own, newest, want string }{
+		{"go1.26.9", "1.26.10", "WARNING: Go 1.26.9 is not the newest patch release; GOTOOLCHAIN=go1.26.10"},
+		{"go1.26rc1", "1.26.0", "WARNING: Go 1.26rc1 is not the newest"},
+		{"go1.26.10 X:nodwarf5", "1.26.10", "Go 1.26.10 is the newest"},
+		{"go1.26.10", "1.26.9", "Go 1.26.10 is the newest"}, // the list may lag
+		{"go1.26.9", "", "WARNING: cannot tell"},
+	} {
+		sh.run(fmt.Sprintf(`OWN=%q NEWEST=%q "$TOOLS/go-patch.sh"`, c.own, c.newest), c.want)
+	}
+}
+
 // TestVersionFile shows that the binary and the Helm chart have the version of the file.
 func TestVersionFile(t *testing.T) {
 	read := func(path string) string {
