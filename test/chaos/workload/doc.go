@@ -23,4 +23,15 @@
 // A run consists of eras. An [Era] has streams of its own. At its end they are read back
 // from every replica and deleted, so that neither the servers' disks nor the book grow
 // with the length of a run.
+//
+// # Invariants
+//
+// The clients check these themselves:
+//
+//   - G9: on a node without a fault, XREADGROUP BLOCK ends within its time and 2 s, regardless of the faults of the shards. In the
+//     first 10 s of syncs of 300 ms, it may wait for four of them too.
+//   - M2: the write of a transaction can be read once its message has arrived.
+//   - T2: no intent stays open for a minute without clients.
+//   - E1: a script runs whole and once, or not at all if it was refused or exceeded its budget; a loaded script stays known.
+//   - reply: every reply has a shape that the command can have.
 package workload
