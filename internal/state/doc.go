@@ -21,6 +21,23 @@
 //
 // A command goes into the package of its data type, and into the Commands of that package's DataType.
 //
-// A data type is a new package. Outside of its directory it needs a number in keyspace/datatype.go, and a line in types.go.
-// docs/guide.md has all steps.
+// # A new data type
+//
+// A data type is a new package. Package list is the model,
+// and keyspace/datatype.go states what each function must do.
+//
+//  1. Give the type a number in keyspace/datatype.go.
+//  2. In a new package, write a struct that embeds keyspace.Key and implements keyspace.Value. It is the metadata of a key.
+//     The other records of a value go under Key.Prefix, with a kind byte that no other type uses; all digits are free. If a value
+//     has one record for each item, RecordWalk.Span, Collector and Tx.Sample do most of the work, as in collection/type.go.
+//  3. Write the commands, and list them in an exported keyspace.DataType. Give them the newest feature Level, and the next
+//     release as Since if Redis lacks them.
+//  4. Add the type to the table in types.go.
+//  5. Test it with scripts in the package's testdata; see package statetest. If Redis lacks the commands, begin a script with
+//     "run ours=(reason)". "make golden" fills in the replies.
+//  6. Add the hardest call of each writing command to keyWorkLines in workbound_keys_test.go, which checks its Work.
+//  7. Run "make docs". A new Group first needs a row in pageGroups in router/docs_test.go.
+//
+// DEL, EXPIRE, RENAME, COPY, SCAN, TYPE, WATCH, snapshots, backups and the consistency check then work for the type. DUMP,
+// RESTORE and exports also need its form in stream/rdb, and the import needs an entry in migrate/types.go.
 package state

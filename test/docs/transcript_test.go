@@ -11,7 +11,19 @@ import (
 )
 
 // step is a command of a console block, with the output that the page shows below it.
-// CONTRIBUTING.md describes the notation.
+// A block has this notation:
+//
+//   - "$ command": a command, with its output below it. It goes on after "\", and from "<<EOF" to "EOF". Empty lines, the width of
+//     spaces and lines that begin with "waiting" do not count.
+//   - "..." in a line of output: any text.
+//   - "..." as a line: any number of lines.
+//   - an entry ID such as "1781870400000-0": the ID that the run first prints in this place, also in later commands and output.
+//   - eight hexadecimal digits: the ID of any node.
+//   - "# exits with 10" behind a command: its exit code, which is otherwise 0.
+//   - "# repeat until …": the command is repeated until its output fits.
+//   - "# … in any order": the lines may come in another order.
+//   - "# keeps running": the command gets a terminal of its own. The test goes on when the shown output has appeared.
+//   - "^C": Ctrl-C in the newest such terminal.
 type step struct {
 	line    int // in the page, from 1
 	command string

@@ -1,6 +1,9 @@
 // Package frameworks runs unmodified job frameworks against three server processes while leaders are killed or disks
 // fill up, and against a Redis with a replica for comparison. The tests need -installed, as in `make frameworks`.
-// With it, a missing package is a failure.
+// With it, a missing package is a failure. On Debian 12, this installs them:
+//
+//	apt-get install python3-celery python3-redis python3-rq ruby-sidekiq php-cli php-redis php-laravel-framework \
+//		php-symfony-redis-messenger php-symfony-event-dispatcher redis-server rsyslog-hiredis
 //
 // Each framework has a small application in testdata. It finds the server in REDIS_URL, or through the addresses in SENTINELS, and a directory in RUNS:
 //
