@@ -308,8 +308,10 @@ packages-test: ## Install, run, upgrade and purge the packages in bin/dist, in a
 release-notes: ## Print the notes of the release; fails without a clean tree, the tag of its version and its section in CHANGELOG.md
 	@./tools/release-notes.sh
 
-release: VULNCHECK = required
-release: release-notes vulncheck test ## Test the tag of this commit, and write its files to bin/dist; uploads nothing (VULNCHECK=optional: even if that check cannot run)
+# vulncheck is no prerequisite, because `make check release` would then run it only once, and as optional.
+release: release-notes ## Test the tag of this commit, and write its files to bin/dist; uploads nothing (VULNCHECK=optional: even if that check cannot run)
+	$(MAKE) vulncheck VULNCHECK=$(or $(VULNCHECK),required)
+	$(MAKE) test
 	$(DIST) $(VERSION) all
 	./tools/release-notes.sh >bin/dist/NOTES.md
 	@./tools/go-patch.sh

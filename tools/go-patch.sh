@@ -6,8 +6,8 @@ set -uo pipefail
 own=$(go env GOVERSION | sed -E 's/^go([0-9a-z.]+).*/\1/')
 series=$(echo "$own" | grep -oE '^[0-9]+\.[0-9]+')
 
-if ! newest=$(go list -m -f '{{.Version}}' "go@$series" 2>&1); then
-  echo "WARNING: cannot tell whether Go $own is the newest patch release: $newest"
+if ! newest=$(go list -m -f '{{.Version}}' "go@$series"); then
+  echo "WARNING: cannot tell whether Go $own is the newest patch release"
 elif [ "$(printf '%s\n' "$own" "$newest" | sed 's/rc/~rc/' | sort -V | tail -n 1)" != "${own/rc/\~rc}" ]; then
   echo "WARNING: Go $own is not the newest patch release; GOTOOLCHAIN=go$newest builds with that"
 else

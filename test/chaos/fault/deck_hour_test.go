@@ -92,8 +92,8 @@ var yields = map[string]yield{
 	"closing port":           {took: 195 * tenth, kills: 1},
 }
 
-// TestHour checks that an hour of `make chaos` injects as many faults as
-// docs/explanation/testing.md promises, and a quarter more, because a busy machine is slower.
+// TestHour checks that an hour of `make chaos` injects the least number of each kind of
+// fault that it aims at, and a quarter more, because a busy machine is slower.
 func TestHour(t *testing.T) {
 	w := newWorld(5)
 	w.Lab, w.SmallDisk, w.FaultyDisks, w.Bucket = &netlab.Lab{}, 4, true, &s3test.Server{}
