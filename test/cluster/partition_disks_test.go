@@ -10,10 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestStreamLargerThanAnyDisk writes 1 GiB that cannot be compressed to one name, on four nodes with disks of 512 MiB, and reads it back.
+// TestStreamLargerThanAnyDisk writes 1 GiB that cannot be compressed to one name, on four nodes with disks of 768 MiB, and reads it back.
+// That is what docs/how-to/sizing.md asks for: 256 MiB of entries, up to 328 MiB for the files of the log, the reserve and the ballast.
 func TestStreamLargerThanAnyDisk(t *testing.T) {
 	skipIfShort(t)
-	const nodes, diskKiB, valueBytes, batch = 4, 512 << 10, 16 << 10, 128
+	const nodes, diskKiB, valueBytes, batch = 4, 768 << 10, 16 << 10, 128
 	const entries = 1 << 30 / valueBytes
 	var disks []string
 	for range nodes {
