@@ -81,6 +81,13 @@ func TestAbuse(t *testing.T) {
 			continue
 		}
 		seen := g.during(func() { profiled(c, "", p.name, *spell, func() { s.run(p) }) })
+		if p.long {
+			worst, err := g.outlast(free)
+			if err != nil {
+				t.Errorf("%s: %v", p.name, err)
+			}
+			seen.p99, seen.worst = max(seen.p99, worst), max(seen.worst, worst) // few commands end meanwhile, so each counts
+		}
 		peak := w.peak()
 		held := s.awaitFree()
 		t.Logf("%-28s %10d %12v %6.1f %12v %8d %8d %12s", p.name, peak>>20, seen.p99, float64(seen.p99)/float64(calm.p99), seen.worst, seen.errors, w.now()>>20, other.beside(p))

@@ -74,6 +74,19 @@ func (g *guest) during(fn func()) service {
 	return s
 }
 
+// outlast waits until the guest no longer stands behind long calls, and returns its longest wait. The calls that a node
+// has read still run after their clients have gone, and would count against the next pattern.
+func (g *guest) outlast(within time.Duration) (worst time.Duration, err error) {
+	const short = 300 * time.Millisecond // a long call takes a second or more
+	for deadline := time.Now().Add(within); time.Now().Before(deadline); {
+		s := g.during(func() { time.Sleep(short) })
+		if worst = max(worst, s.worst); s.worst < short {
+			return worst, nil
+		}
+	}
+	return worst, fmt.Errorf("well-behaved clients still wait %v after its end", within)
+}
+
 // served waits until every node has served a write, and returns the last error if that takes
 // longer than within.
 func (g *guest) served(within time.Duration) error {
