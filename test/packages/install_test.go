@@ -76,6 +76,7 @@ func checkLife(sh shell, tool packageTool) {
 	sh.prints(`find /usr /etc/systemd -name 'millrace*'; find /etc -name millrace.yaml; cat /etc/millrace/secret`, "kept")
 	sh.run(tool.install + `; systemctl start millrace; millrace status --wait`)
 	sh.prints(`redis-cli XLEN orders`, "1")
+	sh.prints(`redis-cli XADD orders 2-1 id 2`, "2-1")
 }
 
 // clusterSettings makes the unit one of three nodes, with everything switched on that needs the system.
