@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -99,7 +100,7 @@ func TestTwentyKills(t *testing.T) {
 }
 
 // TestLostJobs counts the jobs that are lost when the clients' own server is the leader and dies, on Redis and on
-// Millrace. A framework may drop a job when its connection breaks, so only Laravel, which never does, must lose none.
+// Millrace. On Millrace, it accepts only the losses that a broken connection explains.
 func TestLostJobs(t *testing.T) {
 	parallel(t)
 	for _, a := range []app{celery, rq, sidekiq, laravel} {
@@ -118,10 +119,28 @@ func TestLostJobs(t *testing.T) {
 				r := newRun(t, a, s.url(1))
 				r.failOver(s, *failovers, isolated)
 				y := r.salvage()
-				if t.Log(y); a.name == laravel.name && len(y.lost) > 0 {
-					t.Errorf("these jobs never ran: %v", y.lost)
-				}
+				t.Log(y)
+				r.checkLosses(y.lost)
 			})
+		}
+	}
+}
+
+// checkLosses fails the test if broken connections cannot explain the lost jobs. When its connection breaks, a worker
+// may be between the command that takes a job and the one that keeps it. Laravel does both in one script.
+// Sidekiq takes jobs under a lease, so only its scheduler can drop one.
+func (r *run) checkLosses(lost []int) {
+	explained := r.app.workers * *failovers
+	if r.app.name == laravel.name {
+		explained = 0
+	}
+	if len(lost) > explained {
+		r.t.Fatalf("broken connections explain %d lost jobs, but these never ran: %v", explained, lost)
+	}
+	for _, number := range lost {
+		scheduled := slices.Contains(r.delayed, number) || slices.Contains(r.failing, number)
+		if r.app.name == sidekiq.name && !scheduled {
+			r.t.Errorf("job %d never ran, although it did not need the scheduler", number)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type run struct {
 	answers chan string // its output; closed at its end
 	sent    int         // the greatest job number so far
 	failing []int       // the jobs that are to fail once
+	delayed []int
 	acked   []int
 	refused int
 }
@@ -174,6 +175,9 @@ func (r *run) sendJob(kind string, delaySeconds int) {
 	r.sent++
 	if kind == "failing" {
 		r.failing = append(r.failing, r.sent)
+	}
+	if delaySeconds > 0 {
+		r.delayed = append(r.delayed, r.sent)
 	}
 	fmt.Fprintln(r.jobs, r.sent, kind, delaySeconds)
 }
