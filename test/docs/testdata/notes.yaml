@@ -25,7 +25,7 @@ errors:
   "OVERBUDGET": "Not done: a script has spent [its budget](scripts.md#budget), and the whole call was undone."
   "OVERLOADED": "Not done: a queue of the node is full, a shard has too many unfinished transactions, or the user has reached one of [its limits](../how-to/users.md#limit-a-user)."
   "TIERLOST": "Not done: the bucket lacks a segment with cold entries, or it is damaged or cannot be decrypted. The error names the object and the IDs. `millrace tier drop` [gives them up](../how-to/tiering.md#give-up-a-lost-segment)."
-  "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, the bucket did not give cold entries in time, or the node stops."
+  "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, the bucket did not give cold entries in time, or the node stops. A large XGROUP DELCONSUMER [may be partly done](limits.md#commands-that-stop-early), and is safe to repeat."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
   "UNDONE": "Not done: a command of a script has met [a refusal that Redis does not have](refusals.md), and the whole call was undone."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
