@@ -18,9 +18,9 @@ NFPM          = v2.45.2
 APIDIFF       = v0.0.0-20261211212107-2c960c75c82f
 BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
 
-# Without cgo the binary is static. Only the race detector needs cgo.
+# Without cgo the binary is static. Only the race detector and test-cgo need cgo.
 export CGO_ENABLED = 0
-race race-all: export CGO_ENABLED = 1
+race race-all test-cgo: export CGO_ENABLED = 1
 
 # Every command gets -trimpath. Otherwise the build and the tests would each compile all
 # dependencies, because the build cache keeps results by flags.
@@ -119,8 +119,8 @@ help: ## Show the targets
 
 ##@ More tests
 
-test-long: ## All that the gate leaves out: test-all, race-all, cross, mutants, chaos-short, abuse-short; goes on after a failure
-	$(MAKE) -j1 --keep-going test-all race-all cross mutants chaos-short abuse-short
+test-long: ## All that the gate leaves out: test-all, test-cgo, race-all, cross, mutants, chaos-short, abuse-short; goes on after a failure
+	$(MAKE) -j1 --keep-going test-all test-cgo race-all cross mutants chaos-short abuse-short
 
 # With TEST_LONG, some tests make more rounds. test/cluster runs alone, because its long tests send gigabytes,
 # and require that no node is starved until it loses a leadership.
@@ -129,6 +129,9 @@ LONG_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 1h
 test-all: build ## make test with the long tests and more seeds
 	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) ./test/cluster; failed=$$?; \
 	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) $$($(GO) list ./... | grep -vx millrace/test/cluster) && exit $$failed
+
+test-cgo: ## The memory budget of a server that is built with cgo, as by a plain go build; needs a C compiler
+	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^TestLarge(Values|Transactions|CommandsAtOnce)$$' ./test/cluster
 
 race-all: ## The race detector on all packages and all clusters
 	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|internal/state)(/|$$)')

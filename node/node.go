@@ -248,6 +248,9 @@ func (n *Node) openStorage() (err error) {
 		}
 		return err
 	}
+	if cacheOutsideHeap && !n.cfg.Embedded {
+		debug.SetMemoryLimit(n.cfg.MemoryBytes - n.disks.cache.MaxSize()) // the cache's size includes the memtables
+	}
 	n.space.flusher, n.space.ballastBytes = n.disks.state.Flusher, n.cfg.BallastBytes
 	n.space.layBallast(n.cfg.BallastBytes)
 	if err := checked.handOver(n.disks); err != nil || id.ClusterID == "" {
