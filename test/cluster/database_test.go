@@ -55,6 +55,8 @@ func TestImportAllDatabases(t *testing.T) {
 	do(t, onDatabase(t, source, 17), "SET", "k", "beyond")
 	r.run(10, `not imported: database 17 +1 `, from, "--all-databases", "--replace")
 
+	// Redis refuses SAVE until its timer has noticed the end of the process that sent the import's snapshot.
+	eventually(t, "the snapshot ends", func() bool { return infoHas(t, source, "rdb_bgsave_in_progress:0") })
 	do(t, source, "SAVE")
 	for _, way := range [][]string{{from}, {from, "--scan"}, {"--from=rdb:" + dir + "/dump.rdb"}} {
 		do(t, r.target, "FLUSHALL")
