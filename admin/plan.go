@@ -48,7 +48,19 @@ func (c *Conn) PlanDeleteConsumer(key, group, name string) (Plan, error) {
 	if err == nil && len(v.Elems) == 0 {
 		err = fmt.Errorf("the group has no consumer %v", Text(name))
 	}
-	return Plan{[]string{"XGROUP", "DELCONSUMER", key, group, name}, fmt.Sprintf("Deletes the consumer with %s, which nobody gets again.", Counted(Field(at(v, 0), "pending").Int, "pending entry"))}, err
+	if err != nil {
+		return Plan{}, err
+	}
+	pending := Counted(Field(at(v, 0), "pending").Int, "pending entry")
+	fate := ", which nobody gets again"
+	retry, err := c.Retry(key, group)
+	switch {
+	case err != nil: // a user may delete consumers without the right to read the policy
+		fate = ", which only a group with retries takes back"
+	case retry.retries():
+		fate = ", which the group takes back for its retries"
+	}
+	return Plan{[]string{"XGROUP", "DELCONSUMER", key, group, name}, "Deletes the consumer with " + pending + fate + "."}, nil
 }
 
 // PlanCreate plans to create a group, and its stream if there is none. from is "end" or a Place.

@@ -132,7 +132,7 @@ func consumerCommand() *cobra.Command {
 				return []any{c.Name, c.Pending, admin.Age(max(c.IdleMS, 1))}
 			}})
 		}),
-		o.change("delete STREAM GROUP CONSUMER", "Delete a consumer with its pending entries", true, func(in *invocation) (admin.Plan, error) {
+		o.change("delete STREAM GROUP CONSUMER", "Delete a consumer; only a group with retries takes its pending entries back", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteConsumer(in.args[0], in.args[1], in.args[2])
 		}))
 }

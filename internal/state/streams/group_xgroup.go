@@ -440,7 +440,7 @@ var xgroupDelConsumer = keyspace.Command{
 		Name: "xgroup|delconsumer", Arity: 5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
 		Usage:      "key groupname consumername",
 		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Deletes a consumer; its pending entries are lost to the group.",
+		Summary:    "Deletes a consumer; its pending entries are lost to the group, unless it has retries.",
 		Complexity: "O(N) for a consumer with N pending entries, up to 4,096; more are removed later.",
 	},
 	Work: keyspace.Work{Fixed: 10 * makeRoomStep},
