@@ -58,7 +58,7 @@ func (c *Conn) PlanDeleteConsumer(key, group, name string) (Plan, error) {
 	case err != nil: // a user may delete consumers without the right to read the policy
 		fate = ", which only a group with retries takes back"
 	case retry.retries():
-		fate = ", which the group takes back for its retries"
+		fate = ", which the group takes back under its retry policy"
 	}
 	return Plan{[]string{"XGROUP", "DELCONSUMER", key, group, name}, "Deletes the consumer with " + pending + fate + "."}, nil
 }
