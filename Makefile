@@ -131,7 +131,7 @@ test-all: build ## make test with the long tests and more seeds
 	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) $$($(GO) list ./... | grep -vx millrace/test/cluster) && exit $$failed
 
 test-cgo: ## The memory budget of a server that is built with cgo, as by a plain go build; needs a C compiler
-	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^TestLarge(Values|Transactions|CommandsAtOnce)$$' ./test/cluster
+	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^Test(Large(Values|Transactions|CommandsAtOnce)|ThreadsShareFreedBlocks)$$' ./test/cluster ./cmd/millrace
 
 race-all: ## The race detector on all packages and all clusters
 	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|internal/state)(/|$$)')
