@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
@@ -16,9 +17,11 @@ import (
 func TestThreadsShareFreedBlocks(t *testing.T) {
 	const threads, cacheBytes, blockBytes = 8, 32 << 20, 32 << 10
 	before := residentBytes(t)
+	var fillers sync.WaitGroup
+	t.Cleanup(fillers.Wait)
 	for range threads {
 		filled := make(chan struct{})
-		go func() {
+		fillers.Go(func() {
 			runtime.LockOSThread()
 			blocks := make([]block.Value, cacheBytes/blockBytes)
 			for i := range blocks {
@@ -35,7 +38,7 @@ func TestThreadsShareFreedBlocks(t *testing.T) {
 			t.Cleanup(blocks[last].Release) // it keeps the allocator from shrinking its heap
 			close(filled)
 			<-t.Context().Done() // so that the next goroutine gets another thread
-		}()
+		})
 		<-filled
 	}
 	if grown := residentBytes(t) - before; grown > 2*cacheBytes {
