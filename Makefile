@@ -8,7 +8,7 @@ PACKAGES ?= 4
 BASE     ?= main
 
 # Programs for these releases must go on compiling.
-RELEASE ?= 438e5a5 358a160 b19f925
+RELEASE ?= 438e5a5 358a160 b19f925 b7bace4
 
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0

@@ -74,3 +74,15 @@ const (
 	// NewCommandRules lets the rules of a user name SENTINEL and the new subcommands of MILLRACE, which version 1.0 cannot read.
 	NewCommandRules = Five
 )
+
+// Six is the level after release 1.1. A check names one of the rules below instead.
+const Six = 6
+
+// The rules that level 6 brings.
+const (
+	// StreamsShareTheReply divides the bounds of one reply among the streams of an XREADGROUP.
+	StreamsShareTheReply = Six
+
+	// LastDeliveryAlone puts the last delivery of an entry into a reply of its own.
+	LastDeliveryAlone = Six
+)
