@@ -72,6 +72,8 @@ type Group struct {
 	// Ordered is the field of an ordered group. Parked entries wait for an earlier one with their key, and are a part of Lag.
 	Ordered Text  `json:"ordered,omitempty"`
 	Parked  int64 `json:"parked,omitempty"`
+	// Keyless is the number of entries that have reached an ordered or fair group without its field. Only Conn.Group sets it.
+	Keyless int64 `json:"keyless,omitempty"`
 	// Fair is the field of a fair group, which parks entries too. A limit of zero is off. RateLimit deliveries are allowed in RatePeriodMS.
 	Fair         Text  `json:"fair,omitempty"`
 	KeyPending   int64 `json:"key_pending,omitempty"`

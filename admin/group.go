@@ -48,6 +48,7 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	c.Complete(groups)
 	groups[0].Ordered, groups[0].Parked = Text(Field(at(policy, 0), "ordered").Str), Field(at(policy, 0), "parked").Int
 	groups[0].Missed = Field(at(policy, 0), "missed").Int
+	groups[0].Keyless = Field(at(policy, 0), "keyless").Int
 	groups[0].setLimits(at(policy, 0))
 	if stream, err := c.Do("XINFO", "STREAM", key, "POLICY"); err == nil { // the census may not know of a SCALE yet
 		groups[0].Partitions = int32(Field(stream, "partitions").Int)

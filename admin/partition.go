@@ -10,7 +10,7 @@ import (
 	"millrace/resp"
 )
 
-// Partitioning is XPART INFO. If the user may not run that, only Count and Cut are set.
+// Partitioning is XPART INFO. If the user may not run that, only Count, Cut and Keyless are set.
 type Partitioning struct {
 	Count      int         `json:"count"`
 	Field      Text        `json:"field,omitempty"`
@@ -20,6 +20,8 @@ type Partitioning struct {
 	// Origin has the entries from before a CONVERT, whose IDs are those up to Cut. It is nil once they are gone.
 	Origin *Partition `json:"origin,omitempty"`
 	Cut    string     `json:"cut,omitempty"`
+	// Keyless is the number of entries that were added without Field.
+	Keyless int64 `json:"keyless,omitempty"`
 }
 
 // Partition is one partition of a stream.
@@ -39,12 +41,13 @@ func (c *Conn) partitioning(key string, policy resp.Value) (*Partitioning, error
 		return nil, nil
 	}
 	cut := string(Field(policy, "origin-cut").Str)
+	keyless := Field(policy, "keyless").Int
 	v, err := c.Do("XPART", "INFO", key)
 	if Refused(err, "NOPERM") {
-		return &Partitioning{Count: count, Cut: cut}, nil
+		return &Partitioning{Count: count, Cut: cut, Keyless: keyless}, nil
 	}
 	rows := each(Field(v, "partitions"), partitionOf)
-	p := &Partitioning{max(count, len(rows)), Text(Field(v, "field").Str), Field(v, "version").Int, Plain(Field(v, "state")), rows, nil, cut}
+	p := &Partitioning{max(count, len(rows)), Text(Field(v, "field").Str), Field(v, "version").Int, Plain(Field(v, "state")), rows, nil, cut, keyless}
 	if origin := Field(v, "origin"); len(origin.Elems) > 0 {
 		p.Origin = new(partitionOf(origin))
 	}
@@ -75,6 +78,7 @@ func (p *Partitioning) Facts() []Fact {
 	if p != nil {
 		f.add(true, "partitions", strconv.Itoa(p.Count)+textIf(p.State == "changing", " (a change is under way)"))
 		f.add(p.Field != "", "partitioned by", p.Field.String())
+		f.add(p.Keyless > 0, "without the field", Counted(p.Keyless, "entry")+" so far, all in partition 0")
 		f.add(p.Cut != "", "origin", "partition 256 has the entries from before the conversion, up to "+p.Cut)
 	}
 	return f
@@ -282,6 +286,7 @@ func (g *Group) OrderFacts() []Fact {
 	var f facts
 	f.add(g.Ordered != "", "ordered by", g.Ordered.String())
 	f.add(g.Fair != "", "fair by", g.Fair.String())
+	f.add(g.Keyless > 0, "without the field", Counted(g.Keyless, "entry")+" so far, all under one key")
 	f.add(g.Ordered != "" || g.Fair != "", "parked", strconv.FormatInt(g.Parked, 10))
 	f.add(g.KeyPending > 0, "key pending", Number(g.KeyPending))
 	f.add(g.MaxPending > 0, "max pending", Number(g.MaxPending))

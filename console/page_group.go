@@ -38,6 +38,9 @@ func groupPage(v *view) error {
 	if g.Missed > 0 {
 		s.warn("The group has missed " + admin.Counted(g.Missed, "entry") + ", trimmed before delivery.")
 	}
+	if g.Keyless > 0 {
+		s.warn(fmt.Sprintf("The group has met %s without the field %v. All such entries share one key.", admin.Counted(g.Keyless, "entry"), cmp.Or(g.Ordered, g.Fair)))
+	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
 	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
 	if g.Ordered != "" {
@@ -74,6 +77,7 @@ func groupPage(v *view) error {
 // limitFacts describes the limits of a group, without the facts that the page has elsewhere.
 func limitFacts(g admin.Group) []admin.Fact {
 	g.Ordered, g.WaitingPartitions, g.Missed = "", 0, 0
+	g.Keyless = 0
 	return g.OrderFacts()
 }
 

@@ -115,6 +115,7 @@ func (a *streamAdd) addFields(ctx context.Context, fields []string) error {
 		if err != nil {
 			return err
 		}
+		rows.NewKeyFields(c, a.key, a.note).Check(rows.Row{Words: words[3:]})
 		return a.printIDs([]string{admin.Plain(id)})
 	})
 }
@@ -218,7 +219,12 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 			}
 			return l.Flush(ctx)
 		}
-		err := a.each(src, func(row rows.Row) error { return l.Add(ctx, row) })
+		keys := rows.NewKeyFields(c, a.key, a.note)
+		defer keys.Summarize()
+		err := a.each(src, func(row rows.Row) error {
+			keys.Check(row)
+			return l.Add(ctx, row)
+		})
 		if unsent := l.Flush(ctx); unsent != nil { // the rows above a bad one are added
 			return unsent
 		}

@@ -83,6 +83,9 @@ const (
 	// StreamsShareTheReply divides the bounds of one reply among the streams of an XREADGROUP.
 	StreamsShareTheReply = Six
 
+	// KeylessAreCounted counts the entries that lack the field of a partitioned stream, or of an ordered or fair group.
+	KeylessAreCounted = Six
+
 	// LastDeliveryAlone puts the last delivery of an entry into a reply of its own.
 	LastDeliveryAlone = Six
 )

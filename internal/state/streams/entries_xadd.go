@@ -333,6 +333,7 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 	if tx.mirroring { // a client cannot add a stray
 		tx.noteStray(h, id, a.words)
 	}
+	tx.countKeyless(h, a.words)
 	tx.TouchKey(&h.Key)
 	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
 	switch c := &h.compaction; {

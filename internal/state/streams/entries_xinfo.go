@@ -84,7 +84,7 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if len(argv) == 4 && command.IsWord(argv[3], "POLICY") {
 		p, err := tx.shownPolicy(h)
-		return tx.policyFields(h, p), err
+		return withKeyless(tx.policyFields(h, p), h.keyless()), err
 	}
 	a, refusal := ParseStreamInfo(argv)
 	if refusal != nil {

@@ -56,7 +56,7 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if err != nil {
 				return tx.sized(resp.Value{}, err)
 			}
-			rows[i] = tx.withMissed(h, g, rows[i])
+			rows[i] = withKeyless(tx.withMissed(h, g, rows[i]), g.keyless())
 			continue
 		}
 		read, lag, err := lags.progress(g)

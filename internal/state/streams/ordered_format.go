@@ -93,6 +93,8 @@ const groupOrdered = 16
 //	+----------------------+-------+--------+-------+-------------+------------+--------------+------------+
 //	| pages u64 | first, last: short IDs |
 //	+-----------+------------------------+
+//
+// Unless keyless is zero, a zero byte and keyless come first. A field is never empty, so its length cannot be mistaken for that byte.
 type ordering struct {
 	field string // its first value is the key of an entry
 	epoch uint64
@@ -109,6 +111,8 @@ type ordering struct {
 	pages                    uint64 // a bit for each page of the table that has a key
 	spiltPending, spiltReady uint64 // busy keys outside the table
 
+	keyless uint64 // entries without the field that the position has passed; see entries_keyless.go
+
 	turns keyTurns // stored at the end of the group's record
 
 	table *busyTable // nil until a command needs it
@@ -119,15 +123,25 @@ func newOrdering(field []byte) *ordering {
 }
 
 func (o *ordering) append(b []byte) []byte {
+	if o.keyless > 0 {
+		b = keyspace.AppendUvarints(b, 0, o.keyless)
+	}
 	b = wire.AppendBytes(b, []byte(o.field))
 	b = keyspace.AppendUvarints(b, o.epoch, o.parked, o.ready, o.firstRank, o.nextRank, o.spiltPending, o.spiltReady)
 	return o.last.appendShort(o.first.appendShort(binary.BigEndian.AppendUint64(b, o.pages)))
 }
 
 func readOrdering(r *keyspace.Reader) *ordering {
+	var keyless uint64
+	field := r.Bytes()
+	if len(field) == 0 {
+		keyless = r.Uvarint()
+		field = r.Bytes()
+		r.Require(keyless > 0 && len(field) > 0)
+	}
 	return &ordering{
-		field: string(r.Bytes()), epoch: r.Uvarint(), parked: r.Uvarint(), ready: r.Uvarint(), firstRank: r.Uvarint(), nextRank: r.Uvarint(),
-		spiltPending: r.Uvarint(), spiltReady: r.Uvarint(), pages: r.U64(), first: readShortID(r), last: readShortID(r),
+		field: string(field), epoch: r.Uvarint(), parked: r.Uvarint(), ready: r.Uvarint(), firstRank: r.Uvarint(), nextRank: r.Uvarint(),
+		spiltPending: r.Uvarint(), spiltReady: r.Uvarint(), pages: r.U64(), first: readShortID(r), last: readShortID(r), keyless: keyless,
 	}
 }
 
@@ -136,8 +150,12 @@ func (o *ordering) print() string {
 	if o == nil {
 		return ""
 	}
+	optional := o.turns.print()
+	if o.keyless > 0 {
+		optional += fmt.Sprintf(" keyless=%d", o.keyless)
+	}
 	return fmt.Sprintf(" ordered=[%q epoch=%d parked=%d,%v,%v ready=%d ranks=%d,%d pages=%#x spilt=%d,%d%s]",
-		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstRank, o.nextRank, o.pages, o.spiltPending, o.spiltReady, o.turns.print())
+		o.field, o.epoch, o.parked, o.first, o.last, o.ready, o.firstRank, o.nextRank, o.pages, o.spiltPending, o.spiltReady, optional)
 }
 
 // keyOf returns the key of the entry with the record raw. Without the field, the key is the empty string.

@@ -40,7 +40,7 @@ const maxCuts = 8
 //	+----------------------------+-----------------+-------------------------+------------------------+
 //
 // stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed and cleared, which follow it,
-// and from level 5 on for telling, a uvarint. freeing and capped are only bits of n.
+// and for the uvarints telling (level 5) and keyless (level 6). freeing and capped are only bits of n.
 type familyHead struct {
 	cuts []ID // of a partition: one for each SCALE since it exists, the oldest first
 	// removed is the number of entries that had left the partition when Tx.watchCuts last looked.
@@ -56,12 +56,15 @@ type familyHead struct {
 	telling uint64    // steps for its children that are under way
 	freeing bool      // a group may have held keys to free; see freeReleased
 	capped  capping   // see partition_cap.go
+	keyless uint64    // entries without the field that the partition has added; see entries_keyless.go
 }
 
 const familyHasStray, familyHasHanded, familyHasClear, familyIsTelling, familyIsFreeing = 16, 32, 64, 128, 256
 
 // familyCapped is the lower of the two bits of familyHead.capped.
 const familyCapped = 512
+
+const familyHasKeyless = 2048
 
 func (f *familyHead) append(b []byte) []byte {
 	n := uint64(len(f.cuts)) + uint64(f.capped)*familyCapped
@@ -80,6 +83,9 @@ func (f *familyHead) append(b []byte) []byte {
 	if f.freeing {
 		n += familyIsFreeing
 	}
+	if f.keyless > 0 {
+		n += familyHasKeyless
+	}
 	b = binary.AppendUvarint(b, n)
 	for _, cut := range f.cuts {
 		b = cut.appendShort(b)
@@ -96,6 +102,9 @@ func (f *familyHead) append(b []byte) []byte {
 	if f.telling > 0 {
 		b = binary.AppendUvarint(b, f.telling)
 	}
+	if f.keyless > 0 {
+		b = binary.AppendUvarint(b, f.keyless)
+	}
 	return b
 }
 
@@ -103,8 +112,9 @@ func readFamily(r *keyspace.Reader) (f familyHead) {
 	n := r.Uvarint()
 	hasStray, hasHanded, hasClear := n&familyHasStray != 0, n&familyHasHanded != 0, n&familyHasClear != 0
 	isTelling := n&familyIsTelling != 0
+	hasKeyless := n&familyHasKeyless != 0
 	f.freeing, f.capped = n&familyIsFreeing != 0, capping(n/familyCapped%4)
-	n &^= familyHasStray | familyHasHanded | familyHasClear | familyIsTelling | familyIsFreeing | 3*familyCapped
+	n &^= familyHasStray | familyHasHanded | familyHasClear | familyIsTelling | familyIsFreeing | 3*familyCapped | familyHasKeyless
 	r.Require(n <= maxCuts)
 	for ; n > 0 && !r.Bad; n-- {
 		f.cuts = append(f.cuts, readShortID(r))
@@ -126,6 +136,10 @@ func readFamily(r *keyspace.Reader) (f familyHead) {
 		f.telling = r.Uvarint()
 		r.Require(f.telling > 0)
 	}
+	if hasKeyless {
+		f.keyless = r.Uvarint()
+		r.Require(f.keyless > 0)
+	}
 	return f
 }
 
@@ -141,6 +155,9 @@ func (f *familyHead) print() (text string) {
 	}
 	if !f.handed.IsZero() {
 		text += fmt.Sprintf(" handed=@%v", f.handed)
+	}
+	if f.keyless > 0 {
+		text += fmt.Sprintf(" keyless=%d", f.keyless)
 	}
 	if c := f.cleared; c != (clearance{}) {
 		text += fmt.Sprintf(" cleared=[upTo=@%v sinceMS=%d asking=%t]", c.upTo, c.sinceMS, c.asking)

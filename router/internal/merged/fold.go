@@ -26,6 +26,21 @@ func foldMaps(all []resp.Value, rules folds) resp.Value {
 	return out
 }
 
+// foldPolicies is foldMaps for the replies to XINFO … POLICY. It also adds up keyless, which a partition leaves out if it is zero.
+func foldPolicies(all []resp.Value, rules folds) resp.Value {
+	out := foldMaps(all, rules)
+	var sum int64
+	for _, policy := range all {
+		sum += mapField(policy, "keyless").Int
+	}
+	if field := mapField(out, "keyless"); !field.IsNull() {
+		*field = resp.Int(sum)
+	} else if sum > 0 {
+		out.Elems = append(out.Elems, resp.BulkString("keyless"), resp.Int(sum))
+	}
+	return out
+}
+
 // mapField returns the value of a field of the map m. If m lacks the field, it returns a null that is no part of m.
 func mapField(m resp.Value, name string) *resp.Value {
 	for i := 0; i+1 < len(m.Elems); i += 2 {

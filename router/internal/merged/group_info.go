@@ -29,7 +29,7 @@ func (r *Request) groupPolicies() ([]byte, error) {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if seen[name]++; seen[name] > 1 {
-				row = foldMaps([]resp.Value{rows[name], row}, policyFolds)
+				row = foldPolicies([]resp.Value{rows[name], row}, policyFolds)
 			}
 			rows[name] = row
 		}

@@ -66,7 +66,7 @@ func (r *Request) streamPolicy() (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	policy := foldMaps(policies, folds{
+	policy := foldPolicies(policies, folds{
 		"bytes": foldSum, "trimmed": foldSum, "trimmed-pending": foldSum, "expiring": foldSum, "scheduled": foldSum,
 		"scheduled-bytes": foldSum, "walk": foldYes, "next-step-ms": foldEarliest,
 		"local-bytes": foldSum, "cold-bytes": foldSum, "cold-entries": foldSum, "cold-segments": foldSum,
