@@ -387,7 +387,7 @@ func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
 		for _, p := range releaseOrder(g) {
 			words := []string{"XNACK", b.key, string(g.Name), "FAIL", "IDS", "1", p.ID.String(), "RETRYCOUNT", fmt.Sprint(p.Deliveries)}
 			if o["ack-timeout"]+o["backoff"]+o["max-deliveries"] != "" {
-				words = append(words, "DELAY", fmt.Sprint(min(max(retry.Turns[p.ID].AtMS, nowMS)-nowMS, maxNackDelayMS)))
+				words = append(words, "DELAY", fmt.Sprint(min(max(retry.Turns[p.ID].AtMS, nowMS)-nowMS, maxNackDelayMS), "ms"))
 			}
 			b.add(words...)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"millrace/internal/base/wake"
 	"millrace/internal/service/room"
+	"millrace/internal/service/unitwarn"
 	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
@@ -42,6 +43,7 @@ type hosting struct {
 	space    *space
 	limits   *limits
 	peers    *peer.Peers
+	units    *unitwarn.Warner
 	common   shard.Config // the part that all replicas share
 	// status asks the leader of a shard for its status.
 	status      func(ctx context.Context, id uint32) (shard.Status, error)
@@ -166,20 +168,21 @@ func (h *hosting) onDisk(id uint32) (bool, error) {
 
 // open starts this node's replica of a data shard.
 func (h *hosting) open(s *placement.Shard) error {
-	state := state.New(s.First, s.Last)
-	state.CountLookups(&h.replicas.counts.lookups)
-	state.CountChanges(&h.replicas.counts.changes)
-	state.LogChanges(h.replicas.changeLog(s.ID))
-	state.CountEvents(&h.replicas.counts.events)
-	state.CountJobEvents(&h.replicas.counts.jobs)
-	state.CountScripts(h.replicas.counts.scripts)
-	state.CountKeys(h.replicas.counts.keys.Count)
-	state.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
-	state.ObserveTakes(&h.space.ledger)
-	state.OnUnattended(h.replicas.unattended.Send)
-	state.ShareLargeCalls(&h.limits.largeCall)
+	sm := state.New(s.First, s.Last)
+	sm.CountLookups(&h.replicas.counts.lookups)
+	sm.CountChanges(&h.replicas.counts.changes)
+	sm.LogChanges(h.replicas.changeLog(s.ID))
+	sm.CountEvents(&h.replicas.counts.events)
+	sm.CountJobEvents(&h.replicas.counts.jobs)
+	sm.CountScripts(h.replicas.counts.scripts)
+	sm.CountKeys(h.replicas.counts.keys.Count)
+	sm.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
+	sm.ObserveTakes(&h.space.ledger)
+	state.ObserveUnits(sm, h.units.Warn)
+	sm.OnUnattended(h.replicas.unattended.Send)
+	sm.ShareLargeCalls(&h.limits.largeCall)
 	replicas := func() int { return len(h.replicas.all()) }
-	cfg := h.config(s.ID, s.First, s.Last, machine.New(state, h.limits.memoryBytes, replicas, func() bool { return h.space.lacking(s.ID) }))
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(sm, h.limits.memoryBytes, replicas, func() bool { return h.space.lacking(s.ID) }))
 	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
 	old, err := h.onDisk(s.ID)
 	if err != nil {

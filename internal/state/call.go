@@ -170,6 +170,9 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 	if tx.Changed {
 		tx.noteRemoval(&c.Command, in.Args)
 	}
+	if s.proposed && s.units != nil && !v.IsErr() {
+		tx.CheckUnits(c, in.Args, s.units)
+	}
 	if in.Enveloped {
 		v = streams.NameRoots(in, v)
 	}

@@ -39,6 +39,7 @@ type State struct {
 	proposed    bool                  // see SetProposed
 	useDatabase func(database.Number) // see OnDatabase; may be nil
 	takes       keyspace.TakeObserver // see ObserveTakes; may be nil
+	units       streams.UnitObserver  // see ObserveUnits; may be nil
 	changed     *changes.Log          // see LogChanges; nil: not logged
 
 	halvings uint8 // see SetMemoryHalvings
@@ -139,6 +140,10 @@ func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }
 
 // CountChanges makes s add to n the number of commands that change something.
 func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
+
+// ObserveUnits makes s tell o about numbers in the wrong unit, in the records that this replica has proposed. It is no method,
+// because package stream exports those.
+func ObserveUnits(s *State, o streams.UnitObserver) { s.units = o }
 
 // ObserveTakes makes s tell o about the calls that take jobs.
 func (s *State) ObserveTakes(o keyspace.TakeObserver) { s.takes, s.scripts.Takes = o, o }

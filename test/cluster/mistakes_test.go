@@ -1,0 +1,39 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+)
+
+// A misspelled key field and a number in the wrong unit are valid, but each leaves a trace where an operator looks.
+func TestMistakesLeaveATrace(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}}).Nodes[0]
+	shows := func(verb string, wanted ...string) {
+		t.Helper()
+		code, out := Exec(t, append(strings.Fields(verb), "--addr", n.Addr)...)
+		for _, want := range wanted {
+			if code != 0 || !strings.Contains(out, want) {
+				t.Errorf("%s exits with %d, and should say %q:\n%s", verb, code, want, out)
+			}
+		}
+	}
+	mustPlay(t, n, "orders", "XGROUP CREATE KEY g 0 MKSTREAM ORDERED k")
+	shows("stream add orders n=1", `lacks the field "k", by which the group g is ordered`)
+	mustPlay(t, n, "orders", `XREADGROUP GROUP g c STREAMS KEY > => KEY,[-\d]+,n,1
+		XACK KEY g ID => 1
+		XPART CONVERT KEY 4 BY k FORCE
+		XINFO GROUPS KEY POLICY => .*,keyless,1(,.*)?`)
+	shows(`stream add orders [{"K":1},{"k":""},{"k":2},{"n":3}]`, `has "K" but lacks the field "k", by which the stream is partitioned`, "2 rows lack")
+	shows("stream info orders", "2 entries so far")
+	mustPlay(t, n, "orders", `until XREADGROUP GROUP g c STREAMS KEY > => .*,K,1.*
+		XADD KEY DELAY 30000000000 * k a
+		XCFGSET KEY TRIM-MAXAGE 86400
+		XGROUP CFGSET KEY g ACK-TIMEOUT 3600
+		SELECT 3
+		EVAL redis.call('XADD',KEYS[1],'AT',ARGV[1],'*','k','a') 1 mail 1777636800`)
+	shows("group info orders g", "3 entries so far")
+	shows("events", "stream=orders db=0 option=DELAY", "stream=orders db=0 option=TRIM-MAXAGE", "stream=orders db=0 option=ACK-TIMEOUT",
+		"stream=mail db=3 option=AT")
+}
