@@ -12,7 +12,7 @@ func TestMistakesLeaveATrace(t *testing.T) {
 	n := Start(t, Options{Nodes: 1, Shards: 2, Args: []string{"--ballast=0"}}).Nodes[0]
 	shows := func(verb string, wanted ...string) {
 		t.Helper()
-		code, out := Exec(t, append(strings.Fields(verb), "--addr", n.Addr)...)
+		code, out := Exec(t, append(strings.Fields(verb), "--addr", n.Addr.Client)...)
 		for _, want := range wanted {
 			if code != 0 || !strings.Contains(out, want) {
 				t.Errorf("%s exits with %d, and should say %q:\n%s", verb, code, want, out)
