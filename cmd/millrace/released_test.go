@@ -11,6 +11,7 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
 	"millrace/internal/tool/bench"
+	"millrace/internal/tool/preflight"
 	"millrace/migrate"
 	"millrace/node"
 	"millrace/node/offline"
@@ -53,7 +54,7 @@ var outputs = map[string]any{
 	"retention": admin.Retention{}, "rule": admin.Rule{}, "retry": admin.Retry{}, "schedule": admin.Scheduled{}, "dlq": admin.DeadGroup{},
 	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
 	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": queueInfo{},
-	"scripts": admin.Scripts{}, "hotkeys": admin.HotKeys{}, "databases": admin.Databases{},
+	"scripts": admin.Scripts{}, "hotkeys": admin.HotKeys{}, "databases": admin.Databases{}, "keysizes": admin.KeySizes{}, "doctor-cluster": preflight.Report{},
 }
 
 func TestReleasedJSON(t *testing.T) {

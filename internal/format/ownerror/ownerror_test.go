@@ -34,7 +34,7 @@ func TestOf(t *testing.T) {
 	}
 }
 
-// The lists decide what replicas undo. While level 5 is open, this sum may follow them. After its release, Of needs the level of the record.
+// The lists decide what replicas undo. They are released with level 5, so before they change, Of needs the level of the record.
 func TestListsArePinned(t *testing.T) {
 	if sum := crc32.ChecksumIEEE(fmt.Append(nil, words, limits, missing, foreign, notInScripts, namingCommand, inLua)); sum != 0xaf8fd336 {
 		t.Errorf("the lists have changed: their sum is %#x", sum)
