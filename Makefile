@@ -184,7 +184,7 @@ clients: ## Every client of test/compat/clients against three nodes; needs the p
 	$(GO) test ./test/compat/clients -count=1 -timeout 15m -installed
 
 examples: ## Run the programs of examples/clients against three nodes and kill the leader (ARGS=-all: Java and Rust must run too)
-	$(GO) test ./test/examples -run TestExamples -count=1 -v -timeout 15m -installed $(ARGS)
+	$(GO) test ./test/examples -run 'TestExamples|TestApplications' -count=1 -v -timeout 15m -installed $(ARGS)
 
 # The runs mostly wait, so four go at once.
 frameworks frameworks-short: export TEST_SERVER = $(CURDIR)/bin/millrace

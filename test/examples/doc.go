@@ -9,4 +9,6 @@
 // The Go program runs with every `go test`. The others run only with -installed, as in
 // `make examples`. With it, a missing Debian package is a failure. Java and Rust are reported
 // as not run if Maven or Cargo cannot fetch their libraries, unless -all makes that a failure.
+//
+// applications_test.go runs the code that docs/how-to/applications.md shows.
 package examples
