@@ -34,6 +34,6 @@ func TestMistakesLeaveATrace(t *testing.T) {
 		SELECT 3
 		EVAL redis.call('XADD',KEYS[1],'AT',ARGV[1],'*','k','a') 1 mail 1777636800`)
 	shows("group info orders g", "3 entries so far")
-	shows("events", "stream=orders db=0 option=DELAY", "stream=orders db=0 option=TRIM-MAXAGE", "stream=orders db=0 option=ACK-TIMEOUT",
-		"stream=mail db=3 option=AT")
+	shows("events", "stream orders, option DELAY", "stream orders, option TRIM-MAXAGE", "stream orders, option ACK-TIMEOUT",
+		"db 3, stream mail, option AT")
 }

@@ -45,8 +45,11 @@ func (w *Warner) Warn(key []byte, m timeunit.Mistake) {
 		return
 	}
 	db := database.Of(key)
-	w.log.Warn("a duration or a time is most likely in the wrong unit",
-		"stream", command.Printable(db.Name(key), maxShownName), "db", int(db),
+	log := w.log
+	if db != 0 {
+		log = log.With("db", int(db))
+	}
+	log.Warn("probably the wrong unit", "stream", command.Printable(db.Name(key), maxShownName),
 		"option", m.Option(), "value", m.Number, "read_as", m.ReadAs(), "looks_like", m.Meant)
 }
 

@@ -22,7 +22,7 @@ func TestWarningsAreBounded(t *testing.T) {
 				w.Warn(database.Number(3).Key([]byte("jobs")), m)
 				w.Warn(fmt.Append(nil, i), m)
 			}
-			const want = "stream=jobs db=3 option=DELAY value=30000000000 read_as=347d5h20m looks_like=nanoseconds"
+			const want = "db=3 stream=jobs option=DELAY value=30000000000 read_as=347d5h20m looks_like=nanoseconds"
 			if text := log.String(); strings.Count(text, want) != 1 || strings.Count(text, "\n") != maxWarnings {
 				t.Fatalf("the log of one period:\n%s", text)
 			}
