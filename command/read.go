@@ -27,6 +27,10 @@ type Read struct {
 
 	NoAck bool
 
+	// Joined says that the reply will be joined with other entries, so that it must not have an entry's last delivery.
+	// Its option, _JOINED, is for a router's calls to shards.
+	Joined bool
+
 	Filter []byte   // the expression that entries of XREAD must match; nil: none
 	Fields [][]byte // the fields that entries keep in the reply; nil: all
 
@@ -180,6 +184,9 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 		}
 		r.NoAck = true
 		return 1, nil
+	case group && IsWord(word, "_JOINED"):
+		r.Joined = true
+		return 1, nil
 	}
 	return 0, &ErrSyntax
 }
@@ -213,6 +220,9 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	}
 	if r.NoAck {
 		out = append(out, []byte("NOACK"))
+	}
+	if r.Joined {
+		out = append(out, []byte("_JOINED"))
 	}
 	if r.Filter != nil {
 		out = append(out, []byte("FILTER"), r.Filter)

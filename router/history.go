@@ -30,7 +30,7 @@ func (x *xread) review() ([]byte, error) {
 	if len(x.parts) == 1 {
 		return x.readPart(0, forever)
 	}
-	if err := x.checkGroups(forever); err != nil {
+	if _, err := x.checkGroups(forever); err != nil {
 		return nil, err
 	}
 	return x.readInTurn(forever, false)

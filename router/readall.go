@@ -83,20 +83,22 @@ var dollar = []byte("$")
 
 // checkGroups asks all shards of an XREADGROUP for key and group, and checks the IDs. As
 // in Redis, no entry of any key is delivered unless all arguments are right. It returns
-// the first refusal in the order of the arguments, or nil.
-func (x *xread) checkGroups(end int64) error {
+// the first refusal in the order of the arguments, or else the result of withholdLast.
+func (x *xread) checkGroups(end int64) (lastMayBeDue bool, err error) {
 	r, err := x.q.do(end, newCalls(call.Read, len(x.parts), func(p int) (uint32, [][]byte) {
 		return x.parts[p].shard, op.XGroupCheck(x.Group, x.keysOf(x.parts[p].at))
 	})...)
 	if err != nil {
-		return err
+		return false, err
 	}
 	refusals := make([]*resp.Value, len(x.Keys))
+	outlooks := make([][]resp.Value, len(x.parts))
 	for p, j := range r.all {
 		answers, err := j.array(len(x.parts[p].at))
 		if err != nil {
-			return err
+			return false, err
 		}
+		outlooks[p] = answers
 		for k, i := range x.parts[p].at {
 			if answers[k].IsErr() {
 				refusals[i] = &answers[k]
@@ -105,10 +107,10 @@ func (x *xread) checkGroups(end int64) error {
 	}
 	for i, refusal := range refusals {
 		if refusal = cmp.Or(refusal, streams.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
-			return fanout.Refusal(refusal.Str)
+			return false, fanout.Refusal(refusal.Str)
 		}
 	}
-	return nil
+	return x.withholdLast(outlooks), nil
 }
 
 // checkTypes asks the shards whether each key up to position last is a stream or does not
@@ -127,17 +129,20 @@ func (x *xread) checkTypes(last int, end int64) error {
 // readAll reads once from all shards of x without blocking, in the writer.
 func (x *xread) readAll(end int64, waited bool) ([]byte, error) {
 	kind := kindOf(x.cmd)
+	inTurn := x.Capped()
 	if kind == call.Write {
-		if err := x.checkGroups(end); err != nil {
+		lastMayBeDue, err := x.checkGroups(end)
+		if err != nil {
 			return nil, err
 		}
+		inTurn = inTurn || lastMayBeDue
 	}
 	if kind == call.Read && waited {
 		on := *x
 		on.name = op.NameXReadOn // an XREAD that has waited
 		x = &on
 	}
-	if x.Capped() {
+	if inTurn {
 		return x.readInTurn(end, waited)
 	}
 	r, failure := x.q.do(end, x.calls(kind, false)...)
@@ -160,14 +165,7 @@ func (x *xread) readAll(end int64, waited bool) ([]byte, error) {
 	return reply, err
 }
 
-// maxInTurn bounds the answers that readInTurn keeps, as a shard bounds those of one call.
-const maxInTurn = 16 << 20
-
-// readInTurn reads once from the parts of a capped x, one after another. Each part may use
-// the rest of the caps, and reading ends when nothing is left. So no entry is delivered
-// that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the
-// first part, the second part is asked for 3. Reading also ends once the answers have maxInTurn
-// bytes; the client reads the other keys with its next call.
+// readInTurn reads once from the parts of x, one after another.
 func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 	kind := kindOf(x.cmd)
 	if kind == call.Read && !waited {
@@ -176,32 +174,22 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 			return nil, err
 		}
 	}
-	var replies [][]byte
-	entries, size, kept := int64(0), int64(0), 0
-	for p := range x.parts {
-		left, ok := x.After(entries, size)
-		if !ok {
-			break
-		}
+	replies := slices.Repeat([][]byte{x.null()}, len(x.parts))
+	turns := x.newTurns(len(x.parts), end)
+	for p, a := range turns.all {
 		rest := *x
-		rest.Read = left
+		rest.Read = a
 		reply, err := rest.readPart(p, end)
 		if err != nil {
-			if entries > 0 && !errors.Is(err, errGone) && !replyLost(err) {
+			if turns.entries > 0 && !errors.Is(err, errGone) && !replyLost(err) {
 				break // what the parts before have delivered must reach the client
 			}
 			return nil, err
 		}
-		v, _, err := resp.ParseValue(reply)
-		if err != nil {
-			return nil, fanout.ErrShape
+		if err := turns.add(reply, nil); err != nil {
+			return nil, err
 		}
-		n, b := streams.ReadTaken(v)
-		entries, size = entries+n, size+b
-		replies = append(replies, reply)
-		if kept += len(reply); kept > maxInTurn {
-			break
-		}
+		replies[p] = reply
 	}
 	return x.merge(len(replies), func(p int) ([]byte, error) { return replies[p], nil })
 }

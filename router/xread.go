@@ -33,6 +33,7 @@ type xpart struct {
 	shard   uint32
 	at      []int
 	noClaim bool // CLAIM is left out
+	joined  bool // its last deliveries are left out; see xread_last.go
 }
 
 // runXRead runs XREAD and XREADGROUP over any keys.
@@ -75,6 +76,9 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, error) {
 	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
+	if args.Joined {
+		e = &command.ErrSyntax
+	}
 	if e != nil {
 		return nil, fanout.Refusal(e.Str)
 	}
@@ -138,6 +142,7 @@ func (x *xread) sub(p int, block bool) [][]byte {
 	r := x.Read
 	r.Blocks = r.Blocks && block
 	r.Claims = r.Claims && !x.parts[p].noClaim
+	r.Joined = r.Joined || x.parts[p].joined
 	return r.Words(x.name, x.parts[p].at)
 }
 

@@ -160,7 +160,8 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 		if err != nil || alone {
 			return err
 		}
-		return x.checkGroups(m.end)
+		_, err = x.checkGroups(m.end)
+		return err
 	}
 	refusal := streams.ReadIDRefusal(m.IDs[s.first], true)
 	if !alone || refusal != nil {
@@ -176,7 +177,7 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 	return nil
 }
 
-// readSpans reads the spans in their order, each with the rest of the caps. The error may be a redirect.
+// readSpans reads the spans one after another. The error may be a redirect.
 func (m *mixedRead) readSpans() ([]byte, error) {
 	spans := m.spans()
 	if !m.waited {
@@ -197,56 +198,37 @@ func (m *mixedRead) readSpans() ([]byte, error) {
 
 // readEachSpan is readSpans for several spans that were checked.
 func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
-	var found readSum
 	var first error
-	claims, reviews := m.Claims, m.reviews()
-	for _, s := range spans {
-		a, ok := m.After(found.entries, found.size)
-		if !ok || len(found.pairs) > maxInTurn {
-			break
+	pairs, found := make([][]byte, len(spans)), 0 // the encoded names and entries of each span, and the number of names
+	firstHistory := slices.IndexFunc(m.IDs, func(id []byte) bool { return !isNew(id) })
+	turns, reviews := m.newTurns(len(spans), m.end), m.reviews()
+	for i, a := range turns.all {
+		s := spans[i]
+		if firstHistory >= 0 && firstHistory < s.first { // as in Redis
+			a.Claims = false
 		}
-		a.Claims = claims
-		claims = claims && !slices.ContainsFunc(m.IDs[s.first:s.end], func(id []byte) bool { return !isNew(id) })
 		switch reply, err := m.readSpan(s, a); {
+		case err == nil && isNull(reply):
 		case err == nil:
-			if found.add(reply, m.Capped() || reviews) != nil {
+			n, rest, err := openArray(reply)
+			if err != nil || turns.add(reply, m.layouts[s.first]) != nil {
 				return nil, fanout.ErrShape
 			}
-		case errors.Is(err, errGone), errors.Is(err, call.ErrInDoubt), !m.Grouped, reviews && found.entries == 0:
+			pairs[i] = rest
+			found += n
+		case errors.Is(err, errGone), errors.Is(err, call.ErrInDoubt), !m.Grouped, reviews && turns.entries == 0:
 			return nil, err
 		case first == nil: // entries of the other streams must reach the client all the same
 			first = err
 		}
 	}
 	switch {
-	case found.streams > 0:
-		return append(appendStreams(make([]byte, 0, len(found.pairs)+16), found.streams, m.q.proto), found.pairs...), nil
+	case found > 0:
+		return slices.Concat(slices.Insert(pairs, 0, appendStreams(nil, found, m.q.proto))...), nil
 	case first != nil:
 		return nil, first
 	}
 	return m.null(), nil
-}
-
-// readSum collects the replies of spans.
-type readSum struct {
-	pairs         []byte // encoded names with their entries
-	streams       int
-	entries, size int64 // as MAXCOUNT and MAXSIZE count them; only if add is told to count
-}
-
-func (s *readSum) add(reply []byte, count bool) error {
-	if isNull(reply) {
-		return nil
-	}
-	n, pairs, err := openArray(reply)
-	s.pairs, s.streams = append(s.pairs, pairs...), s.streams+n
-	if err != nil || !count {
-		return err
-	}
-	v, _, err := resp.ParseValue(reply)
-	entries, size := streams.ReadTaken(v)
-	s.entries, s.size = s.entries+entries, s.size+size
-	return err
 }
 
 // readSpan returns the reply to a read of one span with the options of a.
@@ -267,6 +249,9 @@ func (m *mixedRead) readSpan(s span, a command.Read) ([]byte, error) {
 		return m.null(), nil
 	case !isNew(m.IDs[i]):
 		n, entries, err := merged.History(m.request(i), &a, m.IDs[i])
+		if errors.Is(err, merged.ErrOnlyAlone) {
+			return m.null(), nil
+		}
 		if err != nil {
 			return nil, m.errorOf(err)
 		}

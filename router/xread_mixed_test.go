@@ -464,3 +464,22 @@ func testDrainEndsReadsOfPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyPartitionStarvesNoOther(t *testing.T) {
+	runInBubble(t, "one shard", func(t *testing.T) {
+		c := newRig(t, 1, nil).dial()
+		c.want("XPART CREATE s 64 BY k", "+OK")
+		c.want("XGROUP CREATE s g 0", "+OK")
+		for range 60 {
+			c.do("XADD s * k busy")
+		}
+		const read = "XREADGROUP GROUP g w COUNT 2 STREAMS s >"
+		for key := range 7 { // these are in other partitions
+			c.do(read)
+			c.do(fmt.Sprint("XADD s * k ", key, " text fire"))
+			if got := c.do(read); !strings.Contains(got, "fire") {
+				t.Errorf("key %d has to wait behind %s", key, got)
+			}
+		}
+	})
+}

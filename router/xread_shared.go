@@ -18,14 +18,22 @@ type groupReaders struct {
 	queues waitQueues
 }
 
-// rotation says which partition a consumer reads first. Consumers whose names have the same hash share a counter.
+// rotation says which partition or stream a consumer reads first. Consumers whose names have the same hash share a counter.
 type rotation [1024]atomic.Uint32
 
 // next returns each partition once in a cycle. The cycles begin at scattered partitions. Otherwise two consumers that
 // share a counter and take turns would each see only half of them.
 func (r *rotation) next(l *partition.Layout, group, consumer []byte) int {
-	hash := crc32.Update(crc32.Update(crc32.ChecksumIEEE(l.Name), crc32.IEEETable, group), crc32.IEEETable, consumer)
-	turn, n := r[hash%uint32(len(r))].Add(1)-1, uint32(l.Holders())
+	return r.among(uint32(l.Holders()), l.Name, group, consumer)
+}
+
+// among is next for any n things. The names choose the counter.
+func (r *rotation) among(n uint32, names ...[]byte) int {
+	var hash uint32
+	for _, name := range names {
+		hash = crc32.Update(hash, crc32.IEEETable, name)
+	}
+	turn := r[hash%uint32(len(r))].Add(1) - 1
 	offset := (turn/n + hash) * 0x9e3779b1 >> 16
 	return int((turn%n + offset) % n)
 }

@@ -80,7 +80,7 @@ const Six = 6
 
 // The rules that level 6 brings.
 const (
-	// StreamsShareTheReply divides the bounds of one reply among the streams of an XREADGROUP.
+	// StreamsShareTheReply divides the bounds of one reply among the streams of an XREAD or XREADGROUP.
 	StreamsShareTheReply = Six
 
 	// KeylessAreCounted counts the entries that lack the field of a partitioned stream, or of an ordered or fair group.
@@ -88,4 +88,7 @@ const (
 
 	// LastDeliveryAlone puts the last delivery of an entry into a reply of its own.
 	LastDeliveryAlone = Six
+
+	// RetriesTakeTurns begins a reply with new entries if retries have filled the one before it.
+	RetriesTakeTurns = Six
 )

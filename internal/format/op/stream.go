@@ -5,6 +5,7 @@ package op
 const (
 	NameXChange     = "_XCHANGE"
 	NameXClose      = "_XCLOSE"
+	NameXAlone      = "_XALONE"
 	NameXGroupCheck = "_XGROUPCHECK"
 	NameXGroups     = "_XGROUPS"
 	NameXHistory    = "_XHISTORY"
@@ -30,6 +31,9 @@ func XChange(root []byte, change [][]byte) Command {
 
 // XSettled asks whether the limits of a group of the partitioned stream root are at rest.
 func XSettled(root, group []byte) Command { return Command{[]byte(NameXSettled), root, group} }
+
+// XAlone asks whether the latest delivery of a pending entry must be alone in its reply.
+func XAlone(key, group, id []byte) Command { return Command{[]byte(NameXAlone), key, group, id} }
 
 // XGroupCheck asks for each key whether it is a stream with the group.
 func XGroupCheck(group []byte, keys [][]byte) Command {

@@ -38,7 +38,7 @@ var commands = []*keyspace.Command{
 	&xadd, &xcfgset, &xdel, &xdelex, &xfence, &xidmprecord, &xinfo, &xlen, &xrange, &xread, &xreadOn, &xrevrange, &xsetid, &xtrim,
 	&dueCmd, &lastID,
 	// groups and queues
-	&xack, &xackadd, &xackdel, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
+	&xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
 	&xreviewed, &xsched, &cleanupCmd,
 	// partitions
 	&xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xready, &xretake,

@@ -133,10 +133,15 @@ type readLimit struct {
 	bytes    int64 // of the reply so far, as RESP2
 	maxCount int64 // zero: no limit
 	maxSize  int64 // zero: no limit
-	memory   int   // bytes of memory that the reply may still take; only XREADGROUP counts them
+	memory   int   // bytes of memory that the reply may still take
 	skips    int   // units for entries that the call may still pass over, and for filters
 	examined int   // entries of ordered groups so far; see maxExamined
 	probed   int   // units of their probes so far; see probeUnits
+
+	heldExamined int // the part of maxExamined that is kept for other streams; see entries_reply_shares.go
+
+	joined bool // whether the router joins the reply with other entries; see queue_retry_last.go
+	single bool // whether the first entry ends the reply
 
 	passed  *cold.Miss // of the first cold entry that an XREADGROUP has passed over; see cold_pass.go
 	dropped bool       // whether it has dropped maxGoneRetries pending entries
@@ -144,7 +149,12 @@ type readLimit struct {
 
 // full reports whether no further entry may follow. MAXSIZE never excludes the first entry.
 func (l *readLimit) full() bool {
-	return l.memory < 0 || l.maxCount > 0 && l.entries >= l.maxCount || l.maxSize > 0 && l.entries > 0 && l.bytes >= l.maxSize
+	if l.entries == 0 {
+		return l.memory < 0
+	}
+	atCount := l.maxCount > 0 && l.entries >= l.maxCount
+	atSize := l.maxSize > 0 && l.bytes >= l.maxSize
+	return atCount || atSize || l.memory < 0 || l.single
 }
 
 // stream counts the bytes around the entries of one stream.

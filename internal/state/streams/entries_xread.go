@@ -88,6 +88,16 @@ type streamRead struct {
 	h    *Head
 	from ID   // the first ID to read
 	none bool // whether the given ID is the greatest, so that no entry can follow
+
+	begun bool      // whether the reply has come to this stream
+	list  entryList // its entries so far, unless the read has FILTER or FIELDS
+}
+
+// pass moves r behind an entry.
+func (r *streamRead) pass(id ID) {
+	next, err := id.Succ()
+	r.from = next
+	r.none = err != nil
 }
 
 // streamReads checks all streams of an XREAD before any is read. It returns the first
@@ -148,41 +158,51 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	limit := readLimit{maxCount: a.MaxCount, maxSize: a.MaxSize}
-	var reply []resp.Value
 	// At least one entry is answered, because a null reply would say that there is none.
-	memory, most := 0, max(tx.Room(maxReadBytes), 1)
-	for i := range reads {
+	limit := readLimit{maxCount: a.MaxCount, maxSize: a.MaxSize, memory: max(tx.Room(maxReadBytes)-1, 0)}
+	err = tx.orderOfReads(a, reads).each(&limit, func(i int) error {
 		r := &reads[i]
-		if !r.ready() {
-			continue
+		if !r.begun {
+			r.begun = true
+			r.list = tx.newList(min(uint64(a.Count), r.h.Length))
+			limit.stream(a.Keys[i])
 		}
-		if limit.full() || memory >= most {
-			break
+		return tx.listEntries(r, a.Count, &limit)
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
+	var reply []resp.Value
+	for i := range reads {
+		if r := &reads[i]; r.begun {
+			tx.keepList(&r.list)
+			tx.Served(a.Keys[i], len(a.Keys))
+			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), r.list.reply())
 		}
-		list := tx.newList(min(uint64(a.Count), r.h.Length))
-		limit.stream(a.Keys[i])
-		err := tx.eachEntry(r.h, r.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
-			before := len(list.b)
-			if err := list.add(id, raw); err != nil {
-				return false, err
-			}
-			size := len(list.b) - before
-			limit.encoded(size)
-			memory += size
-			return (a.Count == 0 || int64(list.n) < a.Count) && !limit.full() && memory < most, nil
-		})
-		if err != nil {
-			return resp.Value{}, err
-		}
-		tx.keepList(&list)
-		tx.Served(a.Keys[i], len(a.Keys))
-		reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), list.reply())
 	}
 	if reply == nil {
 		return resp.NullArray(), nil
 	}
 	return resp.Pairs(reply...), nil
+}
+
+// listEntries adds the next entries to r.list, until it has count of them or the reply is full. A count of zero is no limit.
+func (tx *Tx) listEntries(r *streamRead, count int64, limit *readLimit) error {
+	wantsMore := func() bool { return count == 0 || int64(r.list.n) < count }
+	if !r.ready() || !wantsMore() {
+		return nil
+	}
+	return tx.eachEntry(r.h, r.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
+		before := len(r.list.b)
+		if err := r.list.add(id, raw); err != nil {
+			return false, err
+		}
+		size := len(r.list.b) - before
+		limit.encoded(size)
+		limit.memory -= size
+		r.pass(id)
+		return wantsMore() && !limit.full(), nil
+	})
 }
 
 // readyXRead reports whether a blocked XREAD would answer entries. A key that holds another

@@ -103,34 +103,63 @@ func (tx *Tx) xreadSelected(a *command.Read) (v resp.Value, reads []streamRead, 
 func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRead) (resp.Value, error) {
 	limit := readLimit{skips: maxClaimSkips, maxCount: a.MaxCount, maxSize: a.MaxSize, memory: tx.Room(maxReadBytes)}
 	memory := limit.memory
+	selections := make([]*selection, len(reads))
+	err := tx.orderOfReads(a, reads).each(&limit, func(i int) error {
+		if selections[i] == nil {
+			selections[i] = &selection{rest: reads[i], take: newReadTake(a.Keys[i], a, &limit)}
+		}
+		return tx.selectNext(selections[i], f)
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
 	var reply []resp.Value
-	for i := range reads {
-		r := &reads[i]
-		if !r.ready() || limit.full() || limit.skips <= 0 {
+	for i, s := range selections {
+		if s == nil {
 			continue
 		}
-		take := newReadTake(a.Keys[i], a, &limit)
-		err := tx.eachEntry(r.h, r.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
-			ok, err := tx.matches(f, id, raw, &limit)
-			switch {
-			case err != nil:
-			case ok:
-				var v resp.Value
-				if v, err = entryValue(id, raw); err == nil {
-					take.add(v)
-				}
-			case limit.skips <= 0:
-				take.add(resp.Array(idValue(id), resp.NullArray()))
-			}
-			return !take.full() && limit.skips > 0, err
-		})
-		if err != nil {
-			return resp.Value{}, err
+		if !s.stoppedAt.IsZero() {
+			s.take.add(resp.Array(idValue(s.stoppedAt), resp.NullArray()))
 		}
-		if len(take.entries) > 0 {
+		if len(s.take.entries) > 0 {
 			tx.Served(a.Keys[i], len(a.Keys))
-			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(take.entries...))
+			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(s.take.entries...))
 		}
 	}
 	return tx.readReply(a, reply, memory-limit.memory)
+}
+
+// selection is one stream of an XREAD with FILTER or FIELDS.
+type selection struct {
+	rest      streamRead
+	take      readTake
+	stoppedAt ID // the entry that has used up the units without matching; zero: none
+}
+
+// selectNext takes the next entries that match f, within the limits of the call.
+func (tx *Tx) selectNext(s *selection, f *filter.Filter) error {
+	limit := s.take.limit
+	goesOn := func() bool { return !s.take.full() && limit.skips > 0 }
+	if !goesOn() {
+		return nil
+	}
+	s.stoppedAt = ID{}
+	if !s.rest.ready() {
+		return nil
+	}
+	return tx.eachEntry(s.rest.h, s.rest.from, MaxID, false, func(id ID, raw []byte) (bool, error) {
+		s.rest.pass(id)
+		ok, err := tx.matches(f, id, raw, limit)
+		switch {
+		case err != nil:
+		case ok:
+			var v resp.Value
+			if v, err = entryValue(id, raw); err == nil {
+				s.take.add(v)
+			}
+		case limit.skips <= 0:
+			s.stoppedAt = id
+		}
+		return goesOn(), err
+	})
 }

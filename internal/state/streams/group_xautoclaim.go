@@ -137,12 +137,21 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err = keyspace.FirstError(err, tx.StepRead(len(raw))); err != nil {
 			return false, err
 		}
-		v, outcome, err := tx.claimPending(h, g, c, claimable{id: id, pending: p, raw: raw, exists: exists}, &how)
+		e := claimable{id: id, pending: p, raw: raw, exists: exists}
+		alone := tx.claimsAlone(h, g, c, e, &how)
+		if alone && len(claimed) > 0 {
+			next = id
+			return false, nil
+		}
+		v, outcome, err := tx.claimPending(h, g, c, e, &how)
 		switch outcome {
 		case claimTaken:
 			claimed = append(claimed, v)
 			memory += keyspace.ReplyMemory(&v)
 			left--
+			if alone {
+				left = 0
+			}
 		case claimDeleted:
 			deleted = append(deleted, idValue(id))
 			left--

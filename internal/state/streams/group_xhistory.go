@@ -94,10 +94,13 @@ func runXHistory(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	most := len(take.entries)
-	if !take.full() { // there must not be another entry when the deliveries are counted
+	if !take.full() && !r.beforeLast { // there must not be another entry when the deliveries are counted
 		most++
 	}
 	reply := resp.Pairs(resp.Bulk(tx.DB.Name(a.Keys[0])), resp.Array(take.entries...))
+	if r.beforeLast && len(take.entries) == 0 {
+		reply = resp.NullArray() // an empty list would say that the history has ended
+	}
 	return resp.Array(resp.BulkString(strconv.Itoa(most)), resp.Bulk(s.sum()), reply), nil
 }
 
@@ -121,6 +124,10 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.withholds(r.g, e.pendingEntry) }) {
 		return resp.Null(), nil // the router leaves the call to one record, which takes these entries from the consumer
+	}
+	hasCompany := len(list) > 1 || a.Joined
+	if hasCompany && slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.comesAlone(r.g, e.pendingEntry) }) {
+		return resp.Null(), nil // another delivery was counted since _XHISTORY
 	}
 	defer tx.uncounted(r.g)()
 	c, err := tx.attend(r.h, r.g, a.Consumer)
@@ -272,6 +279,7 @@ func (tx *Tx) history(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	take := newReadTake(r.h.Name, a, limit)
 	withheld := func(p pendingEntry) bool { return tx.withholds(r.g, p) }
 	err = tx.eachOfHistory(r, c, &take, withheld, func(id ID, p pendingEntry, exists bool) error {
+		r.after = id // for a second pass
 		switch {
 		case !exists:
 			return nil
@@ -315,6 +323,10 @@ func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, withheld 
 		if ok = ok && !tx.ended(r.h, raw); ok && withheld(p) {
 			take.limit.skips -= 2 + len(raw)/keyspace.ReadUnit
 			return take.limit.skips > 0, f(id, p, ok)
+		}
+		if ok && tx.comesAlone(r.g, p) && !take.limit.admitsLast() {
+			r.beforeLast = true
+			return false, nil
 		}
 		v := resp.Array(idValue(id), resp.NullArray())
 		if ok {

@@ -48,8 +48,7 @@ var xreadgroup = keyspace.Command{
 	Run:  withTx(runXReadGroup),
 }
 
-// The bounds of one XREADGROUP. The reply ends there as if MAXCOUNT and MAXSIZE had asked for it,
-// and the next call gets the rest.
+// The bounds of one XREADGROUP. Its streams share them (entries_reply_shares.go), and the next call gets the rest.
 const (
 	maxReadGroupEntries = 10_000
 	maxReadGroupBytes   = 1 << 20  // in a record, because nothing else runs in the shard meanwhile
@@ -87,6 +86,12 @@ type groupRead struct {
 	owned bool // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
 	cut   bool // whether the read has ended at an absent cold block; see cold_miss.go
 
+	beforeLast bool // whether a history has ended before a last delivery; see queue_retry_last.go
+
+	claims  bool         // whether CLAIM holds for this stream
+	begun   bool         // whether the reply has come to this stream
+	entries []resp.Value // its entries so far
+
 	absent  []cold.Ref  // the blocks whose entries it passes over; see cold_pass.go
 	retried map[ID]bool // the retries in the reply that are after the position of the group
 }
@@ -94,7 +99,7 @@ type groupRead struct {
 // groupReads checks all streams of an XREADGROUP before any is read. It returns the first
 // refusal, in Redis's order.
 func (tx *Tx) groupReads(a *command.Read) ([]groupRead, *resp.Value, error) {
-	reads := make([]groupRead, len(a.Keys))
+	reads, claims := make([]groupRead, len(a.Keys)), a.Claims
 	for i, key := range a.Keys {
 		h, g, refusal, err := tx.streamGroup(key, a.Group)
 		if refusal != nil || err != nil {
@@ -111,6 +116,8 @@ func (tx *Tx) groupReads(a *command.Read) ([]groupRead, *resp.Value, error) {
 			return nil, refusal, nil
 		}
 		reads[i].after, reads[i].fresh = groupReadID(a.IDs[i])
+		claims = claims && reads[i].fresh // in Redis, an ID other than ">" switches CLAIM off for all later streams
+		reads[i].claims = claims
 	}
 	return reads, nil, nil
 }
@@ -157,53 +164,75 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	if a.Joined && tx.Level < level.LastDeliveryAlone {
+		return command.ErrSyntax, nil
+	}
 	reads, refusal, err := tx.groupReads(&a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
+	order, err := tx.orderOfGroupReads(&a, reads)
+	if err != nil {
+		return resp.Value{}, err
+	}
 	limit := groupLimit(&a, tx.Room(maxReadGroupBytes))
 	memory := limit.memory
-	var reply []resp.Value
 	ends := dueOfStream // units for entries that are due, in all streams
-	for i := range reads {
-		if limit.full() {
-			break
-		}
-		r := &reads[i]
-		if tx.Level >= level.Three {
-			limit.skips = max(limit.skips, 0) // a filter may have overdrawn them, and a claim ends at zero
-		}
+	err = order.each(&limit, func(i int) error {
 		if ends > 0 {
-			n, _, err := endEntries(tx, r.h, ends)
+			n, _, err := endEntries(tx, reads[i].h, ends)
 			if err != nil {
-				return resp.Value{}, err
+				return err
 			}
 			ends -= n
 		}
-		var entries []resp.Value
-		if r.fresh {
-			if entries, err = tx.deliver(r, &a, &limit); err == nil {
-				err = tx.wishUnread(r.h, r.g)
-			} else if len(reads) > 1 && tx.passOver(r, &limit, err) {
-				err = nil
-			}
-		} else {
-			// In Redis, an ID other than ">" switches CLAIM off for all later streams.
-			a.Claims = false
-			entries, err = tx.history(r, &a, &limit)
-		}
-		if err != nil {
-			return resp.Value{}, err
-		}
-		if len(entries) > 0 || !r.fresh && !r.cut { // an empty list would say that the history has ended
+		return tx.readGroup(&reads[i], a, &limit)
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
+	var reply []resp.Value
+	for i := range reads {
+		r := &reads[i]
+		historyHasEnded := r.begun && !r.fresh && !r.cut && !r.beforeLast // which an empty list says
+		if len(r.entries) > 0 || historyHasEnded {
 			tx.Served(a.Keys[i], len(a.Keys))
-			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(entries...))
+			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(r.entries...))
 		}
 	}
 	if err := tx.missUnanswered(reads, &limit); err != nil {
 		return resp.Value{}, err
 	}
 	return tx.readReply(&a, reply, memory-limit.memory)
+}
+
+// readGroup adds the next entries of one stream to r.entries.
+func (tx *Tx) readGroup(r *groupRead, a command.Read, limit *readLimit) (err error) {
+	if r.begun {
+		a.Count = cmp.Or(a.Count, maxReadGroupEntries) - int64(len(r.entries))
+		a.MinIdleMS = max(a.MinIdleMS, 1) // so that CLAIM leaves the entries of the first pass alone
+		if r.cut || a.Count == 0 {
+			return nil
+		}
+	}
+	r.begun = true
+	a.Claims = r.claims
+	if tx.Level >= level.Three {
+		limit.skips = max(limit.skips, 0) // a filter may have overdrawn them, and a claim ends at zero
+	}
+	var entries []resp.Value
+	if !r.fresh {
+		entries, err = tx.history(r, &a, limit)
+	} else if entries, err = tx.deliver(r, &a, limit); err == nil {
+		err = tx.wishUnread(r.h, r.g)
+	} else if len(a.Keys) > 1 && tx.passOver(r, limit, err) {
+		err = nil
+	}
+	if r.entries != nil {
+		entries = append(r.entries, entries...)
+	}
+	r.entries = entries
+	return err
 }
 
 // readReply returns the reply with the keys and entries of streams. With FIELDS, the reply does not show all memory that its entries
@@ -220,7 +249,7 @@ func (tx *Tx) readReply(a *command.Read, streams []resp.Value, bytes int) (resp.
 
 // groupLimit returns the limits of an XREADGROUP whose reply may take so many bytes.
 func groupLimit(a *command.Read, bytes int) readLimit {
-	l := readLimit{skips: maxClaimSkips, maxCount: maxReadGroupEntries, maxSize: int64(bytes), memory: bytes + smallMemory}
+	l := readLimit{skips: maxClaimSkips, maxCount: maxReadGroupEntries, maxSize: int64(bytes), memory: bytes + smallMemory, joined: a.Joined}
 	if a.MaxCount > 0 {
 		l.maxCount = min(l.maxCount, a.MaxCount)
 	}
@@ -327,24 +356,53 @@ func (tx *Tx) claimLacksAllowance(r *groupRead, a *command.Read) (bool, error) {
 }
 
 // fill is deliver for the consumer c, once RATE has bounded take.
-func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (err error) {
-	extra, limit := 0, take.limit
-	if a.Claims {
-		extra = 2
+func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) error {
+	if r.g.retry.on() && r.g.retry.freshFirst {
+		r.g.retry.freshFirst = false
+		tx.changedGroup(r.h, r.g)
+		if err := tx.fillFresh(r, c, a, take); err != nil && !tx.passOver(r, take.limit, err) {
+			return err
+		}
+		if take.full() {
+			return nil
+		}
+		return tx.fillPending(r, c, a, take)
 	}
+	if err := tx.fillPending(r, c, a, take); err != nil {
+		return err
+	}
+	return tx.fillFresh(r, c, a, take)
+}
+
+// claimColumns returns how many elements follow the fields of each entry in the reply.
+func claimColumns(a *command.Read) int {
+	if a.Claims {
+		return 2
+	}
+	return 0
+}
+
+// fillPending takes the pending entries that come again.
+func (tx *Tx) fillPending(r *groupRead, c *consumer, a *command.Read, take *readTake) error {
 	switch r.owned = tx.lacksPlace(r.h, r.g); {
 	case r.g.retry.on() && r.owned:
 	case r.g.retry.on() && !a.NoAck:
 		if tx.Level >= level.PlacesAreJobs {
 			take.left = min(take.left, tx.pendingLeft(r.h, r.g))
 		}
-		err = tx.deliverRetries(r, c, extra, take)
+		return tx.deliverRetries(r, c, claimColumns(a), take)
 	case a.Claims && !r.g.retry.on():
-		err = tx.deliverClaimed(r, c, a.MinIdleMS, take)
+		return tx.deliverClaimed(r, c, a.MinIdleMS, take)
 	}
+	return nil
+}
+
+// fillFresh takes the new entries, and the ready ones of an ordered group.
+func (tx *Tx) fillFresh(r *groupRead, c *consumer, a *command.Read, take *readTake) error {
+	extra, limit := claimColumns(a), take.limit
 	room := tx.roomForNew(r.h, r.g)
-	if err != nil || r.cut || room <= 0 || r.g.waits() {
-		return err
+	if r.cut || room <= 0 || r.g.waits() {
+		return nil
 	}
 	take.left = min(take.left, room)
 	if r.g.ordered() {
@@ -362,6 +420,9 @@ func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) (
 		return err
 	}
 	err = tx.eachNew(r.h, from, func(id ID, raw []byte) (bool, error) {
+		if ok, err := tx.admitsNew(r, id, limit); !ok {
+			return false, err
+		}
 		ok, err := tx.matches(only, id, raw, limit)
 		passes := !ok || r.h.ends.over(raw, tx.NowMS) // if its time is over, endEntries has left it to _DUE
 		if err == nil && !passes {
@@ -461,8 +522,8 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 			if a.NoAck || r.owned {
 				continue
 			}
-			if n, err := tx.countReady(r.h, r.g); n > 0 || err != nil {
-				return n > 0, err
+			if fits, err := tx.retryFits(r, a); fits || err != nil {
+				return fits, err
 			}
 			continue
 		case !a.Claims:
@@ -506,6 +567,7 @@ func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
 // _XGROUPCHECK group key [key …]: answers OK for each key that is a stream with the group, and
 // XREADGROUP's error for each other key. For an XREADGROUP over several shards, the router
 // asks all of them before it reads from any, so that an error leaves nothing delivered.
+// If the last deliveries of a group come alone, NoLastDue or LastMayBeDue stands for OK.
 var xgroupCheck = keyspace.Command{
 	Command: command.Command{
 		Name: "_xgroupcheck", Arity: -3, Flags: command.ReadOnly | command.Internal,
@@ -520,7 +582,7 @@ var xgroupCheck = keyspace.Command{
 func runXGroupCheck(tx *Tx, argv [][]byte) (resp.Value, error) {
 	out := make([]resp.Value, 0, len(argv)-2)
 	for _, key := range argv[2:] {
-		_, g, refusal, err := tx.streamGroup(key, argv[1])
+		h, g, refusal, err := tx.streamGroup(key, argv[1])
 		switch {
 		case err != nil:
 			return resp.Value{}, err
@@ -529,7 +591,11 @@ func runXGroupCheck(tx *Tx, argv [][]byte) (resp.Value, error) {
 		case g == nil:
 			out = append(out, *noGroupToRead(key, argv[1]))
 		default:
-			out = append(out, resp.OK)
+			answer, err := tx.lastOutlook(h, g)
+			if err != nil {
+				return resp.Value{}, err
+			}
+			out = append(out, answer)
 		}
 	}
 	return resp.Array(out...), nil

@@ -80,7 +80,7 @@ func (o *orderedRead) takeReadyFirst() error {
 // otherwise a long queue would abort each attempt.
 func (o *orderedRead) goesOn() bool {
 	examined := o.take.limit.examined
-	return !o.take.full() && examined < maxExamined && (examined == 0 || o.tx.Spent < o.tx.Budget/2)
+	return !o.take.full() && o.take.limit.mayExamine() && (examined == 0 || o.tx.Spent < o.tx.Budget/2)
 }
 
 // examine counts the entry with the record raw.
@@ -189,6 +189,9 @@ func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) e
 	}
 	from, _ := o.g.delivered.Succ() // no error, because an entry comes after it
 	return o.tx.eachNew(o.h, from, func(id ID, raw []byte) (bool, error) {
+		if ok, err := o.tx.admitsNew(o.r, id, limit); !ok {
+			return false, err
+		}
 		o.examine(raw)
 		o.tx.advance(o.h, o.g, id)
 		ok, err := o.tx.matches(only, id, raw, limit)

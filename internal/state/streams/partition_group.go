@@ -238,7 +238,8 @@ const coldPerByte = maxColdPassed / RetakeBytes
 const SurveyPassed = -1
 
 // _XSURVEY key group consumer purpose min-idle-ms from count: answers [next, [[id, size], …]] for at most count pending entries from an
-// ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block.
+// ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block. The row of a last
+// delivery that must come alone has a third element.
 // next is the ID at which to go on, or null at the end of the list.
 var xsurvey = keyspace.Command{
 	Command: command.Command{
@@ -325,7 +326,12 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if size != SurveyPassed {
 			size, block = max(size, block), 0
 		}
-		rows = append(rows, resp.Array(idValue(id), resp.Int(int64(size))))
+		row := resp.Array(idValue(id), resp.Int(int64(size)))
+		isDelivery := size != SurveyPassed && exists && !s.claim.justID
+		if isDelivery && tx.comesAlone(s.g, p) && !tx.withholds(s.g, p) {
+			row.Elems = append(row.Elems, resp.Int(1))
+		}
+		rows = append(rows, row)
 		return true, err
 	}
 	switch {

@@ -108,6 +108,7 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //	+-----------------------------------------------------------------------------------+
 //
 // If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. If the rules have limits, a limitUsage ends it.
+// 128 is added to the version if freshFirst is set.
 type retryPolicy struct {
 	groupRules
 
@@ -124,6 +125,8 @@ type retryPolicy struct {
 	usage limitUsage // see group_limits.go
 
 	resumedMS uint64 // when PAUSED NO last ended a pause of a group with DEAD-PAUSE; zero: never
+
+	freshFirst bool // retries have filled the last reply, so the next one begins with new entries
 }
 
 // groupRules are the options of XGROUP CFGSET. Zero stands for OFF.
@@ -150,6 +153,7 @@ const rulesHaveLimits = 2 * maxBackoffs
 const (
 	retryVersion        = 2
 	resumedRetryVersion = 3
+	retryFreshFirst     = 128
 )
 
 func newRetryPolicy(rules groupRules) *retryPolicy {
@@ -196,7 +200,11 @@ func (p *retryPolicy) append(b []byte) []byte {
 	if p.resumedMS != 0 {
 		version = resumedRetryVersion
 	}
-	b = p.groupRules.append(append(b, version))
+	b = append(b, version)
+	if p.freshFirst {
+		b[len(b)-1] |= retryFreshFirst
+	}
+	b = p.groupRules.append(b)
 	for _, at := range [...]claimPlace{p.from, p.finalFrom} {
 		b = at.id.appendBytes(binary.AppendUvarint(b, at.due))
 	}
@@ -219,11 +227,11 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		return nil, nil
 	}
 	r := keyspace.NewReader(b)
-	version := r.U8()
+	version := r.U8() &^ retryFreshFirst
 	if version != retryVersion && version != resumedRetryVersion {
 		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
-	p := &retryPolicy{groupRules: readGroupRules(&r)}
+	p := &retryPolicy{groupRules: readGroupRules(&r), freshFirst: b[0]&retryFreshFirst != 0}
 	p.from, p.finalFrom = claimPlace{r.Uvarint(), readID(&r)}, claimPlace{r.Uvarint(), readID(&r)}
 	if p.walking = r.U8() != 0; p.walking {
 		p.walk = readID(&r)
@@ -246,7 +254,7 @@ func (p *retryPolicy) print() string {
 	}
 	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
 	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
-	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0}", "}", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
+	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
 }
 
 // on reports whether the policy delivers entries again. p may be nil.

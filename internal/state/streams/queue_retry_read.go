@@ -12,15 +12,22 @@ import (
 const maxGoneRetries = 1000
 
 // deliverRetries gives c pending entries whose next turn has come, those that are due for the longest time first. While new
-// entries wait too, at most half of the reply is retries. Entries that were deleted from the stream leave the group.
+// entries wait too, at most half of COUNT is retries. They may fill the reply all the same, as a last delivery does. If more are
+// due then, the next read begins with the new entries.
+// Entries that were deleted from the stream leave the group.
 func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTake) error {
-	most := take.left
-	if tx.hasFresh(r) {
+	most, freshWait := take.left, tx.hasFresh(r)
+	if freshWait {
 		most = (most + 1) / 2
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
 	passes, firstPassed := 0, claimPlace{}
 	deliver := func(id ID, p pendingEntry) (bool, error) {
+		crowdedOut := freshWait && take.full() && len(take.entries) > 0
+		if crowdedOut && tx.Level >= level.RetriesTakeTurns {
+			r.g.retry.freshFirst = true
+			tx.changedGroup(r.h, r.g)
+		}
 		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
 			return false, nil
 		}
@@ -39,6 +46,8 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		case tx.Level >= level.Three && r.g.retry.usedUp(p): // MAX-DELIVERIES was lowered just now
 			gone--
 			return true, tx.giveUp(r.h, r.g, id, p)
+		case tx.comesAlone(r.g, p) && !take.limit.admitsLast():
+			return false, nil
 		}
 		v, err := entryValueWith(id, raw, extra)
 		if err != nil {

@@ -26,6 +26,9 @@ type retaking struct {
 	looks  int // pending entries that it may still walk over
 	rounds int // of surveys that it may still make
 	bytes  int // the sum of the chosen sizes, which include a share of their cold blocks
+
+	joined bool // the reply has entries from elsewhere, or from an earlier choice
+	atLast bool // the latest choice has ended at an entry's last delivery, which must come alone
 }
 
 // maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
@@ -50,7 +53,13 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 // choose returns the next IDs by partition: at most count, and none after the one with which their entries reach maxBytes.
 func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
 	chosen := make(map[int][]streams.ID)
+	t.atLast = false
 	for maxBytes = min(maxBytes, streams.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
+		t.atLast = t.nextComesAlone()
+		hasCompany := t.joined || len(chosen) > 0
+		if t.atLast && hasCompany {
+			break
+		}
 		row, ok, err := t.step()
 		if err != nil {
 			return nil, err
@@ -62,13 +71,23 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
 		t.looks--
 		if size := row.Elems[1].Int; size != streams.SurveyPassed {
 			count, maxBytes, t.bytes = count-1, maxBytes-int(size), t.bytes+int(size)
-			if chosen[row.partition] = append(chosen[row.partition], row.id); len(chosen[row.partition]) == streams.RetakeIDs {
+			chosen[row.partition] = append(chosen[row.partition], row.id)
+			if t.atLast || len(chosen[row.partition]) == streams.RetakeIDs {
 				break
 			}
 		}
 	}
 	return chosen, nil
 }
+
+// nextComesAlone reports whether the next row is known, and is an entry's last delivery.
+func (t *retaking) nextComesAlone() bool {
+	_, l := t.position()
+	return len(l.rows) > 0 && len(l.rows[0].Elems) > 2
+}
+
+// ErrOnlyAlone says that a history begins with an entry's last delivery, and so cannot be joined with other entries.
+var ErrOnlyAlone = errors.New("merged: the history needs a reply of its own")
 
 // retaken is the outcome of the second step.
 type retaken struct {
@@ -197,6 +216,7 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 	}
 	for step := 0; step == 0 || n < count && len(entries) < room && !t.ended(); step++ {
 		var got retaken
+		t.joined = a.Joined || n > 0
 		if step == maxHistorySteps || t.looks == 0 || t.rounds == 0 {
 			got.err = call.ErrTimeout
 		} else if chosen, err := t.choose(count-n, room-len(entries)); err != nil {
@@ -214,6 +234,12 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 			return 0, nil, got.err
 		} else if got.err != nil || n > 0 && t.bytes >= maxHistoryBytes {
 			break
+		}
+		if t.atLast && n > 0 {
+			break
+		}
+		if t.atLast && a.Joined {
+			return 0, nil, ErrOnlyAlone
 		}
 	}
 	return n, entries, nil

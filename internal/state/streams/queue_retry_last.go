@@ -1,0 +1,126 @@
+package streams
+
+import (
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/state/keyspace"
+	"millrace/resp"
+)
+
+// An entry that crashes its worker makes the rest of its batch fail too. The batch comes again as a whole, so all its entries
+// would be spent together. Therefore the last delivery of an entry is alone in its reply. Say MAX-DELIVERIES is 3, and b is poison:
+//
+//	delivery   replies         result
+//	1          a b c d         a is acknowledged
+//	2          b c d
+//	3          b, then c, d    b is spent; c and d are acknowledged
+//
+// That holds wherever the server chooses the entries: for ">", a history and XAUTOCLAIM. A reply that has entries ends before a last
+// delivery, and one that begins with a last delivery ends after it. A router may join the replies of several calls; see
+// router/xread_last.go.
+
+// isolates reports whether last deliveries of g come alone. With MAX-DELIVERIES 1 they do not, because there would be no batches at all.
+func (tx *Tx) isolates(g *group) bool {
+	return g.retry != nil && g.retry.maxDeliveries >= 2 && tx.Level >= level.LastDeliveryAlone
+}
+
+// comesAlone reports whether the next delivery of p needs a reply of its own.
+func (tx *Tx) comesAlone(g *group, p pendingEntry) bool {
+	return tx.isolates(g) && p.deliveries == g.retry.maxDeliveries-1
+}
+
+// claimsAlone reports whether a claim would deliver e, in a reply of its own.
+func (tx *Tx) claimsAlone(h *Head, g *group, c *consumer, e claimable, a *claimArgs) bool {
+	if a.justID || !tx.comesAlone(g, e.pending) {
+		return false
+	}
+	isLive := e.exists && !tx.ended(h, e.raw)
+	return isLive && e.pending.claimable(tx.NowMS, a.minIdleMS) && tx.claimRuling(g, c, e.pending, a) == rulingDeliver
+}
+
+// admitsLast reports whether the reply can take a last delivery. If so, it is full after its next entry.
+func (l *readLimit) admitsLast() bool {
+	if l.entries > 0 || l.joined {
+		return false
+	}
+	l.single = true
+	return true
+}
+
+// admitsNew reports whether the reply can take the entry at the position of the group. That may be a last delivery if
+// XGROUP SETID has moved the group back.
+func (tx *Tx) admitsNew(r *groupRead, id ID, limit *readLimit) (bool, error) {
+	if !tx.isolates(r.g) || r.retried[id] {
+		return true, nil
+	}
+	p, pending, err := tx.getPending(r.h, r.g, id)
+	if err != nil {
+		return false, err
+	}
+	isLast := pending && tx.comesAlone(r.g, p) && r.g.retry.ruling(p, tx.NowMS) == rulingDeliver
+	return !isLast || limit.admitsLast(), nil
+}
+
+// retryFits reports whether the read a could take the first retry that is due.
+func (tx *Tx) retryFits(r *groupRead, a *command.Read) (fits bool, err error) {
+	if !a.Joined {
+		n, err := tx.countReady(r.h, r.g)
+		return n > 0, err
+	}
+	_, err = tx.eachReady(r.h, r.g, func(_ ID, p pendingEntry) (bool, error) {
+		fits = !tx.comesAlone(r.g, p)
+		return false, nil
+	})
+	return fits, err
+}
+
+// The answers of _XGROUPCHECK for a group whose last deliveries come alone.
+const (
+	NoLastDue    = "NOLAST"
+	LastMayBeDue = "MAYBELAST"
+)
+
+// lastOutlook returns the answer of _XGROUPCHECK for a group that exists.
+func (tx *Tx) lastOutlook(h *Head, g *group) (resp.Value, error) {
+	if !tx.isolates(g) {
+		return resp.OK, nil
+	}
+	due, err := tx.countReady(h, g)
+	movedBack := g.pending > 0 && g.delivered.Less(g.maxPending)
+	if due > 0 || movedBack {
+		return resp.Simple(LastMayBeDue), err
+	}
+	return resp.Simple(NoLastDue), err
+}
+
+// _XALONE key group id: answers 1 if the latest delivery of a pending entry must be alone in its reply, and otherwise 0.
+var xalone = keyspace.Command{
+	Command: command.Command{
+		Name: "_xalone", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.LastDeliveryAlone,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Tells whether an entry is in its last delivery.",
+	},
+	Run: withTx(runXAlone),
+}
+
+func runXAlone(tx *Tx, argv [][]byte) (resp.Value, error) {
+	id, ok := parseID(argv[3], 0)
+	if !ok {
+		return errInvalidID, nil
+	}
+	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	answer := resp.Int(0)
+	if !tx.isolates(g) {
+		return answer, nil
+	}
+	err = tx.eachStored(h, g, id, id, func(_ ID, p pendingEntry) (bool, error) {
+		if g.retry.usedUp(p) {
+			answer = resp.Int(1)
+		}
+		return false, nil
+	})
+	return answer, err
+}

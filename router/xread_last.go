@@ -1,0 +1,86 @@
+package router
+
+import (
+	"bytes"
+	"slices"
+
+	"millrace/call"
+	"millrace/internal/base/level"
+	"millrace/internal/format/op"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
+	"millrace/resp"
+)
+
+// The last delivery of an entry comes alone in its reply (queue_retry_last.go in package streams). A shard sees to that within
+// its own answer. Where an XREADGROUP joins several answers, the router does the rest:
+//
+//   - If no last delivery is due, it reads all shards at once, and tells them to withhold any that falls due meanwhile.
+//   - Otherwise it reads one after another. If the first answer with entries is a last delivery, that is the reply.
+//     If not, the other shards withhold theirs.
+
+// mayDeliverLast reports whether an answer to x can be a last delivery that must stay alone.
+func (x *xread) mayDeliverLast() bool {
+	known := x.r.level == nil || x.r.level() >= level.LastDeliveryAlone
+	return known && x.Grouped && !x.Joined
+}
+
+// withholdLast takes the answers of _XGROUPCHECK for each part, and reports whether a last delivery may be due. If none is, the parts
+// withhold theirs. A history does not, because the answers say nothing about it.
+func (x *xread) withholdLast(outlooks [][]resp.Value) (mayBeDue bool) {
+	has := func(answers []resp.Value, word string) bool {
+		return slices.ContainsFunc(answers, func(v resp.Value) bool { return string(v.Str) == word })
+	}
+	for _, answers := range outlooks {
+		mayBeDue = mayBeDue || has(answers, streams.LastMayBeDue)
+	}
+	withholds := !mayBeDue && !x.reviews()
+	for p, answers := range outlooks {
+		x.parts[p].joined = withholds && has(answers, streams.NoLastDue)
+	}
+	return mayBeDue
+}
+
+// loneEntry names the only entry of an answer.
+type loneEntry struct {
+	key, id []byte
+	layout  *partition.Layout // nil: the stream is ordinary
+}
+
+// loneEntryOf finds the only entry in an answer of either protocol version.
+func (x *xread) loneEntryOf(answer resp.Value, l *partition.Layout) *loneEntry {
+	pairs := answer.Elems
+	if answer.Kind != resp.KindMap {
+		pairs = nil
+		for _, pair := range answer.Elems {
+			pairs = append(pairs, pair.Elems...)
+		}
+	}
+	for pair := range slices.Chunk(pairs, 2) {
+		name, entries := pair[0].Str, pair[1].Elems
+		if len(entries) == 0 {
+			continue
+		}
+		for _, key := range x.Keys {
+			if bytes.Equal(x.q.db.Name(key), name) {
+				return &loneEntry{key: key, id: entries[0].Elems[0].Str, layout: l}
+			}
+		}
+	}
+	return nil
+}
+
+// mustStayAlone asks whether e is in its last delivery. Without an answer it assumes so, because a short reply does no harm.
+func (x *xread) mustStayAlone(e *loneEntry, end int64) bool {
+	holder := e.key
+	argv := op.XAlone(e.key, x.Group, e.id)
+	if l := e.layout; l != nil {
+		id, _ := streams.ParseEntryID(e.id)
+		p := l.OfID(id.MS, id.Seq)
+		holder = l.NameOf(p)
+		argv = l.For(p, argv, 1)
+	}
+	v, err := fanout.Ask(requestCluster{x.q, end}, holder, call.Read, argv)
+	return err != nil || v.Int != 0
+}

@@ -1,0 +1,136 @@
+package router
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// poisonedWorker reads streams of 12 entries each. The third entry of the first stream makes it crash.
+type poisonedWorker struct {
+	*client
+	names      []string
+	poison     string         // stream and ID
+	deliveries map[string]int // by stream and ID
+	done       int
+}
+
+const poisonedDeliveries = 3
+
+// read returns the IDs of each stream. how is an ID of XREADGROUP, or "claim".
+func (w *poisonedWorker) read(options, how string) map[string][]string {
+	if how != "claim" {
+		return w.readStreams(fmt.Sprint("XREADGROUP GROUP g w ", options, " STREAMS ", strings.Join(w.names, " "), strings.Repeat(" "+how, len(w.names))))
+	}
+	got := make(map[string][]string)
+	for _, name := range w.names {
+		w.send("XAUTOCLAIM " + name + " g w 0 0")
+		v, err := w.client.read()
+		if err != nil || v.IsErr() {
+			w.t.Fatalf("XAUTOCLAIM: %s, %v", v.Str, err)
+		}
+		for _, e := range v.Elems[1].Elems {
+			got[name] = append(got[name], string(e.Elems[0].Str))
+		}
+		if len(got) > 0 {
+			break
+		}
+	}
+	return got
+}
+
+// work acknowledges a batch unless it has the poison. In that case, giveBack lets XNACK stand in for a timeout.
+func (w *poisonedWorker) work(batch map[string][]string, giveBack bool) {
+	var entries []string
+	for name, ids := range batch {
+		for _, id := range ids {
+			entries = append(entries, name+" "+id)
+		}
+	}
+	for _, e := range entries {
+		w.deliveries[e]++
+		if w.deliveries[e] == poisonedDeliveries && len(entries) > 1 {
+			w.t.Fatalf("the last delivery of %s came in %v", e, batch)
+		}
+		name, id, _ := strings.Cut(e, " ")
+		switch {
+		case !slices.Contains(entries, w.poison):
+			w.want("XACK "+name+" g "+id, ":1")
+			w.done++
+		case giveBack:
+			w.want("XNACK "+name+" g FAIL IDS 1 "+id, ":1")
+		}
+	}
+}
+
+func TestPoisonTakesNoOtherAlong(t *testing.T) {
+	const partitioned = "XPART CREATE a 6 BY k"
+	for _, tc := range []struct{ name, first, streams, kind, options string }{
+		{"one stream", "PING", "a", "", "COUNT 50"},
+		{"ordered", "PING", "a", " ORDERED k", "COUNT 50"},
+		{"fair", "PING", "a", " FAIR k", "COUNT 50"},
+		{"one shard", "PING", "{a}1 {a}2", "", "COUNT 50"},
+		{"numbered database", "SELECT 1", "a b", "", "COUNT 50"},
+		{"three shards", "PING", "a b c", "", "COUNT 50"},
+		{"three shards, blocked", "HELLO 3", "a b c", "", "BLOCK 10"},
+		{"priorities", "PING", "a b c", "", "MAXCOUNT 50"},
+		{"partitions", partitioned, "a", "", "COUNT 50"},
+		{"ordered partitions", partitioned, "a", " ORDERED k", "COUNT 50"},
+		{"partitions first", partitioned, "a b c", "", "COUNT 50"},
+		{"partitions last", partitioned, "b c a", "", "BLOCK 10"},
+	} {
+		for _, how := range []string{">", "0", "claim"} {
+			runInBubble(t, tc.name+"/"+how, func(t *testing.T) {
+				w := &poisonedWorker{client: newRig(t, 3, nil).dial(), names: strings.Fields(tc.streams), deliveries: map[string]int{}}
+				w.do(tc.first)
+				for _, name := range w.names {
+					w.want("XGROUP CREATE "+name+" g 0 MKSTREAM"+tc.kind, "+OK")
+					w.want(fmt.Sprint("XGROUP CFGSET ", name, " g MAX-DELIVERIES ", poisonedDeliveries), "+OK")
+					for k := range 12 {
+						w.do(fmt.Sprint("XADD ", name, " * k ", k))
+					}
+				}
+				all := w.read(tc.options, ">")
+				for range 2 { // a read of partitions takes one shard
+					for name, ids := range w.read(tc.options, ">") {
+						all[name] = append(all[name], ids...)
+					}
+				}
+				w.poison = w.names[0] + " " + all[w.names[0]][2]
+				for batch := all; len(batch) > 0; batch = w.read(tc.options, how) {
+					w.work(batch, how == ">")
+				}
+				if want := 12*len(w.names) - 1; w.done != want || w.deliveries[w.poison] != poisonedDeliveries {
+					t.Errorf("%d of %d good entries were done, with the deliveries %v", w.done, want, w.deliveries)
+				}
+			})
+		}
+	}
+}
+
+func TestLastDeliveriesStarveNoOtherShard(t *testing.T) {
+	runInBubble(t, "two shards", func(t *testing.T) {
+		c := newRig(t, 3, nil).dial()
+		c.want("XGROUP CREATE a g 0 MKSTREAM", "+OK")
+		c.want("XGROUP CREATE b g 0 MKSTREAM", "+OK")
+		c.want("XGROUP CFGSET a g MAX-DELIVERIES 2", "+OK")
+		for range 20 {
+			c.do("XADD a * k v")
+			c.do("XADD b * k v")
+		}
+		c.do("XREADGROUP GROUP g dead STREAMS a >")
+		c.want("XGROUP DELCONSUMER a g dead", ":20")
+		served := make(map[string]int)
+		for range 10 {
+			for name := range c.readStreams("XREADGROUP GROUP g w COUNT 1 STREAMS a b > >") {
+				served[name]++
+			}
+		}
+		if !maps.Equal(served, map[string]int{"a": 5, "b": 5}) {
+			t.Errorf("ten reads served %v", served)
+		}
+		c.want("XREADGROUP GROUP g w _JOINED STREAMS a >", "-ERR syntax error")
+	})
+}

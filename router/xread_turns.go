@@ -1,0 +1,89 @@
+package router
+
+import (
+	"bytes"
+	"slices"
+
+	"millrace/command"
+	"millrace/internal/format/partition"
+	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
+	"millrace/resp"
+)
+
+// maxInTurn bounds the answers that a readTurns collects, as a shard bounds those of one call.
+const maxInTurn = 16 << 20
+
+// readTurns leads a read through its pieces, one after another. Each piece may use the rest of the caps, so no entry is delivered
+// that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the first piece, the second is asked for 3.
+//
+// The reply also ends at maxInTurn bytes, and after an entry's last delivery. So that this does not always leave out the same
+// streams, a read without caps begins at another piece each time.
+type readTurns struct {
+	x      *xread
+	pieces int
+	end    int64 // as for request.do
+
+	entries, size int64 // of the answers, as MAXCOUNT and MAXSIZE count them; without caps, only up to the first with entries
+	kept          int   // their bytes
+
+	lone *loneEntry // the only entry so far, until it is known to be no last delivery
+}
+
+func (x *xread) newTurns(pieces int, end int64) *readTurns {
+	return &readTurns{x: x, pieces: pieces, end: end}
+}
+
+// all yields the index of each piece that is to be read, with its options.
+func (t *readTurns) all(yield func(int, command.Read) bool) {
+	first := t.first()
+	for n := range t.pieces {
+		a, ok := t.x.After(t.entries, t.size)
+		if !ok || t.kept > maxInTurn {
+			return
+		}
+		if t.lone != nil && t.x.mustStayAlone(t.lone, t.end) {
+			return
+		}
+		t.lone = nil
+		if t.entries > 0 && t.x.mayDeliverLast() {
+			a.Joined = true
+		}
+		if !yield((first+n)%t.pieces, a) {
+			return
+		}
+	}
+}
+
+// first returns the piece to begin with.
+func (t *readTurns) first() int {
+	x := t.x
+	if x.Capped() { // the order of the names is a priority
+		return 0
+	}
+	distinct := slices.CompactFunc(slices.SortedFunc(slices.Values(x.Keys), bytes.Compare), bytes.Equal)
+	if len(distinct) < len(x.Keys) { // as in Redis, the first mention of a stream gets its first entries
+		return 0
+	}
+	return x.r.groups.turns.among(uint32(t.pieces), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
+}
+
+// add counts the answer of a piece. l is its layout, or nil for ordinary streams.
+func (t *readTurns) add(reply []byte, l *partition.Layout) error {
+	t.kept += len(reply)
+	awaitsFirst := t.x.Grouped && t.entries == 0
+	if !t.x.Capped() && !awaitsFirst {
+		return nil
+	}
+	v, _, err := resp.ParseValue(reply)
+	if err != nil {
+		return fanout.ErrShape
+	}
+	entries, size := streams.ReadTaken(v)
+	if awaitsFirst && entries == 1 && t.x.mayDeliverLast() {
+		t.lone = t.x.loneEntryOf(v, l)
+	}
+	t.entries += entries
+	t.size += size
+	return nil
+}
