@@ -66,6 +66,11 @@ type Group struct {
 	DeadShared bool  `json:"dead_shared,omitempty"` // other groups send their letters there too
 	// Missed is the number of entries that trims have taken before the group delivered them.
 	Missed int64 `json:"missed,omitempty"`
+	// FilterFailures is the number of entries that the group has passed over because its present filter failed on them.
+	FilterFailures int64 `json:"filter_failures,omitempty"`
+	// State is working, idle, held or unknown. For a group that needs a person, it is paused, filter-failing, losing-entries,
+	// spent, no-consumers or stalled. It is empty if the census lacks the group, or the node is of an earlier release.
+	State string `json:"state,omitempty"`
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`
 	TrendSeconds int       `json:"trend_seconds,omitempty"` // between its last two counts

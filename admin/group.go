@@ -81,6 +81,8 @@ func (c *Conn) Complete(groups []Group) {
 		if i := slices.IndexFunc(groups, func(g Group) bool { return g.Stream == row.Stream && g.Name == row.Name }); i >= 0 {
 			g := &groups[i]
 			g.Shard, g.OldestPendingMS, g.DeadLetters = row.Shard, row.OldestPendingMS, row.DeadLetters
+			g.State = row.State
+			g.FilterFailures = row.FilterFailures
 			g.DeadStream, g.DeadDepth, g.DeadShared = row.DeadStream, row.DeadDepth, row.DeadShared
 			g.Trend, g.TrendSeconds, g.Missed = row.Trend, row.TrendSeconds, row.Missed
 			g.Ordered, g.Parked, g.Fair, g.HeldBy = row.Ordered, row.Parked, row.Fair, row.HeldBy
@@ -114,13 +116,15 @@ type Pending struct {
 	Consumer   Text   `json:"consumer"` // empty after XNACK
 	IdleMS     int64  `json:"idle_ms"`  // since its last delivery
 	Deliveries int64  `json:"deliveries"`
+	// State is taken, waiting, ready or spent, as in XPENDING with RETRY.
+	State string `json:"state,omitempty"`
 }
 
 // Pending returns pending entries of a group, from a bound of XRANGE on.
 func (c *Conn) Pending(key, group, from string, count int) ([]Pending, error) {
-	v, err := c.Do("XPENDING", key, group, from, "+", strconv.Itoa(count))
+	v, err := c.Do("XPENDING", key, group, "RETRY", from, "+", strconv.Itoa(count))
 	return each(v, func(v resp.Value) Pending {
-		return Pending{Plain(at(v, 0)), Text(at(v, 1).Str), at(v, 2).Int, at(v, 3).Int}
+		return Pending{Plain(at(v, 0)), Text(at(v, 1).Str), at(v, 2).Int, at(v, 3).Int, string(at(v, 5).Str)}
 	}), err
 }
 

@@ -173,6 +173,10 @@ var (
 		"repair the time service of its machine")
 	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows.",
 		"millrace consumer list shows whether its consumers still read; start more of them")
+	_ = kind("group-stuck", Warning, "A group is paused, its filter fails, it keeps spent entries, or its workers neither read nor acknowledge.",
+		"millrace group list --sort state names the reason, and millrace group info shows the command that mends it")
+	_ = kind("group-losing-entries", Warning, "Trims take entries before a group has delivered them.",
+		"start more workers, and trim with ACKED; millrace group info shows the command, and the number of missed entries")
 	QueueGrowing = kind("queue-growing", Warning, "Jobs arrive in a list faster than its workers take them.",
 		"millrace queue info shows its rates and its waiting workers; start more workers")
 	_ = kind("dead-jobs", Warning, "A job framework has given up on jobs, and keeps them in a sorted set.",
@@ -182,7 +186,7 @@ var (
 	PartitionsUncounted = kind("partitions-uncounted", Warning, "Partitions of a stream do not answer the census. The stream and its groups have no series meanwhile, so their alerts cannot fire.",
 		"millrace status names shards without a leader, and millrace shard list the busy ones")
 	PendingOld = kind("pending-old", Warning, "An entry was delivered long ago, and is not acknowledged.",
-		"millrace group pending names its consumer; claim the entry, or give the group an ACK-TIMEOUT")
+		"millrace group pending names its consumer and its state; claim a taken entry, or give the group an ACK-TIMEOUT; a spent one needs a DEAD-LETTER stream or an XACK")
 	DeadLetters = kind("dead-letters", Warning, "A group has given entries up.",
 		"millrace dlq peek shows them with the reasons; mend the consumer, and run millrace dlq replay")
 	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work or memory than one call may do, and was undone. A job queue that repeats this script stalls.",

@@ -13,6 +13,9 @@ import (
 
 var tones = map[string]string{string(admin.Critical): bad, string(admin.Warning): warning, "ERROR": bad, "WARN": warning}
 
+// overviewGroups is the number of groups on the overview, unless more are stuck.
+const overviewGroups = 5
+
 func overviewPage(v *view) error {
 	v.Title = "Overview"
 	health := &section{} // not shown, unless the user may see the status
@@ -24,10 +27,12 @@ func overviewPage(v *view) error {
 	if v.may("MILLRACE", "QUEUES") {
 		queues = v.add(&section{ID: "queues", Title: "Job queues: the deepest and the longest-waiting", Live: true, Actions: []link{{Text: "All queues", Href: href("queues")}}})
 	}
-	s := v.add(&section{ID: "behind", Title: "Groups with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups that you may read."})
-	groups, err := v.conn.Groups(admin.Query{Sort: "lag", Desc: true, Count: 5})
+	s := v.add(&section{ID: "behind", Title: "Groups: the stuck ones, and those with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups that you may read."})
+	groups, err := figures.Groups(v.conn, admin.Query{Sort: "state", Desc: true, Count: pageRows})
 	lacks(s, &groups, err)
-	s.groupRows(groups.Rows)
+	stuck := len(figures.StuckGroups(groups.Rows))
+	s.groupRows(groups.Rows[:min(max(stuck, overviewGroups), len(groups.Rows))])
+	health.countStuck(stuck, "stuck group")
 	if v.may("MILLRACE", "EVENTS") {
 		v.events("Latest events", 5)
 	}
@@ -61,15 +66,23 @@ func (s *section) addStuck(stuck []admin.Queue) {
 	if len(stuck) == 0 || len(s.Tiles) == 0 {
 		return
 	}
-	health, count := &s.Tiles[0], admin.Counted(int64(len(stuck)), "stuck queue")
+	s.countStuck(len(stuck), "stuck queue")
+	k := admin.QueueStuck
+	for _, q := range stuck[:min(len(stuck), overviewQueues)] {
+		s.row(toned(string(k.Severity), warning), runbookCell(k.Code), text(figures.StuckText(&q)), text(k.Remedy))
+	}
+}
+
+// countStuck adds a number of stuck queues or groups to the tile of the cluster's health, if s has one.
+func (s *section) countStuck(n int, noun string) {
+	if n == 0 || len(s.Tiles) == 0 {
+		return
+	}
+	health, count := &s.Tiles[0], admin.Counted(int64(n), noun)
 	if health.Tone == good {
 		health.Value, health.Tone = health.Value+", but "+count, warning
 	} else {
 		health.Value += ", and " + count
-	}
-	k := admin.QueueStuck
-	for _, q := range stuck[:min(len(stuck), overviewQueues)] {
-		s.row(toned(string(k.Severity), warning), runbookCell(k.Code), text(figures.StuckText(&q)), text(k.Remedy))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 // pendingRows is the number of pending entries on a page. Each costs a command for its fields.
@@ -26,14 +27,18 @@ func groupPage(v *view) error {
 	if g.Retry.DeadLetter != "" {
 		s.Tiles = slices.Insert(s.Tiles, 3, deadTile(&g.Group))
 	}
+	if a := figures.Advise(&g); a.Cause != "" {
+		s.warn(a.Cause + " " + a.Remedy)
+		s.Notes = append(s.Notes, note{"code", a.Command})
+	}
 	if g.WaitingPartitions > 0 {
 		s.warn("The group waits in " + admin.Counted(int64(g.WaitingPartitions), "new partition") + ", until it has caught up in the older ones.")
 		if g.Ordered != "" || g.Fair != "" {
 			s.warn("An ordered or fair group must also acknowledge their entries first. Look at its oldest pending entry.")
 		}
 	}
-	if g.HeldBy == "parked" {
-		s.warn("The group has parked as many entries as it may, so it takes no new ones of any key.")
+	if g.FilterFailures > 0 {
+		s.warn("The filter has failed on " + admin.Counted(g.FilterFailures, "entry") + ".")
 	}
 	if g.Missed > 0 {
 		s.warn("The group has missed " + admin.Counted(g.Missed, "entry") + ", trimmed before delivery.")
@@ -42,6 +47,7 @@ func groupPage(v *view) error {
 		s.warn(fmt.Sprintf("The group has met %s without the field %v. All such entries share one key.", admin.Counted(g.Keyless, "entry"), cmp.Or(g.Ordered, g.Fair)))
 	}
 	v.trends(s, key, &g.Name, g.Lag, g.Pending)
+	v.add(&section{ID: "state", Side: true, Live: true, Tiles: []tile{{Label: "State", Value: figures.GroupState(&g.Group), Tone: stateTone(&g.Group)}}})
 	v.add(&section{ID: "policy", Title: "Retry policy", Side: true, Live: true, Facts: g.Retry.Facts(), Actions: v.change(args{"key": key, "group": name}, "retry")})
 	if g.Ordered != "" {
 		v.add(&section{ID: "order", Title: "Order", Side: true, Live: true, Facts: []admin.Fact{
@@ -78,6 +84,7 @@ func groupPage(v *view) error {
 func limitFacts(g admin.Group) []admin.Fact {
 	g.Ordered, g.WaitingPartitions, g.Missed = "", 0, 0
 	g.Keyless = 0
+	g.FilterFailures = 0
 	return g.OrderFacts()
 }
 
@@ -100,6 +107,9 @@ func (v *view) pending(key, group string) {
 			return
 		}
 		cells := []cell{text(cmp.Or(p.Consumer, "-")), text(admin.Age(p.IdleMS)), deliveries(p.Deliveries)}
+		if p.State == "spent" {
+			cells[0] = toned("given up", bad) // its last consumer no longer works on it
+		}
 		var found []admin.Entry
 		if err = away; err == nil {
 			found, err = v.conn.Range(key, p.ID, p.ID, 1)

@@ -94,7 +94,7 @@ func streamsPage(v *view) error {
 
 func groupsPage(v *view) error {
 	v.Title = "Groups"
-	s, q := v.listing("name", groupColumns, "name", "", "consumers", "lag", "pending", "age", "depth")
+	s, q := v.listing("name", groupColumns, "name", "", "state", "consumers", "lag", "pending", "age", "depth")
 	l, err := v.conn.Groups(q)
 	s.groupRows(l.Rows)
 	endListing(v, s, &l)
@@ -111,11 +111,20 @@ func groupCell(g *admin.Group) cell {
 	return cell{Text: g.Name.String(), Href: href("group", "key", string(g.Stream), "group", string(g.Name)), Class: "name"}
 }
 
-var groupColumns = []string{"Stream", "Group", "#Consumers", "#Lag", "#Pending", "#Oldest pending", "#Dead letters"}
+func stateCell(g *admin.Group) cell { return toned(figures.GroupState(g), stateTone(g)) }
+
+func stateTone(g *admin.Group) string {
+	if figures.IsStuck(g) {
+		return bad
+	}
+	return ""
+}
+
+var groupColumns = []string{"Stream", "Group", "State", "#Consumers", "#Lag", "#Pending", "#Oldest pending", "#Dead letters"}
 
 func (s *section) groupRows(groups []admin.Group) {
 	for _, g := range groups {
-		s.row(streamCell(g.Stream), groupCell(&g),
+		s.row(streamCell(g.Stream), groupCell(&g), stateCell(&g),
 			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), deadCell(&g))
 	}
 }

@@ -87,13 +87,13 @@ func lagOf(g *admin.Group, entries int64) int64 {
 
 // streamGroups shows and returns the first groups of a stream, which has total of them.
 func (v *view) streamGroups(key string, total int64) []admin.Group {
-	s := v.add(&section{ID: "groups", Title: "Groups", Side: true, Live: true, Head: head("Group", "#Lag", "#Pending"), Empty: "No group reads this stream."})
+	s := v.add(&section{ID: "groups", Title: "Groups", Side: true, Live: true, Head: head("Group", "State", "#Lag", "#Pending"), Empty: "No group reads this stream."})
 	s.Actions = v.offer(args{"key": key}, "new-group")
 	groups, err := v.conn.GroupsOf(key)
 	s.failed(err)
 	v.conn.Complete(groups)
 	for _, g := range groups {
-		s.row(cell{Text: g.Name.String(), Href: href("group", "key", key, "group", string(g.Name)), Class: "name"}, figure(g.LagText()), number(g.Pending))
+		s.row(cell{Text: g.Name.String(), Href: href("group", "key", key, "group", string(g.Name)), Class: "name"}, stateCell(&g), figure(g.LagText()), number(g.Pending))
 	}
 	if total > admin.BriefElems {
 		s.Links = []link{{Text: "All " + admin.Number(total) + " groups", Href: href("groups", "match", key)}}

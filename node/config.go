@@ -158,7 +158,7 @@ type Config struct {
 	// Console says whether HTTPAddr serves the console: on, read-only or off.
 	Console string
 	// MetricsStreams are patterns for the streams that have series of their own in /metrics, with their groups. So have
-	// the MetricsTop groups with the most lag, and as many with the oldest pending entries. Queues are chosen likewise.
+	// MetricsTop stuck groups, and as many with the most lag and with the oldest pending entries. Queues are chosen likewise.
 	MetricsStreams []string
 	MetricsTop     int
 	// MetricsAuth makes clients on the same machine log in for /metrics and /status, as others have to.

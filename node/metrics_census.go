@@ -59,6 +59,7 @@ func streamMetrics(s scrape, choice *census.Choice) {
 			continue
 		}
 		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
+		s.with("state", row.State).gauge("group_state", 1, "1 for the present state of a group: working, idle, held, paused, filter-failing, losing-entries, spent, no-consumers, stalled or unknown.")
 		if row.Lag != admin.UnknownLag {
 			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
 		}

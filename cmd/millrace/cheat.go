@@ -26,7 +26,7 @@ millrace key delete --match 'cache:*' --db 2 --dry-run
 
 # Which streams are large, and which groups behind?
 millrace stream list --sort bytes --count 10
-millrace group list --sort lag --watch
+millrace group list --sort state --watch
 millrace group lag orders billing --max 1000
 
 # Which jobs wait, and what is the oldest one?

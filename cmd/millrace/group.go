@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/tool/figures"
 )
 
 func groupCommand() *cobra.Command {
@@ -51,19 +52,29 @@ func groupCommand() *cobra.Command {
 			p, err := in.PlanPause(in.args[0], in.args[1], false)
 			return p, planError(in, err)
 		}),
-		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match", func(in *invocation) error {
+		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match, and which of them are stuck", func(in *invocation) error {
 			return printListing(&o, in, q, in.Groups, columns.Groups.ForAll)
-		}), &q, "consumers, lag, pending, age or dead"),
-		o.watchFlag(o.verb("info STREAM GROUP", "Show the position and the policy of a group", func(in *invocation) error {
+		}), &q, "state, consumers, lag, pending, age or dead"),
+		o.watchFlag(o.verb("info STREAM GROUP", "Show the state, the position and the policy of a group, and how to mend it", func(in *invocation) error {
 			g, err := in.Group(in.args[0], in.args[1])
 			if err != nil {
 				return err
 			}
-			return o.printFacts(in.out, g, append(g.OrderFacts(), g.Retry.Facts()...), "position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
+			return o.printFacts(in.out, g, slices.Concat(g.OrderFacts(), g.Retry.Facts(), adviceFacts(&g)), "state", figures.GroupState(&g.Group),
+				"position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
 		})),
 		o.change("delete STREAM GROUP", "Delete a group with its position and pending entries", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteGroup(in.args[0], in.args[1])
 		}))
+}
+
+// adviceFacts returns the last lines of group info.
+func adviceFacts(g *admin.GroupInfo) []admin.Fact {
+	a := figures.Advise(g)
+	if a.Cause == "" {
+		return nil
+	}
+	return []admin.Fact{{Label: "cause", Value: a.Cause}, {Label: "remedy", Value: a.Remedy}, {Label: "command", Value: a.Command}}
 }
 
 func groupLagCommand() *cobra.Command {
@@ -112,8 +123,8 @@ func groupPendingCommand() *cobra.Command {
 		if len(rows) == count {
 			defer in.cmd.PrintErrln("there may be more: see --count")
 		}
-		return printRows(&o, in.out, rows, columns.Of[admin.Pending]{Head: "ID,CONSUMER,#IDLE,#DELIVERIES", Row: func(p admin.Pending) []any {
-			return []any{p.ID, unlessEmpty(p.Consumer), admin.Age(p.IdleMS), p.Deliveries}
+		return printRows(&o, in.out, rows, columns.Of[admin.Pending]{Head: "ID,CONSUMER,#IDLE,#DELIVERIES,STATE", Row: func(p admin.Pending) []any {
+			return []any{p.ID, unlessEmpty(p.Consumer), admin.Age(p.IdleMS), p.Deliveries, p.State}
 		}})
 	}))
 	cmd.Flags().IntVar(&count, "count", 100, "`number` of entries")

@@ -26,6 +26,9 @@ groups:
           or histogram_quantile(0.99, sum by (job, instance, le) (rate(millrace_read_index_seconds_bucket[5m])))
       - record: millrace:group_lag:max
         expr: max by (job, stream, group) (millrace_group_lag)
+      # A group has no series for a moment after a change of leader. It keeps its last state meanwhile, so that no alert starts anew.
+      - record: millrace:group_state:max
+        expr: max by (job, stream, group, state) (millrace_group_state or (last_over_time(millrace_group_state[2m]) unless on (job, stream, group) millrace_group_state))
       # The lists that workers should drain: only these raise alerts. Add your own logs and histories to the pattern. It leaves out
       # the running, paused and logged jobs of BullMQ and asynq, Laravel's tokens, RQ's running jobs, and Celery's replies and events.
       - record: millrace:job_queue_depth:max

@@ -27,6 +27,9 @@ tests:
       - {series: 'millrace_calls_failed_total{class="indoubt"}', values: '0x55 1x4'}
       - {series: 'millrace_clock_skew_seconds', values: '-3x60'}
       - {series: 'millrace_tls_certificate_expiry_seconds', values: '86400x60'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="a",state="paused"}', values: '1x60'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="b",state="stalled"}', values: '1x60'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="c",state="losing-entries"}', values: '1x60'}
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '0+100x60'}
       - {series: 'millrace_group_pending{stream="s",group="far"}', values: '0x60'}
       - {series: 'millrace_group_held{stream="s",group="g",limit="parked"}', values: '1x60'}
@@ -74,6 +77,9 @@ tests:
           - {labels: '{alertname="MillraceInDoubt"}', value: 1}
           - {labels: '{alertname="MillraceClockSkew"}', value: 1}
           - {labels: '{alertname="MillraceCertExpiry"}', value: 1}
+          - {labels: '{alertname="MillraceGroupStuck"}', value: 1}
+          - {labels: '{alertname="MillraceGroupUnattended"}', value: 1}
+          - {labels: '{alertname="MillraceGroupLosingEntries"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
           - {labels: '{alertname="MillraceGroupParkedFull"}', value: 1}
@@ -187,6 +193,33 @@ tests:
           - exp_labels: {db: "1", queue: "queue:notify", severity: warning, code: queue-stuck}
             exp_annotations: {summary: "queue:notify in database 1 has 1500 jobs, and nobody takes them.", runbook_url: "https://b:9646/runbook#queue-stuck"}
       - {eval_time: 16m, alertname: MillraceQueueStuck}
+  - name: each stuck group fires, also through a change of leader, and no working one does
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_state{instance="a",stream="s",group="paused",state="paused"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="filter-failing",state="filter-failing"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="spent",state="spent"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="no-consumers",state="no-consumers"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="stalled",state="stalled"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="losing-entries",state="losing-entries"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="working",state="working"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="idle",state="idle"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="held",state="held"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="moves",state="stalled"}', values: '1x9 stale'}
+      - {series: 'millrace_group_state{instance="b",stream="s",group="moves",state="stalled"}', values: '_x11 1x9 stale'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="long-jobs",state="no-consumers"}', values: '1x10 stale 1x10 stale'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="long-jobs",state="working"}', values: '_x11 1 stale _x10 1x7'}
+    promql_expr_test:
+      - expr: count by (group) (count_over_time(ALERTS{alertstate="firing",group!=""}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{group="paused"}', value: 1}
+          - {labels: '{group="filter-failing"}', value: 1}
+          - {labels: '{group="spent"}', value: 1}
+          - {labels: '{group="no-consumers"}', value: 1}
+          - {labels: '{group="stalled"}', value: 1}
+          - {labels: '{group="losing-entries"}', value: 1}
+          - {labels: '{group="moves"}', value: 1}
   - name: the first dead job fires, and so does a set at its cap, but an old set does not
     interval: 1m
     input_series:

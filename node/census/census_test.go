@@ -63,7 +63,7 @@ func tableOf(groups []admin.Group) map[uint32]*Table {
 func rowOf(stream admin.Stream, g admin.Group) *streamRow {
 	stream.Groups = 1
 	s := &streamRow{Stream: stream, counted: time.Now()}
-	s.addGroup(g)
+	s.addGroup(groupRow{Group: g})
 	return s
 }
 

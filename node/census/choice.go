@@ -20,7 +20,7 @@ const (
 	// maxLabel bounds the names of a stream and a group together, in bytes.
 	maxLabel = 256
 	// maxLabelBytes bounds the names of all chosen streams, and likewise of groups and of queues, as a scrape
-	// writes them. Each name stands in four to six series, so that names take 2 MiB of a scrape at most.
+	// writes them. Each name stands in four to seven series, so that names take 2 MiB of a scrape at most.
 	maxLabelBytes = 128 << 10
 	// linger is how long a group or a queue stays after it has left the top, and a queue after it was emptied, so that its series has no holes.
 	linger = 10 * time.Minute
@@ -28,7 +28,7 @@ const (
 
 // Chooser chooses the streams and groups for metrics. It takes these, in this order, until it meets a bound:
 //
-//  1. the Top groups with the most lag and the Top groups with the oldest pending entries, because alerts need them;
+//  1. the Top stuck groups, and as many with the most lag and with the oldest pending entries, because alerts need them;
 //  2. the streams that match one of Patterns, and their groups;
 //  3. the groups that have left the top lately.
 //
@@ -85,7 +85,7 @@ type ranking[T any] struct {
 	keep func(*T) bool
 }
 
-var groupTops = []ranking[admin.Group]{{sort: "lag"}, {sort: "age"}}
+var groupTops = []ranking[admin.Group]{{"state", isStuck}, {sort: "lag"}, {sort: "age"}}
 
 // queueTops leave out keys with a deadline, because results and rate limits would make new series without end.
 var queueTops = []ranking[admin.Queue]{

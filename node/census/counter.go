@@ -215,6 +215,7 @@ func (k *counter) count(ctx context.Context) bool {
 		}
 	}
 	k.rows.markSenders()
+	maps.Copy(k.rows.unread, k.rows.limited)
 	err := k.readStreams(ctx, slices.Collect(maps.Keys(k.rows.unread)), parts, nil)
 	if incomplete := k.walk != nil && k.walk.first; err != nil || incomplete {
 		return false

@@ -36,6 +36,7 @@ func (f figures) comparable() figures {
 	}
 	for i := range f.groups {
 		f.groups[i].Trend, f.groups[i].TrendSeconds = nil, 0
+		f.groups[i].State = ""
 		f.groups[i].OldestPendingMS = (f.groups[i].OldestPendingMS + 500) / 1000
 	}
 	f.queues = slices.DeleteFunc(slices.Concat(f.queues, []admin.Queue{{}}), func(q admin.Queue) bool { return q.Depth == 0 })

@@ -26,6 +26,7 @@ type ledger struct {
 	streams                 map[admin.Text]*streamRow
 	queues                  map[admin.Text]*queueRow
 	roots                   map[admin.Text]struct{} // of the rows with a layout
+	limited                 map[admin.Text]struct{} // of the rows with a group that a limit holds
 	senders                 map[admin.Text]int      // for each stream of dead letters, the groups that use it; they are in its slot
 	streamBytes, queueBytes int
 
@@ -52,6 +53,7 @@ func newLedger(shard uint32) *ledger {
 	return &ledger{
 		shard: shard, streams: map[admin.Text]*streamRow{}, queues: map[admin.Text]*queueRow{}, senders: map[admin.Text]int{},
 		roots: map[admin.Text]struct{}{}, unread: map[admin.Text]struct{}{}, touched: map[admin.Text]struct{}{},
+		limited: map[admin.Text]struct{}{},
 	}
 }
 
@@ -145,6 +147,9 @@ func (l *ledger) putStream(s *streamRow) {
 	s.continueFrom(l.streams[s.Name])
 	l.dropStream(s.Name)
 	l.streams[s.Name], l.streamBytes, l.changed = s, l.streamBytes+s.bytes(), true
+	if s.isLimited() {
+		l.limited[s.Name] = struct{}{}
+	}
 	if s.layout != nil {
 		l.roots[s.Name] = struct{}{}
 	}
@@ -161,6 +166,7 @@ func (l *ledger) dropStream(name admin.Text) {
 	}
 	delete(l.streams, name)
 	delete(l.roots, name)
+	delete(l.limited, name)
 	l.streamBytes, l.changed = l.streamBytes-s.bytes(), true
 	for _, dead := range s.deadStreams() {
 		l.senders[dead]--

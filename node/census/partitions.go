@@ -12,6 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
+	"millrace/internal/format/groupstate"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/streams"
@@ -39,7 +40,7 @@ type streamSum struct {
 
 // groupSum adds up a group over the partitions.
 type groupSum struct {
-	*admin.Group
+	*groupRow
 	consumers map[uint64]struct{} // hashes of names
 	behind    bool                // Position is that of a partition with a lag
 	heldBy    string              // see streams.SumHeldBy
@@ -122,7 +123,8 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 	for i := range root.groups {
 		g := &root.groups[i]
 		g.Position, g.Lag = "0-0", 0
-		sum.groups[g.Name] = &groupSum{Group: g, consumers: make(map[uint64]struct{})}
+		g.facts = groupstate.Facts{NowMS: g.facts.NowMS}
+		sum.groups[g.Name] = &groupSum{groupRow: g, consumers: make(map[uint64]struct{})}
 	}
 	c.work.Add(int64(root.layout.Holders() * (1 + len(root.groups))))
 	over := func(s *shardCursor) bool {
@@ -214,7 +216,7 @@ func (sum *streamSum) take(s *shardCursor) {
 const maxConsumers = 1024
 
 // add adds the group of one partition. The position is the least among the partitions with a lag, or else the greatest.
-func (g *groupSum) add(part *admin.Group, hashes []byte) {
+func (g *groupSum) add(part *groupRow, hashes []byte) {
 	for ; len(hashes) >= 8 && len(g.consumers) < maxConsumers; hashes = hashes[8:] {
 		g.consumers[binary.BigEndian.Uint64(hashes)] = struct{}{}
 	}
@@ -233,6 +235,8 @@ func (g *groupSum) add(part *admin.Group, hashes []byte) {
 	g.Pending, g.Parked, g.WaitingPartitions = g.Pending+part.Pending, g.Parked+part.Parked, g.WaitingPartitions+part.WaitingPartitions
 	g.DeadLetters, g.DeadDepth = g.DeadLetters+part.DeadLetters, g.DeadDepth+part.DeadDepth
 	g.Missed += part.Missed
+	g.FilterFailures += part.FilterFailures
+	g.facts.Add(part.facts)
 	g.OldestPendingMS = max(g.OldestPendingMS, part.OldestPendingMS)
 	g.heldBy = streams.SumHeldBy(g.heldBy, part.HeldBy)
 	if g.HeldBy = g.heldBy; g.heldBy == streams.HeldByNothing {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/format/groupstate"
 	"millrace/internal/format/partition"
 	"millrace/resp"
 )
@@ -14,7 +15,7 @@ import (
 type countedStream struct {
 	admin.Stream
 	cold      admin.Cold
-	groups    []admin.Group
+	groups    []groupRow
 	partition bool              // it has Pending in place of groups
 	layout    *partition.Layout // nil unless the stream is partitioned
 	stamp     uint64            // see streamRow
@@ -55,12 +56,12 @@ func optional(v resp.Value, i int) resp.Value {
 }
 
 // nameAfter returns the least name after those of groups.
-func nameAfter(groups []admin.Group) string { return string(groups[len(groups)-1].Name) + "\x00" }
+func nameAfter(groups []groupRow) string { return string(groups[len(groups)-1].Name) + "\x00" }
 
-func parseGroups(v resp.Value) (groups []admin.Group) {
+func parseGroups(v resp.Value) (groups []groupRow) {
 	for _, row := range v.Elems {
 		f := row.Elems
-		groups = append(groups, admin.Group{
+		g := admin.Group{
 			Name:              admin.Text(f[0].Str),
 			Position:          string(f[1].Str),
 			Consumers:         f[2].Int,
@@ -80,7 +81,9 @@ func parseGroups(v resp.Value) (groups []admin.Group) {
 			KeyPending:        optional(row, 17).Int,
 			HeldBy:            string(optional(row, 18).Str),
 			Missed:            optional(row, 19).Int,
-		})
+			FilterFailures:    optional(row, 20).Int,
+		}
+		groups = append(groups, groupRow{Group: g, facts: groupstate.Parse(optional(row, 21))})
 	}
 	return groups
 }

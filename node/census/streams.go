@@ -8,6 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
+	"millrace/internal/format/groupstate"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
@@ -30,6 +31,7 @@ type streamRow struct {
 type groupRow struct {
 	admin.Group
 	passed meter // the entries ever added that are no longer a part of its lag
+	facts  groupstate.Facts
 }
 
 // newStreamRow returns the row of a stream without groups.
@@ -53,7 +55,7 @@ func (s *streamRow) bytes() int {
 }
 
 func (g *groupRow) bytes() int {
-	return rowBytes + len(g.Name) + len(g.Position) + len(g.DeadStream) + len(g.Ordered) + len(g.Fair) + 4*cap(g.Trend)
+	return rowBytes + factsBytes + len(g.Name) + len(g.Position) + len(g.DeadStream) + len(g.Ordered) + len(g.Fair) + 4*cap(g.Trend)
 }
 
 // group returns the row of a group, or nil. s may be nil.
@@ -78,13 +80,13 @@ func (s *streamRow) deadStreams() (names []admin.Text) {
 }
 
 // addGroup adds a group to the sums of s, and to its rows. Groups come in the order of their names.
-func (s *streamRow) addGroup(g admin.Group) {
-	s.Lag = max(s.Lag, s.lagOf(&g))
+func (s *streamRow) addGroup(g groupRow) {
+	s.Lag = max(s.Lag, s.lagOf(&g.Group))
 	s.OldestPendingMS = max(s.OldestPendingMS, g.OldestPendingMS)
 	s.Pending += g.Pending
 	g.Stream = s.Name
 	if len(g.Stream)+len(g.Name) <= maxName {
-		s.groups = append(s.groups, groupRow{Group: g})
+		s.groups = append(s.groups, g)
 	}
 }
 
@@ -117,6 +119,7 @@ func (s *streamRow) continueFrom(old *streamRow) {
 		g := &s.groups[i]
 		if was := old.group(g.Name); was != nil {
 			g.passed, g.Trend, g.TrendSeconds = was.passed, was.Trend, was.TrendSeconds
+			g.noteChanges(was)
 		}
 	}
 }
@@ -206,7 +209,7 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 		counted := parseStream(v)
 		s := &streamRow{Stream: counted.Stream, cold: counted.cold, counted: wallClock(), partition: counted.partition}
 		if counted.layout == nil {
-			err := k.eachGroup(ctx, &counted, func(g admin.Group) {
+			err := k.eachGroup(ctx, &counted, func(g groupRow) {
 				s.addGroup(g)
 				s.keepGroups(max(k.bytes()/rowBytes/2, 4))
 			})
@@ -215,8 +218,8 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 			}
 			return err
 		}
-		var groups []admin.Group // a partitioned stream has few
-		if err := k.eachGroup(ctx, &counted, func(g admin.Group) { groups = append(groups, g) }); err != nil {
+		var groups []groupRow // a partitioned stream has few
+		if err := k.eachGroup(ctx, &counted, func(g groupRow) { groups = append(groups, g) }); err != nil {
 			return err
 		}
 		counted.groups, counted.Groups = groups, int64(len(groups))
@@ -229,7 +232,7 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 }
 
 // eachGroup calls f with all groups of s. It reads those that did not fit into its row.
-func (k *counter) eachGroup(ctx context.Context, s *countedStream, f func(admin.Group)) error {
+func (k *counter) eachGroup(ctx context.Context, s *countedStream, f func(groupRow)) error {
 	left := s.Groups
 	for groups := s.groups; len(groups) > 0; {
 		for _, g := range groups {

@@ -151,6 +151,7 @@ func (t *Table) stream(s *streamRow) admin.Stream {
 func (t *Table) group(s *streamRow, g *groupRow) admin.Group {
 	out := g.Group
 	out.Shard, out.OldestPendingMS = t.shard, aged(g.OldestPendingMS, s.counted, t.At)
+	out.State = string(g.state(t.At.Sub(s.counted)))
 	out.DeadShared = t.senders[g.DeadStream] > 1
 	return out
 }

@@ -256,7 +256,7 @@ func TestLive(t *testing.T) {
 	b.eval("document.activeElement.blur(), 0")
 	b.check(chromedp.Do(b.ctx, chromedp.KeyEvent("p")))
 	if got := b.eval(`document.getElementById("pause").ariaPressed`); got != "true" {
-		t.Errorf("after the key p, the button Pause is pressed: %s", got)
+		t.Errorf("after the key p, the button Freeze view is pressed: %s", got)
 	}
 	b.open("tail?key=fresh0")
 	do("XADD fresh0 * text <script>alert(1)</script> f %s", hostile) // hostile is not UTF-8, so it shows as bytes

@@ -47,7 +47,7 @@ func dashboardQueries(t *testing.T) (queries []string) {
 // alertSelectors returns the series that alerts choose by a label. A wrong value would silence an alert for ever.
 func alertSelectors(t *testing.T) []string {
 	b, err := os.ReadFile("../../deploy/prometheus/millrace.alerts.yml")
-	selectors := regexp.MustCompile(`\w+\{\w+=[^}]*\}`).FindAllString(string(b), -1)
+	selectors := regexp.MustCompile(`[\w:]+\{\w+=[^}]*\}`).FindAllString(string(b), -1)
 	if len(selectors) < 4 {
 		t.Fatal(selectors, err)
 	}
@@ -61,6 +61,12 @@ func TestPrometheus(t *testing.T) {
 	do := connect(t, c.Nodes[0])
 	shop(do)
 	do("XGROUP CREATE %s %[1]s 0 MKSTREAM ORDERED k", hostile)
+	do("XGROUP CREATE capped overtaken 0 MKSTREAM")
+	do("XADD capped * f v")
+	do("XADD capped MAXLEN 1 * f v")
+	do("XGROUP CREATE capped abandoned 0")
+	do("XGROUP CREATE capped paused 0")
+	do("XGROUP CFGSET capped paused PAUSED YES")
 	do("RPUSH jobs a b")
 	do("ZADD retry 1700000000 a")
 	os.CopyFS(dir, os.DirFS("../../deploy/prometheus"))
@@ -79,7 +85,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 	}
-	await(append(dashboardQueries(t), "sum(up) == 3", "sum(millrace_groups) == 6"), classic, native)
+	await(append(dashboardQueries(t), "sum(up) == 3", "sum(millrace_groups) == 9"), classic, native)
 	await(append(alertSelectors(t), "sum(millrace_keys) == "+do("DBSIZE"), "max(millrace_census_shards_missing) == 0"), classic)
 	await([]string{"histogram_count(millrace_command_seconds) > 0"}, native)
 	for _, n := range c.Nodes {
@@ -87,7 +93,7 @@ func TestPrometheus(t *testing.T) {
 	}
 	c.Kill(c.Nodes[2])
 	do = func(string, ...any) string { return "" }
-	await(append([]string{`ALERTS{code="node-unreachable"}`, `ALERTS{code="replica-missing"}`, "sum(millrace_groups) == 6"}, dashboardQueries(t)...), classic, native)
+	await(append([]string{`ALERTS{code="node-unreachable"}`, `ALERTS{code="replica-missing"}`, "sum(millrace_groups) == 9"}, dashboardQueries(t)...), classic, native)
 }
 
 func TestRedisExporter(t *testing.T) {

@@ -86,6 +86,9 @@ const (
 	// KeylessAreCounted counts the entries that lack the field of a partitioned stream, or of an ordered or fair group.
 	KeylessAreCounted = Six
 
+	// GroupsHaveStates lets a group store the failures of its filter, and a census in a record report the facts of a group's state.
+	GroupsHaveStates = Six
+
 	// LastDeliveryAlone puts the last delivery of an entry into a reply of its own.
 	LastDeliveryAlone = Six
 

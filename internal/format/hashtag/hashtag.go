@@ -26,6 +26,14 @@ func DeadLetterAdvice(key, dead string) string {
 	return "Dead letters must be in the slot of their stream: " + advice
 }
 
+// DeadLetterName proposes a name for the dead letters of the stream key. It reports false if it finds none.
+func DeadLetterName(key string) (string, bool) {
+	if tagOf(key) != key {
+		return key + ":dead", true
+	}
+	return beside(key, key+":dead")
+}
+
 // beside returns a name that resembles name and is in the slot of key. It reports false if there is none that fits into a
 // message. For example, no tag can stand for a key with a closing brace.
 func beside(key, name string) (string, bool) {

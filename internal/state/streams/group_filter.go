@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/lang/filter"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -50,18 +51,71 @@ func (tx *Tx) groupFilter(g *group, limit *readLimit) (*filter.Filter, error) {
 
 func (g *group) filters() bool { return g.retry != nil && g.retry.filter != "" }
 
+// filterHistory says how the present filter of a group has fared, from level.GroupsHaveStates on. A zero time means never.
+//
+//	+------------------+------------------+------------------+
+//	| failures uvarint | failedMS uvarint | workedMS uvarint |
+//	+------------------+------------------+------------------+
+type filterHistory struct {
+	failures uint64 // entries for which it could not be computed
+	failedMS uint64 // when it last failed
+	workedMS uint64 // when it last accepted or rejected an entry
+}
+
+func (f filterHistory) append(b []byte) []byte {
+	return keyspace.AppendUvarints(b, f.failures, f.failedMS, f.workedMS)
+}
+
+func readFilterHistory(r *keyspace.Reader) filterHistory {
+	return filterHistory{failures: r.Uvarint(), failedMS: r.Uvarint(), workedMS: r.Uvarint()}
+}
+
+// filterFailures returns the number of entries on which the present filter of g has failed.
+func (g *group) filterFailures() uint64 {
+	if g.retry == nil {
+		return 0
+	}
+	return g.retry.filtered.failures
+}
+
+// matchesNew is matches for a new entry of g, whose filter is f. It changes the filterHistory of g.
+func (tx *Tx) matchesNew(g *group, f *filter.Filter, id ID, raw []byte, limit *readLimit) (bool, error) {
+	if f == nil {
+		return true, nil
+	}
+	ok, failed, err := tx.evaluate(f, id, raw, limit)
+	if tx.Level < level.GroupsHaveStates {
+		return ok, err
+	}
+	history := &g.retry.filtered
+	if failed {
+		history.failures++
+		history.failedMS = uint64(tx.NowMS)
+	} else {
+		history.workedMS = uint64(tx.NowMS)
+	}
+	return ok, err
+}
+
 // matches reports whether the entry id with the record raw matches f, and takes the units from limit. All entries match a nil f.
 func (tx *Tx) matches(f *filter.Filter, id ID, raw []byte, limit *readLimit) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
+	ok, _, err := tx.evaluate(f, id, raw, limit)
+	return ok, err
+}
+
+// evaluate runs f on an entry. failed says that f has no result for it, for example because a field is missing.
+func (tx *Tx) evaluate(f *filter.Filter, id ID, raw []byte, limit *readLimit) (ok, failed bool, err error) {
 	ok, cost, err := f.Match(int64(min(id.MS, maxInt64)), entryFields(raw))
-	if err != nil {
+	failed = err != nil
+	if failed {
 		tx.count(FilterFailed, 1)
 	}
 	cost += len(raw) >> 8
 	limit.skips -= cost
-	return ok, tx.Step(cost)
+	return ok, failed, tx.Step(cost)
 }
 
 // Project takes all fields out of the reply for an entry that are not among names. Without names, all stay.

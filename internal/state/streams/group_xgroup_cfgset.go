@@ -265,6 +265,9 @@ func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
 // changeRetry gives g the policy p, and has _DUE bring the pending entries in line with it.
 func (tx *Tx) changeRetry(h *Head, g *group, p *retryPolicy) error {
 	p.stuckUntilMS, p.stuckMS = 0, 0
+	if g.filters() && p.filter != g.retry.filter {
+		p.filtered = filterHistory{}
+	}
 	if !p.sameRules(g.retry) {
 		p.walking, p.walk, p.usage.timeouts = g.pending > 0, ID{}, timeouts{}
 	}

@@ -423,7 +423,7 @@ func (tx *Tx) fillFresh(r *groupRead, c *consumer, a *command.Read, take *readTa
 		if ok, err := tx.admitsNew(r, id, limit); !ok {
 			return false, err
 		}
-		ok, err := tx.matches(only, id, raw, limit)
+		ok, err := tx.matchesNew(r.g, only, id, raw, limit)
 		passes := !ok || r.h.ends.over(raw, tx.NowMS) // if its time is over, endEntries has left it to _DUE
 		if err == nil && !passes {
 			passes, err = tx.passesPending(r, id)

@@ -21,17 +21,19 @@ import (
 //	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers,
 //	        and with limits or a stopped position: its FAIR field or "", MAX-PENDING, the number and the ms of RATE, KEY-PENDING,
 //	        the limit that holds it back or "",
-//	        and if it has missed entries: their number, at the index 19. Nulls then stand for the parts that it lacks
+//	        and from the index 19 on: missed entries, failures of its filter, groupstate.Facts. Nulls stand for the parts that it lacks
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
 const (
-	// censusStep is the number of records after which a step ends. The last group may add lagRecords and censusReleased.
+	// censusStep is the number of records after which a step ends. The last group may add lagRecords, censusReleased and censusActive.
 	// With twice as many, a step would be a large read, which waits behind those of clients.
 	censusStep = 250
 	// censusReleased bounds the pending entries without an owner that are passed in search of one with a time of delivery.
 	censusReleased = 1000
-	// censusMissedAt is the index of the missed entries in the row of a group.
+	// Indexes in the row of a group.
+	censusLagAt    = 3
+	censusHeldByAt = 18
 	censusMissedAt = 19
 )
 
@@ -163,14 +165,30 @@ func (c *censusWalk) groups(h *Head, from []byte) (resp.Value, error) {
 	var rows []resp.Value
 	err := c.eachGroup(h, from, func(g *group) (bool, error) {
 		row, err := c.group(h, g)
-		if missed := g.missesNow(h).missed; missed > 0 {
-			row.Elems = append(row.Elems, make([]resp.Value, censusMissedAt-len(row.Elems))...)
-			row.Elems = append(row.Elems, countValue(missed))
+		if err == nil {
+			row.Elems, err = c.endRow(h, g, row.Elems)
 		}
 		rows = append(rows, row)
 		return c.work < censusStep, err
 	})
 	return resp.Array(rows...), err
+}
+
+// endRow adds the elements from censusMissedAt on to the row of g. Earlier releases ignore the facts, so only a record, whose
+// result must be the same on all replicas, needs a level for them.
+func (c *censusWalk) endRow(h *Head, g *group, row []resp.Value) ([]resp.Value, error) {
+	hasFacts := c.tx.state == nil || c.tx.Level >= level.GroupsHaveStates
+	missed := g.missesNow(h).missed
+	if missed == 0 && !hasFacts {
+		return row, nil
+	}
+	row = append(row, make([]resp.Value, censusMissedAt-len(row))...)
+	row = append(row, countValue(missed))
+	if !hasFacts {
+		return row, nil
+	}
+	facts, err := c.facts(h, g, row[censusLagAt].Int, string(row[censusHeldByAt].Str))
+	return append(row, countValue(g.filterFailures()), facts.Value()), err
 }
 
 // eachGroup calls f with the groups of h from a name on, until it returns false or an error.

@@ -194,7 +194,7 @@ func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) e
 		}
 		o.examine(raw)
 		o.tx.advance(o.h, o.g, id)
-		ok, err := o.tx.matches(only, id, raw, limit)
+		ok, err := o.tx.matchesNew(o.g, only, id, raw, limit)
 		if ok && err == nil && !o.tx.ended(o.h, raw) {
 			o.countKeyless(raw)
 			err = f(id, raw)

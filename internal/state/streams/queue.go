@@ -107,7 +107,8 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //	| redeliveries, deadLetters, deadRun, stuckUntilMS, stuckMS: uvarints               |
 //	+-----------------------------------------------------------------------------------+
 //
-// If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. If the rules have limits, a limitUsage ends it.
+// If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. With a filterHistory, the version is 4, and
+// both follow. If the rules have limits, a limitUsage ends it.
 // 128 is added to the version if freshFirst is set.
 type retryPolicy struct {
 	groupRules
@@ -127,6 +128,8 @@ type retryPolicy struct {
 	resumedMS uint64 // when PAUSED NO last ended a pause of a group with DEAD-PAUSE; zero: never
 
 	freshFirst bool // retries have filled the last reply, so the next one begins with new entries
+
+	filtered filterHistory // see group_filter.go
 }
 
 // groupRules are the options of XGROUP CFGSET. Zero stands for OFF.
@@ -151,9 +154,10 @@ type groupRules struct {
 const rulesHaveLimits = 2 * maxBackoffs
 
 const (
-	retryVersion        = 2
-	resumedRetryVersion = 3
-	retryFreshFirst     = 128
+	retryVersion         = 2
+	resumedRetryVersion  = 3
+	filteredRetryVersion = 4
+	retryFreshFirst      = 128
 )
 
 func newRetryPolicy(rules groupRules) *retryPolicy {
@@ -200,6 +204,9 @@ func (p *retryPolicy) append(b []byte) []byte {
 	if p.resumedMS != 0 {
 		version = resumedRetryVersion
 	}
+	if p.filtered != (filterHistory{}) {
+		version = filteredRetryVersion
+	}
 	b = append(b, version)
 	if p.freshFirst {
 		b[len(b)-1] |= retryFreshFirst
@@ -212,8 +219,11 @@ func (p *retryPolicy) append(b []byte) []byte {
 		b = p.walk.appendBytes(b)
 	}
 	b = keyspace.AppendUvarints(b, p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS)
-	if version == resumedRetryVersion {
+	if version >= resumedRetryVersion {
 		b = binary.AppendUvarint(b, p.resumedMS)
+	}
+	if version >= filteredRetryVersion {
+		b = p.filtered.append(b)
 	}
 	if !p.limits.none() {
 		b = p.usage.append(b)
@@ -228,7 +238,7 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	}
 	r := keyspace.NewReader(b)
 	version := r.U8() &^ retryFreshFirst
-	if version != retryVersion && version != resumedRetryVersion {
+	if version < retryVersion || version > filteredRetryVersion {
 		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
 	p := &retryPolicy{groupRules: readGroupRules(&r), freshFirst: b[0]&retryFreshFirst != 0}
@@ -238,8 +248,11 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	}
 	p.redeliveries, p.deadLetters, p.deadRun = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	p.stuckUntilMS, p.stuckMS = r.Uvarint(), r.Uvarint()
-	if version == resumedRetryVersion {
+	if version >= resumedRetryVersion {
 		p.resumedMS = r.Uvarint()
+	}
+	if version >= filteredRetryVersion {
+		p.filtered = readFilterHistory(&r)
 	}
 	if !p.limits.none() {
 		p.usage = readLimitUsage(&r)
@@ -254,6 +267,7 @@ func (p *retryPolicy) print() string {
 	}
 	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
 	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
+	unset = append(unset, fmt.Sprintf(" filtered:%+v", filterHistory{}), "")
 	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
 }
 

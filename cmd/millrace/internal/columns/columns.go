@@ -50,13 +50,13 @@ func (t Of[T]) Lines(rows []T, most int) []string {
 // ForAll returns t, for a caller that chooses a table by its rows.
 func (t Of[T]) ForAll([]T) Of[T] { return t }
 
-// The tables that both a subcommand and top show.
+// The tables of the lists. top shows most of them too.
 var (
 	Streams = Of[admin.Stream]{"STREAM,#ENTRIES,#SIZE,#ADDED/S,#GROUPS,#LAG,#PENDING,#OLDEST", func(s admin.Stream) []any {
 		return []any{s.Name, s.Entries, admin.Size(uint64(s.Bytes)), figures.StreamRate(&s), s.Groups, s.Lag, s.Pending, admin.Age(s.OldestPendingMS)}
 	}}
-	Groups = Of[admin.Group]{"STREAM,GROUP,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD", func(g admin.Group) []any {
-		return []any{g.Stream, g.Name, g.Consumers, Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+	Groups = Of[admin.Group]{groupHead + ",STATE", func(g admin.Group) []any {
+		return append(groupCells(&g), figures.GroupState(&g))
 	}}
 	Queues = Of[admin.Queue]{"#DB,QUEUE,TYPE,#DEPTH,#ADDED/S,#TAKEN/S,#WAITING,#LEASES,#OLDEST", func(q admin.Queue) []any {
 		return []any{q.DB, q.Name, q.Type, q.Depth, figures.QueueRate(q.InRate), figures.QueueRate(q.OutRate), Count(q.Waiting), Count(q.Leases), figures.OldestWait(&q)}
@@ -65,6 +65,13 @@ var (
 		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
 	}}
 )
+
+// groupHead names the columns of groupCells, with which each table of groups begins.
+const groupHead = "STREAM,GROUP,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD"
+
+func groupCells(g *admin.Group) []any {
+	return []any{g.Stream, g.Name, g.Consumers, Lag(g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+}
 
 // StreamsFor returns Streams, with two more columns if one of the rows has entries in the bucket. They come last, so
 // that the others keep their numbers for awk.
@@ -88,8 +95,8 @@ func Count(n int64) string {
 	return fmt.Sprint(n)
 }
 
-// DeadGroups is Groups with the dead letters that are left. "10000+" means that there may be more.
-var DeadGroups = Of[admin.DeadGroup]{Groups.Head + ",#DEAD NOW,LETTERS IN", func(g admin.DeadGroup) []any {
+// DeadGroups shows groups with the dead letters that are left. "10000+" means that there may be more.
+var DeadGroups = Of[admin.DeadGroup]{groupHead + ",#DEAD NOW,LETTERS IN", func(g admin.DeadGroup) []any {
 	now, stream := fmt.Sprint(g.Waiting), ""
 	if !g.Exact {
 		now += "+"
@@ -97,5 +104,5 @@ var DeadGroups = Of[admin.DeadGroup]{Groups.Head + ",#DEAD NOW,LETTERS IN", func
 	if g.LetterStream != "" {
 		stream = g.LetterStream.String()
 	}
-	return append(Groups.Row(g.Group), now, stream)
+	return append(groupCells(&g.Group), now, stream)
 }}

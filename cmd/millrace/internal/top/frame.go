@@ -53,9 +53,9 @@ func (m *model) footer() string {
 	if m.typing {
 		return "filter: " + m.filter + "▏ " + styled(faint, "enter keeps it, esc clears it")
 	}
-	keys := styled(faint, fmt.Sprintf("s sort: %s   / filter: %s   p pause   q quit", m.by(), cmp.Or(m.filter, "none")))
+	keys := styled(faint, fmt.Sprintf("s sort: %s   / filter: %s   p freeze   q quit", m.by(), cmp.Or(m.filter, "none")))
 	if m.paused {
-		keys += "   " + styled(yellow, "PAUSED")
+		keys += "   " + styled(yellow, "FROZEN")
 	}
 	return keys
 }
@@ -63,11 +63,14 @@ func (m *model) footer() string {
 func (m *model) header() []string {
 	st, health := &m.sample.Status, styled(green, "healthy")
 	stuck := figures.Stuck(m.sample.Queues)
+	stuckGroups := figures.StuckGroups(m.sample.Groups)
 	switch {
 	case m.err != nil:
 		health = styled(red, "OUT OF DATE: "+m.err.Error())
 	case !st.Healthy:
 		health = styled(red, "NOT healthy")
+	case len(stuckGroups) > 0:
+		health = styled(yellow, "healthy, but "+admin.Counted(int64(len(stuckGroups)), "stuck group"))
 	case len(stuck) > 0:
 		health = styled(yellow, "healthy, but "+admin.Counted(int64(len(stuck)), "stuck queue"))
 	}
@@ -100,7 +103,7 @@ func (m *model) body() []string {
 	case "streams":
 		return table(m, columns.StreamsFor(s.Streams), s.Streams)
 	case "groups":
-		return table(m, columns.Groups, s.Groups)
+		return table(m, groupColumns, s.Groups)
 	case "queues":
 		return table(m, columns.Queues, s.Queues)
 	case "clients":
@@ -112,7 +115,7 @@ func (m *model) body() []string {
 	if s.NoStatus == "" {
 		nodes = append(table(m, m.nodeColumns(), s.Status.Nodes), "")
 	}
-	return slices.Concat(m.curves(), nodes, m.deepestQueues(), table(m, columns.Groups, s.Groups))
+	return slices.Concat(m.curves(), nodes, m.deepestQueues(), table(m, groupColumns, s.Groups))
 }
 
 // curves returns the overview's lines for the traffic.
@@ -169,6 +172,11 @@ func table[T any](m *model, t columns.Of[T], rows []T) []string {
 	lines[0] = styled(bold, lines[0])
 	return lines
 }
+
+// groupColumns have the state before the numbers, because a narrow screen cuts the last columns off.
+var groupColumns = columns.Of[admin.Group]{Head: "STREAM,GROUP,STATE,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD", Row: func(g admin.Group) []any {
+	return []any{g.Stream, g.Name, figures.GroupState(&g), g.Consumers, columns.Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+}}
 
 var shardColumns = columns.Of[admin.ShardStatus]{Head: "#SHARD,SLOTS,LEADER,#TERM,#SIZE,#CALLS/S,#BUSY,#HEALTHY", Row: func(s admin.ShardStatus) []any {
 	healthy := slices.DeleteFunc(slices.Clone(s.Replicas), func(r admin.ReplicaStatus) bool { return !r.Healthy() })

@@ -12,6 +12,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"millrace/admin"
+	"millrace/internal/tool/figures"
 )
 
 // Interval is the time between two samples.
@@ -22,8 +23,8 @@ var Views = []string{"overview", "shards", "streams", "groups", "clients", "queu
 
 // sorts are the orders of each view. The key s chooses the next.
 var sorts = map[string][]string{
-	"overview": {"lag"}, "shards": {"slots", "calls", "bytes"}, "streams": {"rate", "entries", "bytes", "lag", "name"},
-	"groups": {"lag", "pending", "age", "name"}, "clients": {"memory", "idle"}, "queues": {"depth", "age", "in", "out", "name"},
+	"overview": {"state"}, "shards": {"slots", "calls", "bytes"}, "streams": {"rate", "entries", "bytes", "lag", "name"},
+	"groups": {"state", "lag", "pending", "age", "name"}, "clients": {"memory", "idle"}, "queues": {"depth", "age", "in", "out", "name"},
 }
 
 // maxRows is the number of streams, groups or queues in a sample.
@@ -66,7 +67,7 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 		l, e := c.Streams(q)
 		s.Streams, s.Gaps, err = l.Rows, l.Gaps(), e
 	case "overview", "groups":
-		l, e := c.Groups(q)
+		l, e := figures.Groups(c, q)
 		s.Groups, s.Gaps, err = l.Rows, l.Gaps(), e
 		if choice.View == "overview" && err == nil {
 			q.Sort = "depth"

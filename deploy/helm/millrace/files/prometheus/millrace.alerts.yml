@@ -142,6 +142,28 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#certificate-expires'
+      - alert: MillraceGroupStuck
+        expr: millrace:group_state:max{state=~"paused|filter-failing|spent"}
+        for: 5m
+        labels: {severity: warning, code: group-stuck}
+        annotations:
+          summary: "{{ $labels.group }} of {{ $labels.stream }} is stuck: {{ $labels.state }}."
+          runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-stuck'
+      # A worker in a long job looks like a dead one, so this alert waits longer.
+      - alert: MillraceGroupUnattended
+        expr: millrace:group_state:max{state=~"no-consumers|stalled"}
+        for: 12m
+        labels: {severity: warning, code: group-stuck}
+        annotations:
+          summary: "{{ $labels.group }} of {{ $labels.stream }} has work that nobody does: {{ $labels.state }}."
+          runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-stuck'
+      - alert: MillraceGroupLosingEntries
+        expr: millrace:group_state:max{state="losing-entries"}
+        for: 0s
+        labels: {severity: warning, code: group-losing-entries}
+        annotations:
+          summary: "{{ $labels.group }} of {{ $labels.stream }} loses entries to a trim."
+          runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-losing-entries'
       - alert: MillraceGroupLagGrowing
         expr: millrace:group_lag:max > 1000 and deriv(millrace:group_lag:max[10m]) > 0
         for: 15m

@@ -1,0 +1,95 @@
+package groupstate
+
+import "millrace/resp"
+
+// Facts describe a group in one stream or partition, or in all partitions together. Times are milliseconds since the Unix epoch
+// on the shard's clock, and zero means never. So the facts of a group that nobody touches stay true while NowMS moves on.
+type Facts struct {
+	NowMS        int64 // zero: the facts are unknown
+	AckTimeoutMS int64 // a duration; zero: off
+
+	ReadMS     int64 // a consumer last asked for entries
+	ProgressMS int64 // an entry was last delivered, claimed or finished, or the group got work after it had none
+	RetryMS    int64 // the first retry is due; it may lie ahead
+	SpentMS    int64 // the first entry is spent that will get no dead letter; it may lie ahead
+	MissedMS   int64 // a trim last took an undelivered entry
+
+	FilterFailedMS int64 // the present filter last failed on an entry
+	FilterWorkedMS int64 // it last accepted or rejected one
+
+	Paused       bool
+	CountsMisses bool // false in a mirror, whose groups may follow the source later than its trims
+	Pending      bool // entries are pending
+	Lags         bool // entries wait for their first delivery
+	Ready        bool // a read would get one of those
+	Overtaken    bool // the group lags, and has not moved since a trim took undelivered entries
+}
+
+// Add adds the facts of another partition to f.
+func (f *Facts) Add(part Facts) {
+	if f.NowMS == 0 || part.NowMS == 0 {
+		*f = Facts{}
+		return
+	}
+	f.NowMS = max(f.NowMS, part.NowMS)
+	f.AckTimeoutMS = max(f.AckTimeoutMS, part.AckTimeoutMS)
+	f.ReadMS = max(f.ReadMS, part.ReadMS)
+	f.ProgressMS = max(f.ProgressMS, part.ProgressMS)
+	f.RetryMS = earliest(f.RetryMS, part.RetryMS)
+	f.SpentMS = earliest(f.SpentMS, part.SpentMS)
+	f.FilterFailedMS = max(f.FilterFailedMS, part.FilterFailedMS)
+	f.FilterWorkedMS = max(f.FilterWorkedMS, part.FilterWorkedMS)
+	theirs := part.flags()
+	for i, flag := range f.flags() {
+		*flag = *flag || *theirs[i]
+	}
+}
+
+func earliest(aMS, bMS int64) int64 {
+	if aMS == 0 || bMS == 0 {
+		return max(aMS, bMS)
+	}
+	return min(aMS, bMS)
+}
+
+// In a reply, the facts are an array of integers: the flags as bits from the lowest on, and then the numbers. New ones go to
+// the ends of these lists. MissedMS is left out, because only the census knows it.
+
+func (f *Facts) flags() []*bool {
+	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken}
+}
+
+func (f *Facts) numbers() []*int64 {
+	return []*int64{&f.NowMS, &f.AckTimeoutMS, &f.ReadMS, &f.ProgressMS, &f.RetryMS, &f.SpentMS, &f.FilterFailedMS, &f.FilterWorkedMS}
+}
+
+// Value returns f for a reply.
+func (f *Facts) Value() resp.Value {
+	var bits int64
+	for i, flag := range f.flags() {
+		if *flag {
+			bits |= 1 << i
+		}
+	}
+	numbers := f.numbers()
+	elems := append(make([]resp.Value, 0, 1+len(numbers)), resp.Int(bits))
+	for _, n := range numbers {
+		elems = append(elems, resp.Int(*n))
+	}
+	return resp.Array(elems...)
+}
+
+// Parse is the inverse of Value. It returns unknown facts for a missing value, as from a node of an earlier release.
+func Parse(v resp.Value) (f Facts) {
+	numbers := f.numbers()
+	if len(v.Elems) <= len(numbers) {
+		return f
+	}
+	for i, flag := range f.flags() {
+		*flag = v.Elems[0].Int&(1<<i) != 0
+	}
+	for i, n := range numbers {
+		*n = v.Elems[1+i].Int
+	}
+	return f
+}

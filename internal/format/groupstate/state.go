@@ -1,0 +1,85 @@
+// Package groupstate decides whether a consumer group works, has nothing to do, or stands, and why.
+//
+// The state machine reports the [Facts] of each stream or partition. The census adds them up and calls [Of]. Lists, the
+// console and the metrics only show the result. The package has no clock.
+package groupstate
+
+// State is the one word that describes a group. The words appear in JSON and in metrics.
+type State string
+
+// The states that need no person.
+const (
+	Unknown State = "unknown" // a partition has not reported its facts
+	Idle    State = "idle"    // no entry waits or is pending
+	Working State = "working"
+	Held    State = "held" // a limit, a busy key or a SCALE keeps entries back for now
+)
+
+// The states of a stuck group.
+const (
+	Paused        State = "paused"
+	FilterFailing State = "filter-failing"
+	LosingEntries State = "losing-entries" // trims take entries before their delivery
+	Spent         State = "spent"          // entries were given up, and stay pending
+	NoConsumers   State = "no-consumers"   // entries are ready, and nobody reads
+	Stalled       State = "stalled"        // nobody finishes the pending entries, and no retry will take them back
+)
+
+// Stuck reports whether a group in this state needs a person.
+func (s State) Stuck() bool {
+	return s != "" && s != Unknown && s != Idle && s != Working && s != Held
+}
+
+// recentMS is how long an event counts: a read, an acknowledgement, a failure of the filter, or a loss.
+const recentMS = 60_000
+
+// Of returns the state of a group. heldBy is its held-by in XINFO GROUPS. If several states apply, a cause comes before its
+// effects: a paused group also loses entries, and a spent entry also keeps its key busy.
+func Of(f Facts, heldBy string) State {
+	switch {
+	case f.NowMS == 0:
+		return Unknown
+	case f.Paused:
+		return Paused
+	case f.FilterFailedMS > f.FilterWorkedMS || f.recent(f.FilterFailedMS):
+		return FilterFailing
+	case f.Overtaken || f.recent(f.MissedMS):
+		return LosingEntries
+	case f.reached(f.SpentMS):
+		return Spent
+	case !f.Lags && !f.Pending:
+		return Idle
+	case heldBy == "rate": // time ends this, however long the consumers have been blocked
+		return Held
+	case heldBy != "max-pending" && f.unattended():
+		return NoConsumers
+	case f.stalls(heldBy):
+		return Stalled
+	case heldBy != "", f.Lags && !f.Ready:
+		return Held
+	}
+	return Working
+}
+
+func (f *Facts) reached(atMS int64) bool { return atMS != 0 && atMS <= f.NowMS }
+func (f *Facts) recent(atMS int64) bool  { return atMS != 0 && f.NowMS-atMS < recentMS }
+
+// unattended reports whether a read would get an entry, and nobody reads. Silence alone proves nothing, because a blocked
+// consumer is silent too. But it would have got that entry.
+func (f *Facts) unattended() bool {
+	retryIsOverdue := f.reached(f.RetryMS) && !f.recent(f.RetryMS)
+	if !f.Ready && !retryIsOverdue {
+		return false
+	}
+	lastSignMS := max(f.ReadMS, f.ProgressMS)
+	mayBeInLongJob := f.Pending && f.NowMS-lastSignMS < f.AckTimeoutMS
+	return !f.recent(lastSignMS) && !mayBeInLongJob
+}
+
+// stalls reports whether the group only waits for acknowledgements that do not come. Empty reads are no progress.
+func (f *Facts) stalls(heldBy string) bool {
+	hasPlace := heldBy != "max-pending"
+	canDeliver := hasPlace && (f.Ready || f.RetryMS != 0)
+	timesOut := f.AckTimeoutMS > 0
+	return f.Pending && !canDeliver && !timesOut && !f.recent(f.ProgressMS)
+}

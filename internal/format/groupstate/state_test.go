@@ -1,0 +1,58 @@
+package groupstate
+
+import "testing"
+
+const (
+	hour    = 3_600_000
+	now     = 10 * hour
+	justNow = now - 1000
+	longAgo = now - hour
+)
+
+func TestOf(t *testing.T) {
+	for _, tc := range []struct {
+		name   string
+		facts  Facts
+		heldBy string
+		want   State
+	}{
+		{"consumers block on an empty stream", Facts{ReadMS: longAgo}, "", Idle},
+		{"a backlog is read", Facts{Lags: true, Ready: true, ReadMS: justNow}, "", Working},
+		{"a large batch is acknowledged slowly", Facts{Lags: true, Ready: true, Pending: true, ReadMS: longAgo, ProgressMS: justNow}, "", Working},
+		{"a long job within its timeout", Facts{Lags: true, Ready: true, Pending: true, ReadMS: longAgo, AckTimeoutMS: 2 * hour}, "", Working},
+		{"a long backoff", Facts{Pending: true, RetryMS: now + hour}, "", Working},
+		{"a retry has just become due", Facts{Pending: true, RetryMS: justNow}, "", Working},
+		{"a last delivery", Facts{Pending: true, AckTimeoutMS: hour, SpentMS: now + 1}, "", Working},
+		{"only names are left", Facts{Lags: true, Ready: true, ReadMS: longAgo}, "", NoConsumers},
+		{"nobody takes the retry of a busy key", Facts{Lags: true, Pending: true, RetryMS: longAgo}, "key-pending", NoConsumers},
+		{"a slow rate", Facts{Lags: true, Pending: true, RetryMS: longAgo}, "rate", Held},
+		{"a limit with progress", Facts{Lags: true, Pending: true, ProgressMS: justNow}, "max-pending", Held},
+		{"a busy key that will time out", Facts{Lags: true, Pending: true, AckTimeoutMS: hour}, "key-pending", Held},
+		{"a new partition waits", Facts{Lags: true, Pending: true, ProgressMS: justNow}, "", Held},
+		{"others poll beside a dead worker's key", Facts{Lags: true, Pending: true, ReadMS: justNow}, "key-pending", Stalled},
+		{"a dead worker has all places", Facts{Lags: true, Ready: true, Pending: true, RetryMS: longAgo}, "max-pending", Stalled},
+		{"a dead worker has the last entry", Facts{Pending: true, ProgressMS: longAgo}, "", Stalled},
+		{"a spent entry keeps its key", Facts{Lags: true, Pending: true, SpentMS: now}, "key-pending", Spent},
+		{"a pause causes losses", Facts{Paused: true, Overtaken: true}, "paused", Paused},
+		{"the filter has not worked since", Facts{FilterFailedMS: longAgo}, "", FilterFailing},
+		{"the filter fails on some", Facts{FilterFailedMS: justNow, FilterWorkedMS: now}, "", FilterFailing},
+		{"the filter failed once", Facts{FilterFailedMS: longAgo, FilterWorkedMS: longAgo}, "", Idle},
+		{"no read since a loss", Facts{Lags: true, Ready: true, Overtaken: true}, "", LosingEntries},
+		{"a recent loss", Facts{MissedMS: justNow}, "", LosingEntries},
+		{"an old loss", Facts{MissedMS: longAgo}, "", Idle},
+	} {
+		tc.facts.NowMS = now
+		if got := Of(tc.facts, tc.heldBy); got != tc.want {
+			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestPartitionWithoutFacts(t *testing.T) {
+	sum := Facts{NowMS: now}
+	sum.Add(Facts{})
+	sum.Add(Facts{NowMS: now})
+	if got := Of(sum, ""); got != Unknown {
+		t.Errorf("the group is %s", got)
+	}
+}

@@ -1,0 +1,154 @@
+package figures
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"millrace/admin"
+	"millrace/internal/format/groupstate"
+	"millrace/internal/format/hashtag"
+)
+
+// GroupState returns the state of g as one word for a table. A held or stalled group also names its limit: held:rate.
+func GroupState(g *admin.Group) string {
+	state := cmp.Or(groupstate.State(g.State), groupstate.Unknown)
+	namesLimit := state == groupstate.Held || state == groupstate.Stalled
+	if namesLimit && g.HeldBy != "" {
+		return g.State + ":" + g.HeldBy
+	}
+	return string(state)
+}
+
+// IsStuck reports whether g needs a person.
+func IsStuck(g *admin.Group) bool { return groupstate.State(g.State).Stuck() }
+
+// StuckGroups returns the groups that need a person.
+func StuckGroups(groups []admin.Group) []admin.Group {
+	return slices.DeleteFunc(slices.Clone(groups), func(g admin.Group) bool { return !IsStuck(&g) })
+}
+
+// Groups is Conn.Groups, but sorts by lag where nodes of an earlier release cannot sort by state.
+func Groups(c *admin.Conn, q admin.Query) (admin.Listing[admin.Group], error) {
+	l, err := c.Groups(q)
+	refused := admin.Refused(err, "ERR SORT")
+	if q.Sort != "state" || (!refused && len(l.Missing) == 0) {
+		return l, err
+	}
+	q.Sort = "lag"
+	byLag, lagErr := c.Groups(q)
+	if refused || len(byLag.Shards) > len(l.Shards) {
+		return byLag, lagErr
+	}
+	return l, err
+}
+
+// Advice explains the state of a group. It is zero for a group that works or is idle.
+type Advice struct {
+	Cause, Remedy string // sentences
+	Command       string // for a shell, or in capitals for a Redis client
+}
+
+// Advise returns the advice for g.
+func Advise(g *admin.GroupInfo) Advice {
+	stream, group := shellWord(g.Stream), shellWord(g.Name)
+	names := stream + " " + group
+	switch groupstate.State(g.State) {
+	case groupstate.Paused:
+		remedy := "Resume it."
+		if g.Retry.DeadPause > 0 {
+			remedy = "If DEAD-PAUSE has stopped it, mend the workers first: millrace dlq peek shows their failures. Then resume it."
+		}
+		return Advice{"The group is paused, and delivers nothing.", remedy, "millrace group resume " + names}
+	case groupstate.FilterFailing:
+		return Advice{
+			"The filter fails on entries, and the group passes over them.",
+			"Set a filter that fits them: has(f.x) guards a missing field, and double(f.x) reads 12.50. Then millrace group reset brings them back.",
+			"XGROUP CFGSET " + names + " FILTER 'EXPRESSION'",
+		}
+	case groupstate.LosingEntries:
+		return Advice{
+			"Trims take entries before the group has delivered them.",
+			"Start more workers, and keep entries until they are acknowledged. An XADD or XTRIM that trims needs the option ACKED itself.",
+			"millrace retention set " + stream + " --refs acked",
+		}
+	case groupstate.Spent:
+		return adviseSpent(g, names)
+	case groupstate.NoConsumers:
+		return Advice{
+			"Entries are ready, and no consumer reads them.",
+			"Start workers that read like this, in this database. If nobody needs the group, use millrace group delete.",
+			"XREADGROUP GROUP " + group + " WORKER BLOCK 5000 STREAMS " + stream + " '>'",
+		}
+	case groupstate.Stalled:
+		return Advice{
+			strings.TrimSpace("No pending entry was finished for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
+			"Let pending entries time out, so that other workers get them. Choose a time above that of your longest job.",
+			"millrace retry set " + names + " --ack-timeout 1m",
+		}
+	case groupstate.Held:
+		return adviseHeld(g, names)
+	case groupstate.Unknown, groupstate.Idle, groupstate.Working:
+	}
+	return Advice{}
+}
+
+// holds has a sentence for each held-by.
+var holds = map[string]string{
+	"rate":        "The group is held back by its RATE.",
+	"max-pending": "The group is held back by its MAX-PENDING.",
+	"key-pending": "The waiting entries are held back because their keys are busy.",
+	"parked":      "The group has parked as many entries as it may, so it takes no new ones of any key.",
+}
+
+func adviseHeld(g *admin.GroupInfo, names string) Advice {
+	cause := cmp.Or(holds[g.HeldBy], "Entries in new partitions are held back.")
+	limit := "millrace group limit " + names + " --" + g.HeldBy + " off"
+	switch {
+	case g.HeldBy == "rate":
+		return Advice{cause, "It goes on by itself. If that is too slow, raise the limit or take it off.", limit}
+	case g.HeldBy == "max-pending":
+		return Advice{cause, "It goes on with each acknowledgement. If that is too slow, raise the limit or take it off.", limit}
+	case g.Retry.AckTimeoutMS == 0:
+		return Advice{
+			cause, "It goes on with each acknowledgement. In case a worker has died, set a timeout above your longest job.",
+			"millrace retry set " + names + " --ack-timeout 1m",
+		}
+	}
+	return Advice{cause, "It goes on when its pending entries are acknowledged or time out.", "millrace group pending " + names}
+}
+
+func adviseSpent(g *admin.GroupInfo, names string) Advice {
+	cause := "Entries were given up, and stay pending."
+	if g.Ordered != "" {
+		cause += " Later entries with their keys are blocked."
+	}
+	if dead := g.Retry.DeadLetter; dead != "" {
+		remedy := fmt.Sprintf("%v refuses their dead letters. Make room there, or delete it if it is no stream. Then let the group try again.", dead)
+		return Advice{cause, remedy, "millrace group resume " + names}
+	}
+	dead, ok := hashtag.DeadLetterName(string(g.Stream))
+	if !ok {
+		return Advice{cause, "Acknowledge the spent entries with XACK.", "millrace group pending " + names}
+	}
+	return Advice{
+		cause, "Move them to a stream of dead letters. From there, millrace dlq replay delivers them again.",
+		"millrace retry set " + names + " --dead-letter " + shellWord(admin.Text(dead)),
+	}
+}
+
+var isShellWord = regexp.MustCompile(`^\w[\w:./@-]*$`).MatchString
+
+// shellWord returns a name as one argument of a verb. Clients choose names, so a pasted one must neither run nor pass for a flag.
+func shellWord(name admin.Text) string {
+	text := name.String()
+	if isShellWord(text) {
+		return text
+	}
+	if strings.HasPrefix(text, "-") {
+		text = fmt.Sprintf("%q", text)
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

@@ -1,0 +1,62 @@
+package census
+
+import (
+	"slices"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/format/groupstate"
+)
+
+// factsBytes is about the memory of the facts in the row of a group.
+const factsBytes = 80
+
+// state returns the state of g, some time after its row was read.
+func (g *groupRow) state(since time.Duration) groupstate.State {
+	f := g.facts
+	if g.Uncounted > 0 || f.NowMS == 0 {
+		return groupstate.Unknown
+	}
+	f.NowMS += max(since.Milliseconds(), 0)
+	return groupstate.Of(f, g.HeldBy)
+}
+
+// noteChanges adds the facts that follow from the last row of g. No record has the time of an XACK or of a loss, so that
+// acknowledgements and trims stay cheap.
+func (g *groupRow) noteChanges(was *groupRow) {
+	f := &g.facts
+	f.ProgressMS = max(f.ProgressMS, was.facts.ProgressMS)
+	f.MissedMS = was.facts.MissedMS
+	if g.Uncounted > 0 || was.Uncounted > 0 {
+		return
+	}
+	consumersWereIdle := g.Consumers > 0 && was.Lag == 0 && was.Pending == 0
+	moved := g.Position != was.Position && g.Parked <= was.Parked // parking moves the position too
+	finished := g.Pending < was.Pending || g.Parked < was.Parked
+	if consumersWereIdle || moved || finished {
+		f.ProgressMS = f.NowMS
+	}
+	if f.CountsMisses && g.Missed > was.Missed {
+		f.MissedMS = f.NowMS
+	}
+}
+
+// isLimited reports whether a limit holds a group of s. Time can end that without a write, so each count reads s again.
+func (s *streamRow) isLimited() bool {
+	return slices.ContainsFunc(s.groups, func(g groupRow) bool { return g.HeldBy == "rate" || g.HeldBy == "max-pending" })
+}
+
+func isStuck(g *admin.Group) bool { return groupstate.State(g.State).Stuck() }
+
+// urgency is the number for SORT state. Stuck groups have the greatest, and then held ones. Among each kind, the lag decides.
+func urgency(g *admin.Group) float64 {
+	const step = 1 << 50
+	lag := float64(min(uint64(g.Lag), step-1))
+	switch {
+	case isStuck(g):
+		return 2*step + lag
+	case groupstate.State(g.State) == groupstate.Held:
+		return step + lag
+	}
+	return lag
+}
