@@ -94,7 +94,7 @@ func testHistoryBehindSpentEntries(t *testing.T) {
 	c := g.dial()
 	key := g.cl.key(0, 0)
 	c.want("XGROUP CREATE "+key+" g 0 MKSTREAM", "+OK")
-	c.want("XGROUP CFGSET "+key+" g MAX-DELIVERIES 2", "+OK")
+	c.want("XGROUP CFGSET "+key+" g MAX-DELIVERIES 3", "+OK") // so that second deliveries come in batches
 	const usedUp = 10_500
 	for i := range usedUp + 1 {
 		g.cl.put(0, fmt.Sprintf("XADD %s %d f v", key, i+1))
@@ -102,6 +102,7 @@ func testHistoryBehindSpentEntries(t *testing.T) {
 	for _, from := range []string{">", ">", "0", "5250"} { // two deliveries for all but the last
 		g.cl.put(0, fmt.Sprintf("XREADGROUP GROUP g c COUNT %d STREAMS %s %s", usedUp/2, key, from))
 	}
+	c.want("XGROUP CFGSET "+key+" g MAX-DELIVERIES 2", "+OK")
 	g.cl.put(0, "XREADGROUP GROUP g c STREAMS "+key+" >")
 	c.want("XREADGROUP GROUP g c STREAMS "+key+" 0", fmt.Sprintf(`[[%q, [["%d-0", ["f", "v"]]]]]`, key, usedUp+1))
 }

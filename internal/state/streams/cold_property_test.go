@@ -368,6 +368,11 @@ func (p *coldPlayer) readGroup() {
 
 func (p *coldPlayer) readInParts(format string, count int, from string) {
 	want := p.plain.Do(fmt.Sprintf(format, count, from))
+	wanted := entriesOf(want)
+	for some := wanted; from != ">" && len(some) > 0 && len(wanted) < count; { // a last delivery ends a history early
+		some = entriesOf(p.plain.Do(fmt.Sprintf(format, count-len(wanted), some[len(some)-1].Elems[0].Str)))
+		wanted = append(wanted, some...)
+	}
 	var got []resp.Value
 	for more := true; more && len(got) < count; {
 		p.tiered.State.Wishes()
@@ -381,7 +386,7 @@ func (p *coldPlayer) readInParts(format string, count int, from string) {
 		}
 		more = len(some) > 0 || p.loadWishes()
 	}
-	p.same(format, resp.Array(got...), resp.Array(entriesOf(want)...))
+	p.same(format, resp.Array(got...), resp.Array(wanted...))
 }
 
 // autoClaim claims all idle entries from an ID on, in as many calls as each shard needs.

@@ -188,7 +188,10 @@ func limitedRead(r *statetest.Rig, consumer string, last, maxPending, kept int) 
 	}
 	newLast = slices.Max(append(got, last))
 	heldByRate := strings.Contains(changeText(r.Do("XINFO GROUPS s POLICY")), "held-by rate")
-	if err != nil || (stock > 0) != (len(got) > 0) || newLast > last && owned > maxPending || owned < maxPending-kept && !heldByRate {
+	cameAlone := len(got) == 1 && r.Do(fmt.Sprint("_XALONE s g ", got[0])).Int == 1
+	tooMany := newLast > last && owned > maxPending
+	tooFew := owned < maxPending-kept && !heldByRate && !cameAlone
+	if err != nil || (stock > 0) != (len(got) > 0) || tooMany || tooFew {
 		r.T.Fatalf("the stock is %d, the read answers %v after %d, and consumers have %d; error %v", stock, got, last, owned, err)
 	}
 	return newLast, len(got)

@@ -156,19 +156,17 @@ func (m *Model) claimable(p *pending, minIdle int64) bool {
 func (m *Model) readGroup(s *stream, words []string) resp.Value {
 	g := s.groups[words[2]]
 	options := words[4 : len(words)-3]
-	count := optional(options, "COUNT", 0)
+	b := &batch{count: optional(options, "COUNT", 0)}
 	c := m.attend(g, words[3])
-	var out []resp.Value
-	full := func() bool { return count > 0 && int64(len(out)) >= count }
 	if after := words[len(words)-1]; after != ">" {
-		out = []resp.Value{}
+		b.out = []resp.Value{}
 		for _, id := range g.owned(c) {
-			if full() || !parseID(after, 0).Less(id) {
+			if b.full() || !parseID(after, 0).Less(id) {
 				continue
 			}
 			i, ok := s.find(id)
 			if !ok {
-				out = append(out, resp.Array(idValue(id), resp.NullArray()))
+				b.out = append(b.out, resp.Array(idValue(id), resp.NullArray()))
 				continue
 			}
 			if g.usedUp(g.pel[id]) {
@@ -179,34 +177,54 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 				m.release(g, p, g.turn(p)-m.NowMS, "timeout")
 				continue
 			}
-			out = append(out, s.entries[i].value())
+			if !b.admits(g, g.pel[id]) {
+				break
+			}
+			b.out = append(b.out, s.entries[i].value())
 			g.pel[id].atMS = m.NowMS
 			g.pel[id].counts++
 		}
-		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(out...)))
+		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(b.out...)))
 	}
-	out = m.retry(s, g, c, count)
+	if g.retries != nil && g.retries.newFirst {
+		g.retries.newFirst = false
+		m.deliver(s, g, c, options, b)
+		if !b.full() {
+			m.retry(s, g, c, b)
+		}
+	} else {
+		m.retry(s, g, c, b)
+		m.deliver(s, g, c, options, b)
+	}
+	if b.out == nil {
+		return resp.NullArray()
+	}
+	return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(b.out...)))
+}
+
+// deliver gives c the entries that CLAIM finds, and then new ones.
+func (m *Model) deliver(s *stream, g *group, c *consumer, options []string, b *batch) {
 	var extra []resp.Value
 	if claims, ok := option(options, "CLAIM"); ok {
 		for _, id := range g.byClaim() {
 			p := g.pel[id]
 			i, there := s.find(id)
-			if full() || !there || !m.claimable(p, number(claims)) {
+			if b.full() || !there || !m.claimable(p, number(claims)) {
 				continue
 			}
-			out = append(out, s.entries[i].value(resp.Int(m.idle(p)), resp.Int(p.counts)))
+			b.out = append(b.out, s.entries[i].value(resp.Int(m.idle(p)), resp.Int(p.counts)))
 			m.give(c, p, p.counts+1)
 		}
 		extra = []resp.Value{resp.Int(0), resp.Int(0)}
 	}
 	for _, e := range s.entries {
-		if full() || !g.delivered.Less(e.id) {
+		if b.full() || !g.delivered.Less(e.id) {
 			continue
 		}
 		if g.advance(s, e.id); g.passesOver(e) {
 			continue
 		}
-		out = append(out, e.value(extra...))
+		b.out = append(b.out, e.value(extra...))
 		if flag(options, "NOACK") {
 			continue
 		}
@@ -215,10 +233,6 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 		}
 		m.give(c, g.pel[e.id], 1)
 	}
-	if out == nil {
-		return resp.NullArray()
-	}
-	return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(out...)))
 }
 
 // reviewed is the record of an XREADGROUP that asks for the history of a consumer: _XREVIEWED most seal GROUP …. The leader has

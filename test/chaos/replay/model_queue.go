@@ -18,6 +18,7 @@ type retries struct {
 	timeoutMS, pauseMS, most int64
 	dead                     string
 	stuckMS, stuckUntilMS    int64 // after a _DUE NOSPACE
+	newFirst                 bool  // retries have filled the last reply, and more were ready
 }
 
 // knownFilter is the only filter that the model knows.
@@ -141,22 +142,48 @@ func (m *Model) release(g *group, p *pending, pauseMS int64, reason string) {
 	}
 }
 
-// retry gives c the entries that are ready: up to count, or half as many while new ones wait.
-func (m *Model) retry(s *stream, g *group, c *consumer, count int64) (out []resp.Value) {
-	if n := len(s.entries); n > 0 && g.delivered.Less(s.entries[n-1].id) {
-		count = (count + 1) / 2
+// batch is the entries in a reply of XREADGROUP.
+type batch struct {
+	out   []resp.Value
+	count int64 // zero: any number
+}
+
+func (b *batch) full() bool { return b.count > 0 && int64(len(b.out)) >= b.count }
+
+// admits reports whether p may come next. A last delivery comes alone.
+func (b *batch) admits(g *group, p *pending) bool {
+	if g.retries == nil || p.counts+1 != g.retries.most {
+		return true
+	}
+	if len(b.out) > 0 {
+		return false
+	}
+	b.count = 1
+	return true
+}
+
+// retry gives c the entries that are ready: as many as b has room for, or half as many while new ones wait.
+func (m *Model) retry(s *stream, g *group, c *consumer, b *batch) {
+	room := b.count - int64(len(b.out))
+	newWait := len(s.entries) > 0 && g.delivered.Less(s.entries[len(s.entries)-1].id)
+	if newWait {
+		room = (room + 1) / 2
 	}
 	for _, id := range m.inState(g, "ready") {
 		switch i, ok := s.find(id); {
-		case int64(len(out)) == count:
+		case b.full() || room == 0:
+			g.retries.newFirst = b.full() && newWait
+			return
 		case !ok:
 			delete(g.pel, id)
+		case !b.admits(g, g.pel[id]):
+			return
 		default:
-			out = append(out, s.entries[i].value())
+			b.out = append(b.out, s.entries[i].value())
 			m.give(c, g.pel[id], g.pel[id].counts+1)
+			room--
 		}
 	}
-	return out
 }
 
 // due is _DUE [NOSPACE].
