@@ -4,5 +4,5 @@
 // backups, exports and a bucket if the release had them. The JSON files beside them hold the replies that the release itself gave
 // about the data. The tests open each fixture with this version and ask again, before and after they finalize the upgrade.
 //
-// The fixtures of a release never change. For a new release, add a scenario such as TestMakeLevel3, and a line to make.sh.
+// The fixtures of a release never change. For a new release, add a scenario such as TestMakeLevel5, and a line to make.sh.
 package releases

@@ -10,16 +10,17 @@ import (
 	"millrace/test/cluster"
 )
 
-const (
-	// level4Tier has the directory "bucket" with the cold entries of all fixtures of level 4.
-	level4Tier = "testdata/level4/bucket.tar.zst"
-	// leaseDatabase has a list with leased elements. The files of replies leave it out, because the elements return.
-	leaseDatabase = "2"
-)
+// leaseDatabase has a list with leased elements. The files of replies leave it out, because the elements return.
+const leaseDatabase = "2"
 
-// level4Flags returns the flags of a node that opens a fixture of level 4.
-func level4Flags(t *testing.T) (bucket string, server []string) {
-	bucket = tierFlags(unpack(t, level4Tier))[0]
+// fixturePath returns the path of a file that the scenario of a level has written.
+func fixturePath(level uint8, name string) string {
+	return fmt.Sprintf("testdata/level%d/%s", level, name)
+}
+
+// scenarioFlags returns the flags of a node that opens a fixture of a scenario.
+func scenarioFlags(t *testing.T, level uint8) (bucket string, server []string) {
+	bucket = tierFlags(unpack(t, fixturePath(level, "bucket.tar.zst")))[0]
 	return bucket, []string{bucket, "--enable-debug"}
 }
 
@@ -42,35 +43,52 @@ func awaitLeased(t *testing.T, c *cluster.Cluster) {
 
 func TestLevel4Directories(t *testing.T) {
 	t.Parallel()
-	root := unpack(t, "testdata/level4/dirs.tar.zst")
+	checkDirectories(t, 4)
+}
+
+// checkDirectories starts a cluster on the directories of a scenario, and returns it upgraded.
+func checkDirectories(t *testing.T, level uint8) *cluster.Cluster {
+	root := unpack(t, fixturePath(level, "dirs.tar.zst"))
 	host := func(index int) cluster.Host { return cluster.Host{Dir: filepath.Join(root, fmt.Sprint(index+1))} }
 	for i := range 3 {
 		millrace(t, 0, "", "doctor", "--data", host(i).Dir)
 	}
-	_, flags := level4Flags(t)
+	_, flags := scenarioFlags(t, level)
 	c := cluster.Start(t, cluster.Options{Hosts: host, Args: flags})
-	compareOverUpgrade(t, c, 4, "testdata/level4/dirs.json")
+	compareOverUpgrade(t, c, level, fixturePath(level, "dirs.json"))
 	millrace(t, 0, "", "verify", "--addr", c.Nodes[0].Addr.Client)
 	awaitLeased(t, c)
+	return c
 }
 
 func TestLevel4Backup(t *testing.T) {
 	t.Parallel()
-	repository, dir := unpack(t, "testdata/level4/backup.tar.zst"), t.TempDir()
-	bucket, flags := level4Flags(t)
+	checkBackup(t, 4)
+}
+
+// checkBackup restores the backup of a scenario, and returns the cluster upgraded.
+func checkBackup(t *testing.T, level uint8) *cluster.Cluster {
+	repository, dir := unpack(t, fixturePath(level, "backup.tar.zst")), t.TempDir()
+	bucket, flags := scenarioFlags(t, level)
 	millrace(t, 0, "", "backup", "verify", repository, "--deep", bucket)
 	millrace(t, 0, "", "backup", "restore", repository, dir, bucket)
 	c := cluster.StartOn(t, dir, flags...)
-	compareOverUpgrade(t, c, 4, "testdata/level4/backup.json")
+	compareOverUpgrade(t, c, level, fixturePath(level, "backup.json"))
 	awaitLeased(t, c)
+	return c
 }
 
 func TestLevel4Exports(t *testing.T) {
 	t.Parallel()
-	exports := unpack(t, "testdata/level4/export.tar.zst")
+	checkExports(t, 4)
+}
+
+// checkExports imports each export of a scenario.
+func checkExports(t *testing.T, level uint8) {
+	exports := unpack(t, fixturePath(level, "export.tar.zst"))
 	for _, kind := range exportKinds {
 		n := startEmpty(t)
 		millrace(t, 0, "", "import", "--from", filepath.Join(exports, "export."+kind), "--all-databases", "--addr", n.Addr.Client)
-		compare(t, n, "testdata/level4/export-"+kind+".json")
+		compare(t, n, fixturePath(level, "export-"+kind+".json"))
 	}
 }

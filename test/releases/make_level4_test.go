@@ -19,9 +19,28 @@ var level4Reads = slices.Concat(longMemberReads, []string{"ACL GETUSER shipper",
 var longMemberReads = []string{"HMGET long-fields NEAR NEARa NEARb NEARc", "HSET long-fields NEARa LARGE", "SMISMEMBER long-set NEAR NEARa NEARb NEARc",
 	"SADD long-set NEARa", "ZMSCORE long-zset NEAR NEARa NEARb NEARc", "ZRANK long-zset NEARa", "ZADD long-zset 1 NEARa"}
 
-// TestMakeLevel4 leaves a backup, two exports, three directories, and the bucket with their cold entries.
-// Node 3 has missed the tails, and the others have them only in their logs.
 func TestMakeLevel4(t *testing.T) {
+	scenario{
+		dir:         "testdata/level4",
+		before:      []string{"level4/before.txt"},
+		tails:       []string{"level3/tail.txt", "level4/tail.txt", "tail.txt"},
+		reads:       level4Reads,
+		exportReads: longMemberReads,
+	}.write(t)
+}
+
+// scenario describes the fixtures of a release from level 4 on.
+type scenario struct {
+	dir         string
+	before      []string // scripts that run before the backup, after those of level 3
+	tails       []string // scripts that run after it
+	reads       []string // commands that are asked beside the contents of all keys
+	exportReads []string // the same for a cluster that has imported an export
+}
+
+// write leaves a backup, two exports, three directories, and the bucket with their cold entries.
+// Node 3 has missed the tails, and the others have them only in their logs.
+func (s scenario) write(t *testing.T) {
 	tier := t.TempDir()
 	flags := tierFlags(tier)[:1]
 	c := startRelease(t, cluster.Options{Nodes: 3, Hosts: apart, Args: flags})
@@ -29,25 +48,27 @@ func TestMakeLevel4(t *testing.T) {
 	play(t, c, "before.txt")
 	play(t, c, "level3/before.txt")
 	awaitCold(t, n)
-	play(t, c, "level4/before.txt")
+	for _, script := range s.before {
+		play(t, c, script)
+	}
 	leaveLease(t, c)
 
 	repository := t.TempDir()
 	run(t, c, []int{0}, "backup", "init", repository)
 	run(t, c, []int{0}, "backup", "create", repository, "--addr", n.Addr.Client)
-	pack(t, repository, "testdata/level4/backup.tar.zst")
-	record(t, n, "testdata/level4/backup.json", level4Reads...)
-	makeExports(t, c, "testdata/level4", flags, longMemberReads...)
+	pack(t, repository, s.dir+"/backup.tar.zst")
+	record(t, n, s.dir+"/backup.json", s.reads...)
+	makeExports(t, c, s.dir, flags, s.exportReads...)
 
 	restart(c)
 	setClocks(t, c, 7)
 	c.Terminate(c.Nodes[2])
-	for _, script := range []string{"level3/tail.txt", "level4/tail.txt", "tail.txt"} {
+	for _, script := range s.tails {
 		play(t, c, script)
 	}
-	record(t, n, "testdata/level4/dirs.json", level4Reads...)
-	killAndPack(t, c, "testdata/level4/dirs.tar.zst")
-	pack(t, tier, level4Tier)
+	record(t, n, s.dir+"/dirs.json", s.reads...)
+	killAndPack(t, c, s.dir+"/dirs.tar.zst")
+	pack(t, tier, s.dir+"/bucket.tar.zst")
 }
 
 // leaveLease leaves the elements a and b of the list "leased" in one lease, because the node of the client that pops them dies.
