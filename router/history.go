@@ -57,7 +57,8 @@ func (x *xread) readHistory(p int, end int64) ([]byte, error) {
 			return reply, err
 		}
 		reply, err := x.q.ask(x.parts[p].shard, call.Write, x.sub(p, false), end)
-		if err != nil || hasEntries(reply) {
+		withheld := x.Joined && isNull(reply) // the history begins with a last delivery
+		if err != nil || withheld || hasEntries(reply) {
 			return reply, err
 		}
 		if x.r.now() >= until {

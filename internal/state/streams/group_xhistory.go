@@ -94,13 +94,10 @@ func runXHistory(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	most := len(take.entries)
-	if !take.full() && !r.beforeLast { // there must not be another entry when the deliveries are counted
+	if !take.full() { // there must not be another entry when the deliveries are counted
 		most++
 	}
 	reply := resp.Pairs(resp.Bulk(tx.DB.Name(a.Keys[0])), resp.Array(take.entries...))
-	if r.beforeLast && len(take.entries) == 0 {
-		reply = resp.NullArray() // an empty list would say that the history has ended
-	}
 	return resp.Array(resp.BulkString(strconv.Itoa(most)), resp.Bulk(s.sum()), reply), nil
 }
 
