@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -119,7 +118,7 @@ func mirrorVerifyCommand() *cobra.Command {
 		var self string
 		m, err := in.Mirror(in.args[0])
 		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
-			return cmp.Or(err, errors.New("there is no such mirror"))
+			return cmp.Or(err, fmt.Errorf("there is no such mirror: %v", admin.Text(in.args[0])))
 		}
 		var t migrate.Tally
 		err = o.withOther(in.ctx, m.From, func(source *admin.Conn) error {

@@ -59,7 +59,7 @@ func planError(in *invocation, err error) error {
 		return usageError("--%w", err)
 	}
 	if admin.Refused(err, "ERR no such key") {
-		return fmt.Errorf("there is no stream %v%s", admin.Text(in.args[0]), missingStreamHint(in, in.args[0]))
+		return noStream(in)
 	}
 	return err
 }
@@ -73,6 +73,9 @@ func missingStreamHint(in *invocation, name string) string {
 	}
 	if near := similarStream(in, name); near != "" {
 		return fmt.Sprintf("; did you mean %v?", admin.Text(near))
+	}
+	if hint := swapHint(in); hint != "" {
+		return hint
 	}
 	if noun == "group" || noun == "retry" {
 		return "; millrace group create makes one with its first group"

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,6 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/cmd/millrace/internal/rows"
-	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
 )
 
@@ -45,6 +43,9 @@ func streamCommand() *cobra.Command {
 			return in.PlanTrim(in.args[0], in.args[1])
 		}),
 		o.change("remove STREAM ID...", "Delete some entries", true, func(in *invocation) (admin.Plan, error) {
+			if n, err := in.Do("EXISTS", in.args[0]); err == nil && n.Int == 0 { // XDEL would only answer 0
+				in.cmd.PrintErrln("warning:", noStream(in))
+			}
 			return admin.Plan{Words: append([]string{"XDEL"}, in.args...), Effect: fmt.Sprintf("Deletes up to %s.", admin.Counted(int64(len(in.args)-1), "entry"))}, nil
 		}),
 		o.change("delete STREAM", "Delete a stream with its groups", true, func(in *invocation) (admin.Plan, error) { return in.PlanDelete(in.args[0]) }))
@@ -140,15 +141,11 @@ func similarStream(in *invocation, name string) string {
 		alike, _ := in.Streams(admin.Query{Match: admin.Literal(name[:len(name)/2]) + "*", Count: admin.MaxCount})
 		l.Rows = append(l.Rows, alike.Rows...)
 	}
-	best, least := "", min(3, len(name)/2+1) // names at this distance are not near
+	var names []string
 	for _, s := range l.Rows {
-		if other := string(s.Name); other != name && max(len(other)-len(name), len(name)-len(other)) < least {
-			if d := input.Distance(strings.ToLower(name), strings.ToLower(other)); d < least {
-				best, least = other, d
-			}
-		}
+		names = append(names, string(s.Name))
 	}
-	return best
+	return nearestName(name, names)
 }
 
 // tailStart returns the ID after which a tail begins.

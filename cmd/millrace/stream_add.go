@@ -113,7 +113,7 @@ func (a *streamAdd) addFields(ctx context.Context, fields []string) error {
 	return a.with(ctx, func(c *admin.Conn) error {
 		id, err := c.Change(words...)
 		if err != nil {
-			return err
+			return nameWrongArgument(&invocation{c, ctx, a.cmd, a.out, []string{a.key}}, err)
 		}
 		rows.NewKeyFields(c, a.key, a.note).Check(rows.Row{Words: words[3:]})
 		return a.printIDs([]string{admin.Plain(id)})

@@ -34,7 +34,10 @@ func (o *operator) verb(use, short string, run func(*invocation) error) *cobra.C
 				args[i] = admin.ParseText(args[i])
 			}
 		}
-		return o.with(ctx, func(c *admin.Conn) error { return run(&invocation{c, ctx, cmd, cmd.OutOrStdout(), args}) })
+		return o.with(ctx, func(c *admin.Conn) error {
+			in := &invocation{c, ctx, cmd, cmd.OutOrStdout(), args}
+			return nameWrongArgument(in, run(in))
+		})
 	})
 }
 
