@@ -26,7 +26,7 @@ func TestClusterSettings(t *testing.T) {
 	}
 	for _, tc := range []struct{ line, want string }{
 		{"cluster set replicas 2", "ERR not safe: each shard would have 2 replicas instead of 3"},
-		{"cluster set replicas 2 please", "ERR syntax error"},
+		{"cluster set replicas 2 please", `ERR syntax error: unexpected "please"`},
 		{"cluster set replicas 9", "ERR 9 replicas is not between 1 and 5"},
 		{"cluster set shards 9", `ERR there is no setting "shards" that can change`},
 		{"cluster set REPLICAS 2 fewer", `"shards":1,"replicas":2,"nodes":1,"balance":"load","auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`},

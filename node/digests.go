@@ -10,7 +10,6 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
@@ -158,7 +157,7 @@ func (d *digests) start(ctx context.Context, argv []string) resp.Value {
 			word += "MiB"
 		}
 		if rate, err = input.Rate(word); err != nil || rate < 1e6 || rate >= 64<<30 {
-			return command.ErrNotInteger
+			return notInteger(argv[1])
 		}
 	}
 	token := 1 + rand.Uint64N(1<<52) // clients may keep it in a double
@@ -174,7 +173,7 @@ func (d *digests) get(ctx context.Context, argv []string) resp.Value {
 	}
 	token, err := strconv.ParseUint(argv[1], 10, 64)
 	if err != nil || token == 0 {
-		return command.ErrNotInteger
+		return notInteger(argv[1])
 	}
 	return gather(ctx, d.gatherer, []string{"digest", argv[0]}, func(parts map[string]shard.Verification, _ []string) any {
 		return compareReplicas(s, token, parts)

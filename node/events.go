@@ -34,7 +34,7 @@ func parseEvents(argv []string) (eventQuery, error) {
 		case err == nil && strings.EqualFold(pair[0], "count") && n <= history.MaxEvents:
 			q.count = int(n)
 		default:
-			return q, fmt.Errorf("EVENTS takes AFTER with an ID, and COUNT with a number up to %d", history.MaxEvents)
+			return q, fmt.Errorf("EVENTS takes AFTER with an ID, and COUNT with a number up to %d: got %s", history.MaxEvents, quoteWord(strings.Join(pair, " ")))
 		}
 	}
 	return q, nil

@@ -85,9 +85,9 @@ func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (res
 
 // MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
 func (mr *mirrors) create(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[3:], streams.MirrorPaused, "exact")
-	if !ok {
-		return errSyntax
+	has, refusal := switches(argv[3:], streams.MirrorPaused, "exact")
+	if refusal != nil {
+		return *refusal
 	}
 	from, err := checkSource(argv[1])
 	if err != nil && mr.isStored(ctx, argv[0], argv[1]) {

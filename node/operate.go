@@ -11,6 +11,7 @@ import (
 
 	"millrace/call"
 	"millrace/internal/base/limit"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/streams"
 	"millrace/node/census"
 	"millrace/placement"
@@ -205,7 +206,24 @@ func (s subcommands) run(ctx context.Context, command string, words [][]byte) re
 			return cmd.run(ctx, argv[length:])
 		}
 	}
-	return resp.Err(fmt.Sprintf("ERR unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.", argv[0], command))
+	text := fmt.Sprintf("ERR unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.", argv[0], command)
+	if command == "MILLRACE" { // DEBUG keeps the text of Redis
+		text += s.advice(argv)
+	}
+	return resp.Err(text)
+}
+
+// advice returns a sentence to follow the refusal of argv: the usage of its subcommand, or else which word is unknown.
+func (s subcommands) advice(argv []string) string {
+	for length := 1; length <= min(2, len(argv)); length++ {
+		if cmd, ok := s[strings.ToLower(strings.Join(argv[:length], " "))]; ok {
+			return " Usage: " + cmd.usage
+		}
+	}
+	if len(argv) < 2 || strings.EqualFold(argv[0], "secret") {
+		return ""
+	}
+	return " There is no action " + quoteWord(argv[1]) + "."
 }
 
 // help answers the usage and summary of all subcommands.
@@ -220,14 +238,33 @@ func (s subcommands) help(command string) resp.Value {
 // errSyntax is Redis's reply to a word that a command does not know.
 var errSyntax = resp.Err("ERR syntax error")
 
-// switches returns which of the known words, in lower case, are in argv. ok is false if it has another word.
-func switches(argv []string, known ...string) (has map[string]bool, ok bool) {
+// quoteWord quotes an argument for a refusal. It leaves out the part before an @, because a misplaced URL may have a password.
+func quoteWord(word string) string {
+	if at := strings.LastIndexByte(word, '@'); at > 0 {
+		word = "..." + word[at:]
+	}
+	return detail.Quote(word)
+}
+
+// unexpected returns errSyntax with the word that caused it.
+func unexpected(word string) resp.Value {
+	return resp.Err(string(errSyntax.Str) + ": unexpected " + quoteWord(word))
+}
+
+// notInteger returns the refusal of a word that is no number, or not one that the command takes.
+func notInteger(word string) resp.Value {
+	return resp.Err("ERR value is not an integer or out of range: got " + quoteWord(word))
+}
+
+// switches returns which of the known words, in lower case, are in argv. It refuses any other word.
+func switches(argv []string, known ...string) (has map[string]bool, refusal *resp.Value) {
 	has = make(map[string]bool)
 	for _, word := range argv {
-		if word = strings.ToLower(word); !slices.Contains(known, word) {
-			return nil, false
+		name := strings.ToLower(word)
+		if !slices.Contains(known, name) {
+			return nil, new(unexpected(word))
 		}
-		has[word] = true
+		has[name] = true
 	}
-	return has, true
+	return has, nil
 }

@@ -60,7 +60,7 @@ func (o *operator) clusterSet(ctx context.Context, argv []string) resp.Value {
 	fewer := "0"
 	if len(argv) > 2 {
 		if !strings.EqualFold(argv[2], "fewer") {
-			return errSyntax
+			return unexpected(argv[2])
 		}
 		fewer = "1"
 	}

@@ -11,9 +11,9 @@ import (
 
 // nodeCanLeave answers the moves that NODE DECOMMISSION with the same words would cause now, or its refusal. It changes nothing.
 func (o *operator) nodeCanLeave(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[1:], "fewer", "force")
-	if !ok {
-		return errSyntax
+	has, refusal := switches(argv[1:], "fewer", "force")
+	if refusal != nil {
+		return *refusal
 	}
 	id, err := o.members.nodeNamed(argv[0])
 	if err != nil {

@@ -33,7 +33,7 @@ func (o *operator) nodeDrain(ctx context.Context, argv []string) resp.Value {
 		case errors.Is(err, input.ErrUnit):
 			return operated(nil, err)
 		case err != nil || seconds == 0 || seconds > math.MaxInt32:
-			return resp.Err("ERR value is not an integer or out of range")
+			return notInteger(argv[1])
 		}
 	}
 	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) {
@@ -80,9 +80,9 @@ func (o *operator) nodeUndrain(ctx context.Context, argv []string) resp.Value {
 // nodeDecommission makes a node leave the cluster. The word FEWER accepts that each shard loses a
 // replica for good, and FORCE that the other disks may be too small.
 func (o *operator) nodeDecommission(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[1:], "fewer", "force")
-	if !ok {
-		return errSyntax
+	has, refusal := switches(argv[1:], "fewer", "force")
+	if refusal != nil {
+		return *refusal
 	}
 	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) { return o.leaveCommand(ctx, id, has) })
 }
@@ -105,9 +105,9 @@ func (o *operator) leaveCommand(ctx context.Context, id string, has map[string]b
 // nodeReplace makes a node leave, and gives its replicas to another one. The word FORCE accepts an heir in
 // another place, or with too little room.
 func (o *operator) nodeReplace(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[2:], "force")
-	if !ok {
-		return errSyntax
+	has, refusal := switches(argv[2:], "force")
+	if refusal != nil {
+		return *refusal
 	}
 	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) {
 		heir, err := o.members.nodeNamed(argv[1])
@@ -134,7 +134,7 @@ func (o *operator) nodeClose(_ context.Context, argv []string) resp.Value {
 	most, err := strconv.Atoi(argv[0])
 	switch {
 	case err != nil || most < 0:
-		return resp.Err("ERR value is not an integer or out of range")
+		return notInteger(argv[0])
 	case !o.members.drained():
 		return operated(nil, fmt.Errorf("%w: node %.8s is not drained, so that clients would come back; millrace node drain does both", ErrUnsafe, o.members.id))
 	}
@@ -146,7 +146,7 @@ func (o *operator) nodeClose(_ context.Context, argv []string) resp.Value {
 func (o *operator) nodeForget(ctx context.Context, argv []string) resp.Value {
 	lost := len(argv) > 1
 	if lost && !strings.EqualFold(argv[1], "lost") {
-		return errSyntax
+		return unexpected(argv[1])
 	}
 	return o.changeNode(ctx, argv[0], func(id string) ([]string, error) {
 		if o.members.alive(id) {

@@ -22,12 +22,15 @@ var errNotDropped = errors.New("nothing was dropped")
 // MILLRACE TIER DROP key object id [FORCE]: deletes the entries of those blocks of a segment that the bucket cannot give
 // now, and answers their number. id is one within the segment.
 func (o *tierOperator) drop(ctx context.Context, argv []string) resp.Value {
-	has, ok := switches(argv[3:], "force")
+	has, refusal := switches(argv[3:], "force")
+	if refusal != nil {
+		return *refusal
+	}
 	ms, seq, _ := strings.Cut(argv[2], "-")
 	_, errMS := strconv.ParseUint(ms, 10, 64)
 	_, errSeq := strconv.ParseUint(seq, 10, 64)
-	if !ok || errMS != nil || errSeq != nil {
-		return errSyntax
+	if errMS != nil || errSeq != nil {
+		return unexpected(argv[2])
 	}
 	return o.exclusively(ctx, func(ctx context.Context) (any, error) {
 		return o.dropSegment(ctx, []byte(argv[0]), argv[1], argv[2], has["force"])

@@ -97,9 +97,12 @@ func (o *tierOperator) check(ctx context.Context, argv []string) resp.Value {
 		return operated(nil, err)
 	}
 	from, okCursor := parseCheckCursor(argv[1])
-	has, ok := switches(argv[2:], "deep")
-	if !ok || !okCursor {
-		return errSyntax
+	has, refusal := switches(argv[2:], "deep")
+	if refusal != nil {
+		return *refusal
+	}
+	if !okCursor {
+		return unexpected(argv[1])
 	}
 	if argv[1] == "0" {
 		from.named = o.members.maps.Table().Map().Level >= level.Four

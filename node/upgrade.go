@@ -168,7 +168,7 @@ func (up *upgrades) askVersions(ctx context.Context, m *placement.Map, to uint8)
 func (up *upgrades) setAuto(ctx context.Context, argv []string) resp.Value {
 	on, err := input.Bool(argv[0])
 	if err != nil {
-		return errSyntax
+		return unexpected(argv[0])
 	}
 	if err := up.shards.changeMap(ctx, "LEVEL.AUTO", strconv.FormatBool(on)); err != nil {
 		return operated(nil, err)

@@ -31,8 +31,10 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	}
 	for _, tc := range []struct{ line, want string }{
 		{"upgrade finalize", "ERR no node has a version with a new feature level"},
-		{"upgrade auto maybe", "ERR syntax error"},
-		{"upgrade auto", "ERR unknown subcommand or wrong number of arguments for 'upgrade'. Try MILLRACE HELP."},
+		{"upgrade auto maybe", `ERR syntax error: unexpected "maybe"`},
+		{"upgrade auto redis://me:secret@host", `ERR syntax error: unexpected "...@host"`},
+		{"upgrade finalise", `ERR unknown subcommand or wrong number of arguments for 'upgrade'. Try MILLRACE HELP. There is no action "finalise".`},
+		{"upgrade auto", "ERR unknown subcommand or wrong number of arguments for 'upgrade'. Try MILLRACE HELP. Usage: UPGRADE AUTO ON|OFF"},
 	} {
 		if v := operateDo(n.Node, tc.line); !v.IsErr() || !strings.HasPrefix(string(v.Str), tc.want) {
 			t.Errorf("%s: %s, want %s", tc.line, v.Str, tc.want)

@@ -14,6 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/op"
 	"millrace/internal/lang/glob"
 	"millrace/internal/service/keysize"
@@ -69,8 +70,10 @@ func parseSizesQuery(argv []string) (q sizesQuery, refusal *resp.Value) {
 				return q, new(resp.Err("ERR DB index is out of range"))
 			}
 			q.db = int(n)
+		case strings.EqualFold(rest[0], "MATCH"), strings.EqualFold(rest[0], "DB"):
+			return q, new(detail.Shown(detail.NoValue(errSyntax, rest[0])))
 		default:
-			return q, &errSyntax
+			return q, new(unexpected(rest[0]))
 		}
 	}
 	if q.db > 0 {

@@ -21,7 +21,7 @@ func TestKeySizes(t *testing.T) {
 		"0 DB 1":      `{"rows":[],"totals":[],"missing":[],"cursor":"0"}`,
 		"0 MATCH job": `"rows":[]`,
 		"0 DB 16":     "ERR DB index is out of range",
-		"0 MATCH":     "ERR syntax error",
+		"0 MATCH":     `ERR syntax error: "MATCH" needs a value`,
 		"xyz":         "ERR invalid cursor",
 		"01":          "ERR invalid cursor",
 		"ffff":        "ERR invalid cursor",

@@ -8,6 +8,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
@@ -83,7 +84,7 @@ const (
 func (r *Router) parsePartitions(argv [][]byte) (int, error) {
 	n, err := strconv.Atoi(string(argv[3]))
 	if err != nil || n < 1 || n > partition.Max {
-		return 0, fanout.Refusal(textPartitions)
+		return 0, fanout.Refusal(textPartitions + ": got " + detail.Quote(argv[3]))
 	}
 	_, err = r.locate(argv[2])
 	return n, err
@@ -99,8 +100,13 @@ func runXPartConvert(c *conn, q *request, argv [][]byte) { c.declarePartitions(q
 func (c *conn) declarePartitions(q *request, argv [][]byte, change string) {
 	n, err := c.r.parsePartitions(argv)
 	forced := len(argv) == 7 && command.IsWord(argv[6], "FORCE")
-	if !command.IsWord(argv[4], "BY") || len(argv) > 6 && !forced {
-		err = fanout.Refusal(textSyntax)
+	switch {
+	case !command.IsWord(argv[4], "BY"):
+		err = fanout.Refusal(textSyntax + ": expected BY, got " + detail.Quote(argv[4]))
+	case len(argv) > 6 && !command.IsWord(argv[6], "FORCE"):
+		err = fanout.Refusal(textSyntax + ": unexpected " + detail.Quote(argv[6]))
+	case len(argv) > 7:
+		err = fanout.Refusal(textSyntax + ": unexpected " + detail.Quote(argv[7]))
 	}
 	if database.Of(argv[2]) != 0 {
 		err = fanout.Refusal(textNoPartitions)
@@ -169,7 +175,7 @@ func (c *conn) withLayout(q *request, name []byte, run func(*partition.Layout) (
 	c.serially(q, func() ([]byte, error) {
 		l, err := q.relearn(name, forever)
 		if l == nil {
-			return nil, cmp.Or[error](err, fanout.Refusal(textNotPartitioned))
+			return nil, cmp.Or[error](err, fanout.Refusal(textNotPartitioned+": key "+detail.Quote(q.db.Name(name))))
 		}
 		return run(l)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/ownerror"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state"
@@ -180,7 +181,7 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 func refusalOf(cmd *command.Command, argv [][]byte) *resp.Value {
 	if cmd.Check != nil {
 		if e := cmd.Check(argv); e != nil && e.IsErr() {
-			return e
+			return new(detail.Shown(e))
 		}
 	}
 	return nil

@@ -177,6 +177,7 @@ func testXPart(t *testing.T) {
 		"XPART SCALE orders 8", "+OK",
 		"XPART SCALE orders 8", "+OK",
 		"XPART SCALE other 8", "-"+textNotPartitioned,
+		"XSCHED LIST orders FUL", "-"+textSyntax+`: unexpected "FUL"`,
 		"XPART INFO other", "-"+textNotPartitioned,
 		"XPART INFO orders", `["field", "k", "version", :2,`,
 		"XPART HELP", "[+XPART <subcommand>",
@@ -229,7 +230,7 @@ func testPipelineAcrossLayouts(t *testing.T) {
 	g.admin.want("UNLINK orders", ":1")
 	c.ids(adds(400, 500, false))
 	c.wantInOrder(400, 500)
-	c.want("XPART INFO orders", "-"+textNotPartitioned)
+	c.want("XPART INFO orders", "-"+textNotPartitioned+`: key "orders"`)
 }
 
 // Writers that never pause keep the order of their keys, and their repeats add nothing, while the stream grows.

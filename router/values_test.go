@@ -96,7 +96,7 @@ func testDurationsInEachDoor(t *testing.T) {
 			}
 		}
 	}
-	c.want("XADD s EX 1h * f v", "-ERR value is not an integer or out of range") // Redis's options stay integers
+	c.want("XADD s EX 1h * f v", `-ERR value is not an integer or out of range: EX "1h"`) // Redis's options stay integers
 	c.want("XCFGSET s IDMP-DURATION 1h", "-ERR value is not an integer or out of range")
 }
 
@@ -126,5 +126,29 @@ func testValuesInMulti(t *testing.T) {
 	c.want("EXEC", `[+OK, -ERR TRIM-MAXAGE: "6M" is ambiguous: write 6m for minutes, or 180d for months]`)
 	if got := c.do("XINFO STREAM s POLICY"); !strings.Contains(got, `"trim-maxage", :604800000,`) {
 		t.Errorf("the policy is %s", got)
+	}
+}
+
+func TestWrongWordIsNamed(t *testing.T) { onFakeClock(t, testWrongWordIsNamed) }
+
+func testWrongWordIsNamed(t *testing.T) {
+	c := valuesClient(t)
+	long := strings.Repeat("x", 64)
+	for line, end := range map[string]string{
+		"XGROUP CFGSET s g BACKOF 1s":                  `ERR syntax error: unexpected "BACKOF"`,
+		"XGROUP CFGSET s g BACKOFF":                    `"BACKOFF" needs a value`,
+		"XGROUP CFGSET s g PAUSED y" + long:            `got "y` + long[1:] + `"...`,
+		"XADD s DELAY soon * f v":                      `got "soon"`,
+		"XREPLAY {s}d s IDS 2 1-1 last":                `got "last"`,
+		"XACKADD s g c IDS 1 1-1 PUT s * FIELDS 1 f v": `expected ADD, got "PUT"`,
+		// Redis gives these for the same input.
+		"XCFGSET s TRIM-MAXAEG 1": "ERR syntax error",
+		"XADD s IFLAST x * f v":   "stream command argument",
+		"XDEL s last":             "stream command argument",
+		"XGROUP SETID nope g 0":   "automatically.",
+	} {
+		if reply := c.do(line); !strings.HasSuffix(reply, end) {
+			t.Errorf("%s: %s, want the end %s", line, reply, end)
+		}
 	}
 }

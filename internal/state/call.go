@@ -6,6 +6,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/script"
@@ -203,11 +204,20 @@ func (tx *call) reportTake(replies []resp.Value) {
 
 // runChecked is the part of run behind the checks.
 func (tx *call) runChecked(in *keyspace.Invocation) (resp.Value, error) {
-	v, err := tx.RefuseHeavyPattern(in.Cmd.Run(tx.base(), in.Args))
+	v, err := tx.RefuseHeavyPattern(tx.runBare(in.Cmd, in.Args))
 	if err != nil {
 		return v, err
 	}
 	return v, tx.EndCommand()
+}
+
+// runBare runs the code of a command without any check. A refusal comes back in the words of the feature level.
+func (tx *call) runBare(c *keyspace.Command, argv [][]byte) (resp.Value, error) {
+	v, err := c.Run(tx.base(), argv)
+	if v.IsErr() {
+		v = detail.ShownAt(tx.Level, &v)
+	}
+	return v, err
 }
 
 // LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.

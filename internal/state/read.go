@@ -85,7 +85,7 @@ func (tx *call) read(in *keyspace.Invocation) (out resp.Value, err error) {
 	case c.Is(command.Internal):
 		tx.Lookups = nil
 	}
-	out, tx.redirected, err = tx.ReadChecked(in, func() (resp.Value, error) { return tx.RefuseHeavyPattern(c.Run(tx.base(), in.Args)) })
+	out, tx.redirected, err = tx.ReadChecked(in, func() (resp.Value, error) { return tx.RefuseHeavyPattern(tx.runBare(c, in.Args)) })
 	if tx.IsMiss(err) {
 		return resp.Value{}, tx.Miss()
 	}

@@ -26,7 +26,7 @@ func TestListing(t *testing.T) {
 		}
 		for options, want := range map[string]string{
 			"COUNT 3": "s0 s1 s10 of 29", "sort LAG desc offset 1 count 2": "s27 s26 of 29", "MATCH *9 DESC": "s9 s19 of 2", "COUNT 0": "of 29", "OFFSET 99": "of 29",
-			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": "syntax error", "DB 1": "syntax error", "SORT x": "SORT takes name, age, bytes, entries, groups, lag, pending, rate, scheduled",
+			"COUNT 1001": "COUNT takes a number from 0 to 1000", "MATCH": `syntax error: "MATCH" is no option, or lacks its value`, "DB 1": `syntax error: unexpected "DB"`, "SORT x": `SORT takes name, age, bytes, entries, groups, lag, pending, rate, scheduled: got "x"`,
 		} {
 			q, err := Streams.Parse(strings.Fields(options))
 			if err != nil {

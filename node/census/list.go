@@ -15,6 +15,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
+	"millrace/internal/format/detail"
 	"millrace/internal/lang/glob"
 )
 
@@ -138,13 +139,14 @@ const maxNameBytes = 1 << 20
 func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 	q = admin.Query{Match: "*", Sort: "name", Count: 100}
 	for ; len(words) > 0; words = words[1:] {
-		option := strings.ToUpper(words[0])
+		typed := words[0]
+		option := strings.ToUpper(typed)
 		if option == "DESC" {
 			q.Desc = true
 			continue
 		}
 		if words = words[1:]; len(words) == 0 {
-			return q, errSyntax
+			return q, fmt.Errorf("%w: %s is no option, or lacks its value", errSyntax, detail.Quote(typed))
 		}
 		switch option {
 		case "MATCH":
@@ -153,7 +155,7 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 			}
 		case "SORT":
 			if q.Sort = strings.ToLower(words[0]); q.Sort != "name" && k.sorts[q.Sort] == nil {
-				err = fmt.Errorf("SORT takes name, %s", strings.Join(slices.Sorted(maps.Keys(k.sorts)), ", "))
+				err = fmt.Errorf("SORT takes name, %s: got %s", strings.Join(slices.Sorted(maps.Keys(k.sorts)), ", "), detail.Quote(words[0]))
 			}
 		case "OFFSET":
 			q.Offset, err = upTo(option, words[0], admin.MaxOffset)
@@ -161,13 +163,13 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 			q.Count, err = upTo(option, words[0], admin.MaxCount)
 		case "DB":
 			if k.db == nil {
-				return q, errSyntax
+				return q, fmt.Errorf("%w: unexpected %s", errSyntax, detail.Quote(typed))
 			}
 			var n int
 			n, err = upTo(option, words[0], database.Count-1)
 			q.DB = strconv.Itoa(n)
 		default:
-			err = errSyntax
+			err = fmt.Errorf("%w: unexpected %s", errSyntax, detail.Quote(typed))
 		}
 		if err != nil {
 			return q, err

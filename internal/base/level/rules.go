@@ -94,4 +94,7 @@ const (
 
 	// RetriesTakeTurns begins a reply with new entries if retries have filled the one before it.
 	RetriesTakeTurns = Six
+
+	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
+	WrongWordsAreNamed = Six
 )

@@ -9,6 +9,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/base/limit"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/op"
 	"millrace/internal/format/ownerror"
 	"millrace/internal/lang/filter"
@@ -259,7 +260,7 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 			return nil, &errSpent
 		}
 		if e := checkAt(h.tx.Level, c, argv); e != nil && e.IsErr() {
-			return nil, e
+			return nil, new(detail.ShownAt(h.tx.Level, e))
 		}
 	}
 	return c.Resolved(argv), nil

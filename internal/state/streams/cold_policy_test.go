@@ -97,8 +97,8 @@ func TestLocalOptions(t *testing.T) {
 	r := newLocalRig(t)
 	r.add(1, 1)
 	r.script(`
-		XCFGSET s LOCAL-MAXBYTES 1048575 => -ERR LOCAL-MAXBYTES must be OFF, DEFAULT or at least 1048576 bytes
-		XCFGSET s LOCAL-MAXAGE 999ms => -ERR LOCAL-MAXAGE must be OFF, DEFAULT or between 1 second and 10 years
+		XCFGSET s LOCAL-MAXBYTES 1048575 => -ERR LOCAL-MAXBYTES must be OFF, DEFAULT or at least 1048576 bytes: got "1048575"
+		XCFGSET s LOCAL-MAXAGE 999ms => -ERR LOCAL-MAXAGE must be OFF, DEFAULT or between 1 second and 10 years: got "999ms"
 		XCFGSET s LOCAL-MAXAGE 1h local-maxage 2h => -ERR LOCAL-MAXAGE specified multiple times
 		XCFGSET s LOCAL-MAXBYTES 1.5MiB LOCAL-MAXAGE 1h30m => +OK`)
 	r.State.Reset()

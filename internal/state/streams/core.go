@@ -2,6 +2,7 @@ package streams
 
 import (
 	"millrace/internal/format/cold"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -171,6 +172,20 @@ func (tx *Tx) stream(name []byte) (*Head, *resp.Value, error) {
 	}
 	h := k.Value.(*Head)
 	return h, nil, tx.catchUp(h)
+}
+
+// namedStream is stream for a command that Redis lacks. Its refusal names the key.
+func (tx *Tx) namedStream(name []byte) (*Head, *resp.Value, error) {
+	h, refusal, err := tx.stream(name)
+	if refusal != nil {
+		refusal = tx.namingKey(refusal, name)
+	}
+	return h, refusal, err
+}
+
+// namingKey attaches a key to a refusal, as the client has written it.
+func (tx *Tx) namingKey(refusal *resp.Value, key []byte) *resp.Value {
+	return detail.Attach(*refusal, "key "+detail.Quote(tx.DB.Name(key)))
 }
 
 // createStream creates an empty stream at name, which must be missing.

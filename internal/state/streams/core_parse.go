@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"millrace/command"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -110,11 +111,20 @@ func parseBound(b []byte, seq uint64, inward func(ID) (ID, error), noNeighbor *r
 
 // parseIDs reads every word as an ID, or returns a refusal.
 func parseIDs(words [][]byte) ([]ID, *resp.Value) {
+	ids, refusal := parseNamedIDs(words)
+	if refusal != nil {
+		return nil, &errInvalidID
+	}
+	return ids, nil
+}
+
+// parseNamedIDs is parseIDs for a command that Redis lacks. Its refusal names the word that is no ID.
+func parseNamedIDs(words [][]byte) ([]ID, *resp.Value) {
 	ids := make([]ID, len(words))
 	for i, w := range words {
 		id, ok := parseID(w, 0)
 		if !ok {
-			return nil, &errInvalidID
+			return nil, detail.Got(errInvalidID, w)
 		}
 		ids[i] = id
 	}

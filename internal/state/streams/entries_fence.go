@@ -9,6 +9,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
 	"millrace/resp"
@@ -59,7 +60,7 @@ func (c *appendIf) option(argv [][]byte, i int) (int, *resp.Value) {
 		}
 		n, ok := command.ParseInt(argv[i+1])
 		if !ok || n < 1 {
-			return i, &command.ErrNotInteger
+			return i, detail.Attach(command.ErrNotInteger, "FENCE "+detail.Quote(argv[i+1]))
 		}
 		c.fence = uint64(n)
 	default:
@@ -229,7 +230,7 @@ func parseFence(argv [][]byte) (n int64, refusal *resp.Value) {
 	}
 	n, ok := command.ParseInt(argv[2])
 	if !ok || n < 1 {
-		return 0, &command.ErrNotInteger
+		return 0, detail.Got(command.ErrNotInteger, argv[2])
 	}
 	return n, nil
 }
@@ -239,7 +240,7 @@ func runXFence(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.stream(argv[1])
+	h, refusal, err := tx.namedStream(argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/lang/filter"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -193,21 +194,18 @@ func setGroupOptions(words [][]byte, p *groupRules) *resp.Value {
 			if !strings.EqualFold(string(words[i]), o.name) {
 				continue
 			}
-			var e resp.Value
 			switch {
 			case i+1 == len(words):
-				return &command.ErrSyntax
+				return detail.NoValue(command.ErrSyntax, words[i])
 			case seen&(1<<n) != 0:
-				e = resp.Err("ERR " + o.name + " specified multiple times")
-				return &e
+				return new(resp.Err("ERR " + o.name + " specified multiple times"))
 			case !o.set(p, words[i+1]):
-				e = resp.Err("ERR " + o.name + " must be " + o.rule)
-				return &e
+				return detail.Got(resp.Err("ERR "+o.name+" must be "+o.rule), words[i+1])
 			}
 			known, seen = true, seen|1<<n
 		}
 		if !known {
-			return &command.ErrSyntax
+			return detail.Unexpected(command.ErrSyntax, words[i])
 		}
 	}
 	return nil
@@ -232,8 +230,11 @@ func runXGroupCfgSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 // cfgSetTarget is xgroupTarget for an XGROUP CFGSET with valid options. It also refuses limits that the group cannot have.
 func (tx *Tx) cfgSetTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
 	h, g, refusal, err := tx.xgroupTarget(argv)
-	if g != nil {
+	switch {
+	case g != nil:
 		refusal = tx.refuseLimits(h, g.fair(), argv[4:])
+	case refusal == &errXGroupNoKey, refusal == &keyspace.ErrWrongType:
+		refusal = tx.namingKey(refusal, argv[2])
 	}
 	return h, g, refusal, err
 }

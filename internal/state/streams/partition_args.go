@@ -6,6 +6,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -52,11 +53,14 @@ type SchedListArgs struct {
 // ParseSchedList reads the words of XSCHED LIST, by the rules of feature level 3.
 func ParseSchedList(argv [][]byte) (SchedListArgs, *resp.Value) {
 	a, refusal := (&Tx{Tx: keyspace.Tx{Level: level.Three}}).parseSchedList(argv[3:])
+	if refusal != nil {
+		return SchedListArgs{}, new(detail.Shown(refusal))
+	}
 	out := SchedListArgs{Count: a.count, After: a.after, Full: a.full, Only: a.only != nil}
 	if ticket, ok := ParseTicket(a.only); ok {
 		out.Ticket = ticket
 	}
-	return out, refusal
+	return out, nil
 }
 
 // PendingQuery is an XPENDING whose list can be read in pages.

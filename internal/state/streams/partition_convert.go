@@ -185,9 +185,9 @@ func (tx *Tx) refuseConvertee(l *partition.Layout, name []byte, h *Head) (_ *res
 	cause := ""
 	switch mirrored := tx.mirrorOf(name) != nil; {
 	case h == nil && top && !forMirror:
-		return &errConvertMissing, nil
+		return tx.namingKey(&errConvertMissing, name), nil
 	case h == otherType && top:
-		return &keyspace.ErrWrongType, nil
+		return tx.namingKey(&keyspace.ErrWrongType, name), nil
 	case forMirror && !mirrored:
 		return &errConvertRaced, nil
 	case database.Of(name) != 0:

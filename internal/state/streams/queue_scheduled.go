@@ -10,6 +10,7 @@ import (
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
+	"millrace/internal/format/detail"
 	"millrace/internal/lang/cron"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -176,7 +177,7 @@ func (d *delayArg) option(argv [][]byte, i int) (int, *resp.Value) {
 		return i - 1, nil
 	}
 	if d.given {
-		return i, &command.ErrSyntax
+		return i, detail.Unexpected(command.ErrSyntax, argv[i])
 	}
 	d.index = i
 	parse := command.ParseInt
@@ -185,7 +186,7 @@ func (d *delayArg) option(argv [][]byte, i int) (int, *resp.Value) {
 	}
 	ms, ok := parse(argv[i+1])
 	if !ok || ms < 0 || relative && ms > maxDelayMS {
-		return i, &errDelay
+		return i, detail.Got(errDelay, argv[i+1])
 	}
 	*d = delayArg{true, relative, ms, i}
 	return i + 1, nil
@@ -203,7 +204,7 @@ func (d *delayArg) dueMS(nowMS int64) int64 {
 func (tx *Tx) delay(h *Head, name []byte, a *addArgs) (_ resp.Value, err error) {
 	dueMS := a.delay.dueMS(tx.NowMS)
 	if dueMS-tx.NowMS > maxDelayMS {
-		return errDelay, nil
+		return *detail.Attach(errDelay, fmt.Sprintf("AT %d is too far ahead", dueMS)), nil
 	}
 	s := &scheduled{entry: appendEntry(nil, a.words)}
 	switch endMS, refusal := a.end.At(dueMS); {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"millrace/command"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -71,19 +72,19 @@ type outputStream struct {
 
 func parseAckAdd(argv [][]byte) (a ackAddArgs, refusal *resp.Value) {
 	if !command.IsWord(argv[4], "IDS") {
-		return a, &errIDsRequired
+		return a, detail.Got(errIDsRequired, argv[4])
 	}
 	n, ok := command.ParseInt(argv[5])
 	switch {
 	case !ok || n < 1:
-		return a, &errNumIDs
+		return a, detail.Got(errNumIDs, argv[5])
 	case n > int64(len(argv)-6):
 		return a, &errNumIDsCount
 	case n > maxAckAddIDs:
 		return a, &errAckAddMany
 	}
 	i := 6 + int(n)
-	if a.ids, refusal = parseIDs(argv[6:i]); refusal != nil {
+	if a.ids, refusal = parseNamedIDs(argv[6:i]); refusal != nil {
 		return a, refusal
 	}
 	for i < len(argv) {
@@ -95,7 +96,7 @@ func parseAckAdd(argv [][]byte) (a ackAddArgs, refusal *resp.Value) {
 	}
 	switch {
 	case len(a.outputs) == 0:
-		return a, &command.ErrSyntax
+		return a, detail.Attach(command.ErrSyntax, "ADD is missing")
 	case len(a.outputs) > maxAckAddOutputs:
 		return a, &errAckAddMany
 	}
@@ -105,12 +106,15 @@ func parseAckAdd(argv [][]byte) (a ackAddArgs, refusal *resp.Value) {
 // parse reads the output that begins with the ADD at argv[i], and returns the index behind it.
 func (o *output) parse(argv [][]byte, i int) (int, *resp.Value) {
 	if !command.IsWord(argv[i], "ADD") {
-		return i, &command.ErrSyntax
+		return i, detail.Expected(command.ErrSyntax, "ADD", argv[i])
 	}
 	o.key = i + 1
 	i += 2
 	for i < len(argv) {
 		last, refusal := o.entry.cond.option(argv, i)
+		if refusal == &errInvalidID { // in XADD, this refusal is also that of Redis
+			refusal = detail.Got(errInvalidID, argv[i+1])
+		}
 		if refusal != nil {
 			return i, refusal
 		}
@@ -119,11 +123,14 @@ func (o *output) parse(argv [][]byte, i int) (int, *resp.Value) {
 		}
 		i = last + 1
 	}
-	if i+2 >= len(argv) || !command.IsWord(argv[i+1], "FIELDS") {
-		return i, &command.ErrSyntax
+	if i+2 >= len(argv) {
+		return i, detail.Attach(command.ErrSyntax, "ADD needs a key, an ID and FIELDS")
+	}
+	if !command.IsWord(argv[i+1], "FIELDS") {
+		return i, detail.Attach(command.ErrSyntax, "expected an ID and FIELDS, got "+detail.Quote(argv[i])+" "+detail.Quote(argv[i+1]))
 	}
 	if !o.entry.parseID(argv[i]) {
-		return i, &errInvalidID
+		return i, detail.Got(errInvalidID, argv[i])
 	}
 	if o.entry.zeroID() {
 		return i, &errAddZero
@@ -132,7 +139,7 @@ func (o *output) parse(argv [][]byte, i int) (int, *resp.Value) {
 	i += 3
 	switch {
 	case !ok || n < 1:
-		return i, &errNumFields
+		return i, detail.Got(errNumFields, argv[i-1])
 	case n > int64(len(argv)-i)/2:
 		return i, &errNumFieldsCount
 	case n > maxEntryFields:
@@ -166,6 +173,9 @@ func runXAckAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	h, g, refusal, err := tx.existingGroup(argv[1], argv[2])
+	if refusal == &keyspace.ErrWrongType {
+		refusal = tx.namingKey(refusal, argv[1])
+	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -210,7 +220,7 @@ func (tx *Tx) findOutputs(argv [][]byte, outputs []output) (refusal *resp.Value,
 			continue
 		}
 		s := new(outputStream)
-		if s.h, refusal, err = tx.stream(argv[o.key]); err != nil || refusal != nil {
+		if s.h, refusal, err = tx.namedStream(argv[o.key]); err != nil || refusal != nil {
 			return refusal, err
 		}
 		if s.h != nil {

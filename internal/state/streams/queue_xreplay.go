@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -55,15 +56,15 @@ func ParseReplay(argv [][]byte) (ids []ID, readd bool, refusal *resp.Value) {
 	case bytes.Equal(argv[1], argv[2]):
 		refusal = &keyspace.ErrSameObject
 	case !command.IsWord(words[0], "IDS"):
-		refusal = &errIDsRequired
+		refusal = detail.Got(errIDsRequired, words[0])
 	case !ok || n < 1:
-		refusal = &errNumIDs
+		refusal = detail.Got(errNumIDs, words[1])
 	case n != int64(len(words)-2):
 		refusal = &errNumIDsCount
 	case n > maxReplayIDs:
 		refusal = &errReplayMany
 	default:
-		ids, refusal = parseIDs(words[2:])
+		ids, refusal = parseNamedIDs(words[2:])
 	}
 	return ids, readd, refusal
 }
@@ -73,11 +74,11 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	dead, refusal, err := tx.stream(argv[1])
+	dead, refusal, err := tx.namedStream(argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	h, refusal, err := tx.stream(argv[2])
+	h, refusal, err := tx.namedStream(argv[2])
 	if h != nil && readd {
 		refusal, err = tx.admitsLetters(h, dead, ids)
 	}

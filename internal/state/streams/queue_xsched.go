@@ -7,6 +7,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/lang/cron"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
@@ -118,15 +119,15 @@ func resolveCron(argv [][]byte) ([][]byte, *resp.Value) {
 
 func parseSchedSet(argv [][]byte) (a schedArgs, refusal *resp.Value) {
 	if a.name = argv[3]; !validScheduleName(a.name) {
-		return a, &errScheduleName
+		return a, detail.Got(errScheduleName, a.name)
 	}
 	if a.cron = command.IsWord(argv[4], "CRON"); !a.cron {
 		ms, ok := parseDuration(argv[5])
 		switch a.everyMS = uint64(ms); {
 		case !command.IsWord(argv[4], "EVERY"):
-			return a, &command.ErrSyntax
+			return a, detail.Expected(command.ErrSyntax, "EVERY or CRON", argv[4])
 		case !ok || ms < minEveryMS || ms > yearMS:
-			return a, &errEvery
+			return a, detail.Got(errEvery, argv[5])
 		}
 	}
 	words := argv[6:]
@@ -151,19 +152,21 @@ func (a *schedArgs) option(word, value []byte) *resp.Value {
 	case (seconds || command.IsWord(word, "PX")) && a.ttlMS == 0:
 		ttl := keyspace.DeadlineArg{Command: "xsched|set", Text: value, Seconds: seconds}
 		ms, refusal := ttl.At(0)
+		if refusal != nil {
+			return detail.Got(*refusal, value)
+		}
 		a.ttlMS = uint64(ms)
-		return refusal
 	case command.IsWord(word, "UNTIL") && a.untilMS == 0:
 		ms, ok := command.ParseInt(value)
 		if a.untilMS = uint64(ms); !ok || ms < 1 {
-			return &command.ErrNotInteger
+			return detail.Attach(command.ErrNotInteger, "UNTIL "+detail.Quote(value))
 		}
 	case command.IsWord(word, "TZ") && a.cron && a.zone == nil:
 		a.zone = value
 	case string(word) == timesWord && a.cron && a.times == nil:
 		a.times = value
 	default:
-		return &command.ErrSyntax
+		return detail.Unexpected(command.ErrSyntax, word)
 	}
 	return nil
 }
@@ -176,7 +179,7 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if !a.valid() { // the times are missing, or a client has made them up
 		return command.ErrSyntax, nil
 	}
-	h, refusal, err := tx.stream(argv[2])
+	h, refusal, err := tx.namedStream(argv[2])
 	if h != nil {
 		refusal, err = tx.admitsSchedule(h, &a.scheduled)
 	}
@@ -271,7 +274,7 @@ func runXSchedCancel(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if len(argv[3:]) > maxSchedCount {
 		return errSchedMany, nil
 	}
-	h, refusal, err := tx.stream(argv[2])
+	h, refusal, err := tx.namedStream(argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -306,18 +309,20 @@ func (tx *Tx) parseSchedList(words [][]byte) (a schedListArgs, refusal *resp.Val
 		switch {
 		case len(words) > 1 && command.IsWord(words[0], "COUNT"):
 			if a.count, ok = command.ParseInt(words[1]); !ok || a.count < 1 || a.count > maxSchedCount {
-				return a, &errSchedCount
+				return a, detail.Got(errSchedCount, words[1])
 			}
 		case len(words) > 1 && command.IsWord(words[0], "AFTER"):
 			if a.after, ok = ParseTicket(words[1]); !ok {
-				return a, &errTicket
+				return a, detail.Got(errTicket, words[1])
 			}
 		case len(words) > 1 && command.IsWord(words[0], "ONLY") && tx.Level >= level.Three:
 			a.only = append([]byte{}, words[1]...)
 		case command.IsWord(words[0], "FULL") && tx.Level >= level.Three:
 			a.full, used = true, 1
+		case command.IsWord(words[0], "COUNT"), command.IsWord(words[0], "AFTER"), command.IsWord(words[0], "ONLY"):
+			return a, detail.NoValue(command.ErrSyntax, words[0])
 		default:
-			return a, &command.ErrSyntax
+			return a, detail.Unexpected(command.ErrSyntax, words[0])
 		}
 		words = words[used:]
 	}
@@ -329,7 +334,7 @@ func runXSchedList(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, refusal, err := tx.stream(argv[2])
+	h, refusal, err := tx.namedStream(argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}

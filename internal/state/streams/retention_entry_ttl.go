@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -121,13 +122,15 @@ func parseDeadlineOption(a *keyspace.DeadlineArg, argv [][]byte, i int) (int, *r
 		if a.Text != nil {
 			e := resp.Err("ERR " + w.Word + " specified multiple times")
 			if a.Seconds != w.Seconds || a.Relative != w.Relative {
-				e = command.ErrSyntax
+				e = *detail.Unexpected(command.ErrSyntax, argv[i])
 			}
 			return i, &e
 		}
 		*a = keyspace.DeadlineArg{Command: "xadd", Text: argv[i+1], Seconds: w.Seconds, Relative: w.Relative}
-		_, refusal := a.At(0)
-		return i + 1, refusal
+		if _, refusal := a.At(0); refusal != nil {
+			return i + 1, detail.Attach(*refusal, w.Word+" "+detail.Quote(a.Text))
+		}
+		return i + 1, nil
 	}
 	return i - 1, nil
 }

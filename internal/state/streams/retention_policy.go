@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -281,7 +282,7 @@ func (c *policyChange) set(option, value []byte) *resp.Value {
 		}
 		refs, ok := parseRefPolicy(value)
 		if !ok {
-			return &errPolicyRefs
+			return detail.Got(errPolicyRefs, value)
 		}
 		c.refs = 1 + refChoice(refs)
 		return nil
@@ -300,8 +301,7 @@ func (c *policyChange) set(option, value []byte) *resp.Value {
 		case command.IsWord(value, "OFF"):
 			c.limits[name] = limitOff
 		case !ok || n < o.min || n > o.max:
-			e := resp.Err("ERR " + name + " must be OFF, DEFAULT or " + o.rule)
-			return &e
+			return detail.Got(resp.Err("ERR "+name+" must be OFF, DEFAULT or "+o.rule), value)
 		default:
 			c.limits[name] = limit(n) + 2
 		}
