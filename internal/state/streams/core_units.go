@@ -2,10 +2,15 @@ package streams
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 
+	"millrace/command"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/partition"
 	"millrace/internal/format/timeunit"
 	"millrace/internal/state/keyspace"
+	"millrace/resp"
 )
 
 // UnitObserver hears of a duration or a time that is most likely in the wrong unit. No result depends on it, and it must not keep key.
@@ -82,4 +87,24 @@ func (o UnitObserver) checkPolicies(text []byte) {
 			o.checkPairs(args[0], args[1:])
 		}
 	}
+}
+
+// durationOptions are the options whose value is a duration, or a list of them.
+var durationOptions = []string{"ACK-TIMEOUT", "BACKOFF", "DELAY", "EVERY", "TRIM-MAXAGE", "LOCAL-MAXAGE"}
+
+// refuseValue attaches the value of an option to its refusal. If that is a duration with a bare number, it names the unit too.
+func refuseValue(refusal resp.Value, option string, value []byte) *resp.Value {
+	if slices.Contains(durationOptions, option) {
+		for item := range bytes.SplitSeq(value, []byte(",")) {
+			if n, bare := command.ParseInt(item); bare && n > 0 {
+				return detail.Attach(refusal, "got "+detail.Quote(value)+"; a bare number counts milliseconds, so write a unit, as in 30s")
+			}
+		}
+	}
+	return detail.Got(refusal, value)
+}
+
+// refuseTime attaches a time that is out of range to its refusal, with its unit.
+func refuseTime(refusal resp.Value, option string, unixMS int64, fault string) resp.Value {
+	return *detail.Attach(refusal, fmt.Sprintf("%s %d is %s; it counts milliseconds since 1970", option, unixMS, fault))
 }

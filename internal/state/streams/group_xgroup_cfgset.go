@@ -200,7 +200,7 @@ func setGroupOptions(words [][]byte, p *groupRules) *resp.Value {
 			case seen&(1<<n) != 0:
 				return new(resp.Err("ERR " + o.name + " specified multiple times"))
 			case !o.set(p, words[i+1]):
-				return detail.Got(resp.Err("ERR "+o.name+" must be "+o.rule), words[i+1])
+				return refuseValue(resp.Err("ERR "+o.name+" must be "+o.rule), o.name, words[i+1])
 			}
 			known, seen = true, seen|1<<n
 		}

@@ -5,7 +5,6 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
-	"millrace/internal/format/detail"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -107,7 +106,7 @@ func parseNack(argv [][]byte) (a nackArgs, refusal *resp.Value) {
 		case command.IsWord(options[i], "DELAY") && i+1 < len(options):
 			i++
 			if a.delayMS, ok = parseDuration(options[i]); !ok || a.delayMS > maxBackoffMS {
-				return a, detail.Got(errNackDelay, options[i])
+				return a, refuseValue(errNackDelay, "DELAY", options[i])
 			}
 		case command.IsWord(options[i], "FORCE"):
 			a.force = true

@@ -185,8 +185,11 @@ func (d *delayArg) option(argv [][]byte, i int) (int, *resp.Value) {
 		parse = parseDuration
 	}
 	ms, ok := parse(argv[i+1])
-	if !ok || ms < 0 || relative && ms > maxDelayMS {
+	switch {
+	case !ok || ms < 0:
 		return i, detail.Got(errDelay, argv[i+1])
+	case relative && ms > maxDelayMS:
+		return i, refuseValue(errDelay, "DELAY", argv[i+1])
 	}
 	*d = delayArg{true, relative, ms, i}
 	return i + 1, nil
@@ -204,7 +207,7 @@ func (d *delayArg) dueMS(nowMS int64) int64 {
 func (tx *Tx) delay(h *Head, name []byte, a *addArgs) (_ resp.Value, err error) {
 	dueMS := a.delay.dueMS(tx.NowMS)
 	if dueMS-tx.NowMS > maxDelayMS {
-		return *detail.Attach(errDelay, fmt.Sprintf("AT %d is too far ahead", dueMS)), nil
+		return refuseTime(errDelay, "AT", dueMS, "too far ahead"), nil
 	}
 	s := &scheduled{entry: appendEntry(nil, a.words)}
 	switch endMS, refusal := a.end.At(dueMS); {

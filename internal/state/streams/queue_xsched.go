@@ -127,7 +127,7 @@ func parseSchedSet(argv [][]byte) (a schedArgs, refusal *resp.Value) {
 		case !command.IsWord(argv[4], "EVERY"):
 			return a, detail.Expected(command.ErrSyntax, "EVERY or CRON", argv[4])
 		case !ok || ms < minEveryMS || ms > yearMS:
-			return a, detail.Got(errEvery, argv[5])
+			return a, refuseValue(errEvery, "EVERY", argv[5])
 		}
 	}
 	words := argv[6:]
@@ -197,8 +197,11 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if old != nil && old.everyMS == a.everyMS && bytes.Equal(old.times, a.times) && (a.untilMS == 0 || ticket.MS <= a.untilMS) {
 		dueMS = int64(ticket.MS)
 	}
+	endedLongAgo := a.untilMS != 0 && int64(a.untilMS) < tx.NowMS-yearMS
 	switch {
 	case err != nil:
+	case dueMS == 0 && endedLongAgo:
+		return refuseTime(errNeverRuns, "UNTIL", int64(a.untilMS), "long past"), nil
 	case dueMS == 0:
 		return errNeverRuns, nil
 	case old != nil:

@@ -301,7 +301,7 @@ func (c *policyChange) set(option, value []byte) *resp.Value {
 		case command.IsWord(value, "OFF"):
 			c.limits[name] = limitOff
 		case !ok || n < o.min || n > o.max:
-			return detail.Got(resp.Err("ERR "+name+" must be OFF, DEFAULT or "+o.rule), value)
+			return refuseValue(resp.Err("ERR "+name+" must be OFF, DEFAULT or "+o.rule), name, value)
 		default:
 			c.limits[name] = limit(n) + 2
 		}

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/lang/glob"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -78,7 +79,7 @@ func parsePolicies(text []byte) (rules []policyRule, fault string) {
 				return wrong(errRuleOption.Error())
 			}
 			if refusal := change.set(words[i], words[i+1]); refusal != nil {
-				return wrong(string(bytes.TrimPrefix(refusal.Str, []byte("ERR "))))
+				return wrong(string(bytes.TrimPrefix(detail.Shown(refusal).Str, []byte("ERR "))))
 			}
 		}
 		rule := policyRule{pattern: words[0], namesLocal: change.hasLocal()}
