@@ -176,20 +176,31 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 	}
 	replies := slices.Repeat([][]byte{x.null()}, len(x.parts))
 	turns := x.newTurns(len(x.parts), end)
+	if p := slices.IndexFunc(x.parts, func(p xpart) bool { return p.first }); p >= 0 {
+		turns.beginWith(p)
+	}
+	var failure error
 	for p, a := range turns.all {
 		rest := *x
 		rest.Read = a
 		reply, err := rest.readPart(p, end)
-		if err != nil {
-			if turns.entries > 0 && !errors.Is(err, errGone) && !replyLost(err) {
-				break // what the parts before have delivered must reach the client
-			}
+		if errors.Is(err, errGone) || replyLost(err) {
 			return nil, err
+		}
+		if err != nil {
+			failure = cmp.Or(failure, err)
+			if x.Capped() || x.reviews() {
+				break
+			}
+			continue
 		}
 		if err := turns.add(reply, nil); err != nil {
 			return nil, err
 		}
 		replies[p] = reply
+	}
+	if failure != nil && turns.entries == 0 { // otherwise the delivered entries must reach the client
+		return nil, failure
 	}
 	return x.merge(len(replies), func(p int) ([]byte, error) { return replies[p], nil })
 }

@@ -34,6 +34,7 @@ type xpart struct {
 	at      []int
 	noClaim bool // CLAIM is left out
 	joined  bool // its last deliveries are left out; see xread_last.go
+	first   bool // it is read before the others, because its last delivery was left out before
 }
 
 // runXRead runs XREAD and XREADGROUP over any keys.
@@ -142,7 +143,9 @@ func (x *xread) sub(p int, block bool) [][]byte {
 	r := x.Read
 	r.Blocks = r.Blocks && block
 	r.Claims = r.Claims && !x.parts[p].noClaim
-	r.Joined = r.Joined || x.parts[p].joined
+	if x.parts[p].joined && !block { // a wait must end for a last delivery too
+		r.Joined = true
+	}
 	return r.Words(x.name, x.parts[p].at)
 }
 

@@ -26,14 +26,15 @@ func (x *xread) mayDeliverLast() bool {
 	return known && x.Grouped && !x.Joined
 }
 
-// withholdLast takes the answers of _XGROUPCHECK for each part, and reports whether a last delivery may be due. If none is, the parts
-// withhold theirs. A history does not, because the answers say nothing about it.
+// withholdLast takes the answers of _XGROUPCHECK for each part, and reports whether a last delivery may be due. If none is, it tells
+// the parts to withhold one that falls due after the check. Histories are exempt, because the check does not look at them.
 func (x *xread) withholdLast(outlooks [][]resp.Value) (mayBeDue bool) {
 	has := func(answers []resp.Value, word string) bool {
 		return slices.ContainsFunc(answers, func(v resp.Value) bool { return string(v.Str) == word })
 	}
-	for _, answers := range outlooks {
-		mayBeDue = mayBeDue || has(answers, streams.LastMayBeDue)
+	for p, answers := range outlooks {
+		x.parts[p].first = has(answers, streams.LastIsOwed) && !x.Joined && !x.reviews()
+		mayBeDue = mayBeDue || x.parts[p].first || has(answers, streams.LastMayBeDue)
 	}
 	withholds := !mayBeDue && !x.reviews()
 	for p, answers := range outlooks {

@@ -20,9 +20,9 @@ const maxInTurn = 16 << 20
 // The reply also ends at maxInTurn bytes, and after an entry's last delivery. So that this does not always leave out the same
 // streams, a read without caps begins at another piece each time.
 type readTurns struct {
-	x      *xread
-	pieces int
-	end    int64 // as for request.do
+	x     *xread
+	order []int // of the pieces
+	end   int64 // as for request.do
 
 	entries, size int64 // of the answers, as MAXCOUNT and MAXSIZE count them; without caps, only up to the first with entries
 	kept          int   // their bytes
@@ -31,13 +31,23 @@ type readTurns struct {
 }
 
 func (x *xread) newTurns(pieces int, end int64) *readTurns {
-	return &readTurns{x: x, pieces: pieces, end: end}
+	t := &readTurns{x: x, order: make([]int, pieces), end: end}
+	first := t.first()
+	for n := range t.order {
+		t.order[n] = (first + n) % pieces
+	}
+	return t
+}
+
+// beginWith moves a piece before all others.
+func (t *readTurns) beginWith(piece int) {
+	copy(t.order[1:], t.order[:slices.Index(t.order, piece)])
+	t.order[0] = piece
 }
 
 // all yields the index of each piece that is to be read, with its options.
 func (t *readTurns) all(yield func(int, command.Read) bool) {
-	first := t.first()
-	for n := range t.pieces {
+	for _, piece := range t.order {
 		a, ok := t.x.After(t.entries, t.size)
 		if !ok || t.kept > maxInTurn {
 			return
@@ -49,7 +59,7 @@ func (t *readTurns) all(yield func(int, command.Read) bool) {
 		if t.entries > 0 && t.x.mayDeliverLast() {
 			a.Joined = true
 		}
-		if !yield((first+n)%t.pieces, a) {
+		if !yield(piece, a) {
 			return
 		}
 	}
@@ -65,7 +75,7 @@ func (t *readTurns) first() int {
 	if len(distinct) < len(x.Keys) { // as in Redis, the first mention of a stream gets its first entries
 		return 0
 	}
-	return x.r.groups.turns.among(uint32(t.pieces), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
+	return x.r.groups.turns.among(uint32(len(t.order)), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
 }
 
 // add counts the answer of a piece. l is its layout, or nil for ordinary streams.

@@ -138,7 +138,7 @@ type readLimit struct {
 	examined int   // entries of ordered groups so far; see maxExamined
 	probed   int   // units of their probes so far; see probeUnits
 
-	heldExamined int // the part of maxExamined that is kept for other streams; see entries_reply_shares.go
+	heldExamined, heldSkips int // the parts of maxExamined and of the skips that are kept for other streams; see entries_reply_shares.go
 
 	joined bool // whether the router joins the reply with other entries; see queue_retry_last.go
 	single bool // whether the first entry ends the reply

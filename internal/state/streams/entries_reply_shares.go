@@ -11,14 +11,14 @@ import (
 // A reply has bounds that Redis does not have, such as 1 MiB. If a read took its streams one after another, a backlog in the
 // first would keep all others waiting. So a read of several streams makes two passes:
 //
-//  1. Each stream may use an equal share of what is left of the bounds, and gives at least one entry.
+//  1. Each stream may use an equal share of what is left of the bounds. Its last entry may exceed that.
 //  2. The streams that have reached their share use what the others have left.
 //
 // For example, a has 5 MiB of entries and b has 1 KiB. The first pass takes 512 KiB of a, and all of b. The second takes
 // another 511 KiB of a. So a reply that fits within the bounds is the same as Redis's.
 //
 // Large entries can end a reply before each stream had its share, so the passes do not always begin with the same stream.
-// The reply still lists the streams in the order of their names.
+// The reply still lists the streams in the order of the arguments.
 
 // sharesReply reports whether the streams of a read share its bounds. With MAXCOUNT or MAXSIZE they do not, because
 // programs use these options to give the first stream priority.
@@ -50,7 +50,7 @@ func (o readOrder) each(l *readLimit, read func(i int) error) error {
 			if err := read(i); err != nil {
 				return err
 			}
-			if l.reached(held) {
+			if l.reachedShare() {
 				rest = append(rest, i)
 			}
 			l.hold(held, -1)
@@ -88,12 +88,13 @@ func (l *readLimit) hold(s shares, sign int) {
 	l.maxSize -= int64(sign * s.bytes)
 	l.memory -= sign * s.memory
 	l.skips -= sign * s.skips
+	l.heldSkips += sign * s.skips
 	l.heldExamined += sign * s.examined
 }
 
-// reached reports whether a stream may have more to give than the held shares have allowed.
-func (l *readLimit) reached(held shares) bool {
-	outOfSkips := held.skips > 0 && l.skips <= 0
+// reachedShare reports whether a stream may have more to give than the held shares have allowed.
+func (l *readLimit) reachedShare() bool {
+	outOfSkips := l.heldSkips > 0 && l.skips <= 0
 	return l.full() || outOfSkips || !l.mayExamine()
 }
 
@@ -158,10 +159,7 @@ func (tx *Tx) orderOfGroupReads(a *command.Read, reads []groupRead) (readOrder, 
 		// That number is not shared, because a batch from one partition costs less than an entry from each.
 		o.shared = true
 		o.keepCount = a.MaxCount > 0
-	case !tx.sharesReply(a):
-		return o, nil
-	case repeatsStream(reads): // as in Redis, the first mention gets the first entries
-		o.shared = true
+	case !tx.sharesReply(a), repeatsStream(reads): // as in Redis, the first mention of a stream gets all that it may
 		return o, nil
 	default:
 		o.shared = true

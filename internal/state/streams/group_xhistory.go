@@ -274,6 +274,7 @@ func (tx *Tx) history(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 		return nil, err
 	}
 	take := newReadTake(r.h.Name, a, limit)
+	r.unfinished = false
 	withheld := func(p pendingEntry) bool { return tx.withholds(r.g, p) }
 	err = tx.eachOfHistory(r, c, &take, withheld, func(id ID, p pendingEntry, exists bool) error {
 		r.after = id // for a second pass
@@ -319,10 +320,11 @@ func (tx *Tx) eachOfHistory(r *groupRead, c *consumer, take *readTake, withheld 
 		}
 		if ok = ok && !tx.ended(r.h, raw); ok && withheld(p) {
 			take.limit.skips -= 2 + len(raw)/keyspace.ReadUnit
+			r.unfinished = take.limit.skips <= 0 && take.limit.heldSkips > 0
 			return take.limit.skips > 0, f(id, p, ok)
 		}
 		if ok && tx.comesAlone(r.g, p) && !take.limit.admitsLast() {
-			r.beforeLast = true
+			r.unfinished = true
 			return false, nil
 		}
 		v := resp.Array(idValue(id), resp.NullArray())

@@ -40,7 +40,10 @@ var xreadgroup = keyspace.Command{
 			"or its own history. With BLOCK it can wait for the first one.",
 		Complexity: "O(K+N) for K streams and N entries in the answer.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := command.ParseRead(argv, true)
+			a, refusal := command.ParseRead(argv, true)
+			if a.Joined { // not for clients
+				return &command.ErrSyntax
+			}
 			return refusal
 		},
 	},
@@ -86,7 +89,7 @@ type groupRead struct {
 	owned bool // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
 	cut   bool // whether the read has ended at an absent cold block; see cold_miss.go
 
-	beforeLast bool // whether a history has ended before a last delivery; see queue_retry_last.go
+	unfinished bool // whether a history has stopped before a last delivery, or at its share of the work
 
 	claims  bool         // whether CLAIM holds for this stream
 	begun   bool         // whether the reply has come to this stream
@@ -172,6 +175,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	order, err := tx.orderOfGroupReads(&a, reads)
+	if err == nil && len(reads) > 1 && !a.Joined {
+		err = tx.owedLastFirst(order.positions, reads)
+	}
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -194,7 +200,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	var reply []resp.Value
 	for i := range reads {
 		r := &reads[i]
-		historyHasEnded := r.begun && !r.fresh && !r.cut && !r.beforeLast // which an empty list says
+		historyHasEnded := r.begun && !r.fresh && !r.cut && !r.unfinished // which an empty list says
 		if len(r.entries) > 0 || historyHasEnded {
 			tx.Served(a.Keys[i], len(a.Keys))
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(r.entries...))
@@ -318,6 +324,10 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	c, err := tx.attend(r.h, r.g, a.Consumer)
 	if err == nil {
 		err = tx.prepareLimits(r, a)
+	}
+	if r.g.retry != nil && r.g.retry.lastFirst { // this is its turn
+		r.g.retry.lastFirst = false
+		tx.changedGroup(r.h, r.g)
 	}
 	tokens := tx.rateLeft(r.h, r.g)
 	if err != nil || tx.withholdsAll(r.h, r.g) || tokens <= 0 {
@@ -567,7 +577,7 @@ func (tx *Tx) canClaim(r *groupRead, below uint64) (ok bool, err error) {
 // _XGROUPCHECK group key [key …]: answers OK for each key that is a stream with the group, and
 // XREADGROUP's error for each other key. For an XREADGROUP over several shards, the router
 // asks all of them before it reads from any, so that an error leaves nothing delivered.
-// If the last deliveries of a group come alone, NoLastDue or LastMayBeDue stands for OK.
+// If the last deliveries of a group come alone, Tx.lastOutlook has other words for OK.
 var xgroupCheck = keyspace.Command{
 	Command: command.Command{
 		Name: "_xgroupcheck", Arity: -3, Flags: command.ReadOnly | command.Internal,

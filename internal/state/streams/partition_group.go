@@ -268,6 +268,7 @@ var xretake = keyspace.Command{
 type survey struct {
 	groupRead
 	history bool
+	several bool // whether an _XRETAKE names more than one entry
 	claim   claimArgs
 }
 
@@ -328,7 +329,7 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		row := resp.Array(idValue(id), resp.Int(int64(size)))
 		isDelivery := size != SurveyPassed && exists && !s.claim.justID
-		if isDelivery && tx.comesAlone(s.g, p) && !tx.withholds(s.g, p) {
+		if isDelivery && tx.lastIsDeliverable(s.g, p) {
 			row.Elems = append(row.Elems, resp.Int(1))
 		}
 		rows = append(rows, row)
@@ -385,6 +386,7 @@ func runXRetake(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
+	s.several = len(ids) > 1
 	var taken, dropped []resp.Value
 	entries, size := tx.entryCursor(s.h), 0
 	for i := 0; i < len(ids) && size < RetakeBytes && err == nil; i++ {
@@ -410,6 +412,8 @@ func (tx *Tx) retake(s *survey, c *consumer, entries *entryCursor, id ID) (v res
 	switch err = keyspace.FirstError(err, tx.StepRead(len(raw))); {
 	case err != nil:
 		return v, claimYoung, err
+	case s.several && exists && !s.claim.justID && tx.lastIsDeliverable(s.g, p): // it was delivered again since the survey
+		return v, claimYoung, nil
 	case !s.history:
 		return tx.claimPending(s.h, s.g, c, claimable{id: id, pending: p, raw: raw, exists: exists}, &s.claim)
 	case !exists || tx.ended(s.h, raw):

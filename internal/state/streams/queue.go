@@ -109,7 +109,7 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //
 // If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. With a filterHistory, the version is 4, and
 // both follow. If the rules have limits, a limitUsage ends it.
-// 128 is added to the version if freshFirst is set.
+// 128 is added to the version if freshFirst is set, and 64 if lastFirst is.
 type retryPolicy struct {
 	groupRules
 
@@ -128,6 +128,7 @@ type retryPolicy struct {
 	resumedMS uint64 // when PAUSED NO last ended a pause of a group with DEAD-PAUSE; zero: never
 
 	freshFirst bool // retries have filled the last reply, so the next one begins with new entries
+	lastFirst  bool // a last delivery was left out of a reply that had room, so the next one begins with it
 
 	filtered filterHistory // see group_filter.go
 }
@@ -158,6 +159,7 @@ const (
 	resumedRetryVersion  = 3
 	filteredRetryVersion = 4
 	retryFreshFirst      = 128
+	retryLastFirst       = 64
 )
 
 func newRetryPolicy(rules groupRules) *retryPolicy {
@@ -211,6 +213,9 @@ func (p *retryPolicy) append(b []byte) []byte {
 	if p.freshFirst {
 		b[len(b)-1] |= retryFreshFirst
 	}
+	if p.lastFirst {
+		b[len(b)-1] |= retryLastFirst
+	}
 	b = p.groupRules.append(b)
 	for _, at := range [...]claimPlace{p.from, p.finalFrom} {
 		b = at.id.appendBytes(binary.AppendUvarint(b, at.due))
@@ -237,11 +242,11 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		return nil, nil
 	}
 	r := keyspace.NewReader(b)
-	version := r.U8() &^ retryFreshFirst
+	version := r.U8() &^ (retryFreshFirst | retryLastFirst)
 	if version < retryVersion || version > filteredRetryVersion {
 		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
-	p := &retryPolicy{groupRules: readGroupRules(&r), freshFirst: b[0]&retryFreshFirst != 0}
+	p := &retryPolicy{groupRules: readGroupRules(&r), freshFirst: b[0]&retryFreshFirst != 0, lastFirst: b[0]&retryLastFirst != 0}
 	p.from, p.finalFrom = claimPlace{r.Uvarint(), readID(&r)}, claimPlace{r.Uvarint(), readID(&r)}
 	if p.walking = r.U8() != 0; p.walking {
 		p.walk = readID(&r)
@@ -268,7 +273,7 @@ func (p *retryPolicy) print() string {
 	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
 	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
 	unset = append(unset, fmt.Sprintf(" filtered:%+v", filterHistory{}), "")
-	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
+	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", " lastFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
 }
 
 // on reports whether the policy delivers entries again. p may be nil.

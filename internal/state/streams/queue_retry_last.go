@@ -29,6 +29,11 @@ func (tx *Tx) comesAlone(g *group, p pendingEntry) bool {
 	return tx.isolates(g) && p.deliveries == g.retry.maxDeliveries-1
 }
 
+// lastIsDeliverable is comesAlone for an entry that may still have to wait.
+func (tx *Tx) lastIsDeliverable(g *group, p pendingEntry) bool {
+	return tx.comesAlone(g, p) && g.retry.ruling(p, tx.NowMS) == rulingDeliver
+}
+
 // claimsAlone reports whether a claim would deliver e, in a reply of its own.
 func (tx *Tx) claimsAlone(h *Head, g *group, c *consumer, e claimable, a *claimArgs) bool {
 	if a.justID || !tx.comesAlone(g, e.pending) {
@@ -57,27 +62,56 @@ func (tx *Tx) admitsNew(r *groupRead, id ID, limit *readLimit) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	isLast := pending && tx.comesAlone(r.g, p) && r.g.retry.ruling(p, tx.NowMS) == rulingDeliver
+	isLast := pending && tx.lastIsDeliverable(r.g, p)
 	return !isLast || limit.admitsLast(), nil
 }
 
+// nextRetry reports whether a retry of g is due, and whether the first one is a last delivery.
+func (tx *Tx) nextRetry(h *Head, g *group) (due, isLast bool, err error) {
+	if g.pending == 0 {
+		return false, false, nil
+	}
+	_, err = tx.eachReady(h, g, func(_ ID, p pendingEntry) (bool, error) {
+		due = true
+		isLast = tx.comesAlone(g, p)
+		return false, nil
+	})
+	return due, isLast, err
+}
+
 // retryFits reports whether the read a could take the first retry that is due.
-func (tx *Tx) retryFits(r *groupRead, a *command.Read) (fits bool, err error) {
+func (tx *Tx) retryFits(r *groupRead, a *command.Read) (bool, error) {
 	if !a.Joined {
 		n, err := tx.countReady(r.h, r.g)
 		return n > 0, err
 	}
-	_, err = tx.eachReady(r.h, r.g, func(_ ID, p pendingEntry) (bool, error) {
-		fits = !tx.comesAlone(r.g, p)
-		return false, nil
-	})
-	return fits, err
+	due, isLast, err := tx.nextRetry(r.h, r.g)
+	return due && !isLast, err
+}
+
+// owedLastFirst moves a stream to the front whose last delivery an earlier reply has left out. Otherwise a trickle of
+// entries in the streams before it would hold up all its retries.
+func (tx *Tx) owedLastFirst(positions []int, reads []groupRead) error {
+	for place, i := range positions {
+		r := &reads[i]
+		if !r.fresh || !tx.isolates(r.g) || !r.g.retry.lastFirst {
+			continue
+		}
+		_, isLast, err := tx.nextRetry(r.h, r.g)
+		if isLast || err != nil {
+			copy(positions[1:], positions[:place])
+			positions[0] = i
+			return err
+		}
+	}
+	return nil
 }
 
 // The answers of _XGROUPCHECK for a group whose last deliveries come alone.
 const (
 	NoLastDue    = "NOLAST"
 	LastMayBeDue = "MAYBELAST"
+	LastIsOwed   = "OWESLAST" // see Tx.owedLastFirst
 )
 
 // lastOutlook returns the answer of _XGROUPCHECK for a group that exists.
@@ -85,9 +119,13 @@ func (tx *Tx) lastOutlook(h *Head, g *group) (resp.Value, error) {
 	if !tx.isolates(g) {
 		return resp.OK, nil
 	}
-	due, err := tx.countReady(h, g)
+	due, isLast, err := tx.nextRetry(h, g)
+	mayPassFirst := due && h.hasCold()
 	movedBack := g.pending > 0 && g.delivered.Less(g.maxPending)
-	if due > 0 || movedBack {
+	switch {
+	case isLast && g.retry.lastFirst:
+		return resp.Simple(LastIsOwed), err
+	case isLast, mayPassFirst, movedBack:
 		return resp.Simple(LastMayBeDue), err
 	}
 	return resp.Simple(NoLastDue), err

@@ -47,6 +47,8 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 			gone--
 			return true, tx.giveUp(r.h, r.g, id, p)
 		case tx.comesAlone(r.g, p) && !take.limit.admitsLast():
+			r.g.retry.lastFirst = true
+			tx.changedGroup(r.h, r.g)
 			return false, nil
 		}
 		v, err := entryValueWith(id, raw, extra)
