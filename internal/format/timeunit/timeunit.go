@@ -110,7 +110,7 @@ func (m Mistake) ReadAs() string {
 // guessLong judges whether a number of milliseconds is too long. 2592000000 is 30 days, but 2000000000 is 2 s.
 func guessLong(ms int64) string {
 	roundAsNanos := ms%int64(50*time.Millisecond) == 0 && ms%day != 0
-	longAndOdd := ms > 400*day && ms%second != 0
+	longAndOdd := ms > 31*day && ms%second != 0
 	switch {
 	case ms%int64(time.Second) == 0, roundAsNanos:
 		return nanoseconds
@@ -125,7 +125,7 @@ func guessLong(ms int64) string {
 // customarySeconds are durations that people write in seconds, and hardly ever in milliseconds.
 var customarySeconds = []int64{5, 30, 60, 120, 3600, 7200, 21_600, 43_200, secondsInDay, 7 * secondsInDay, 30 * secondsInDay}
 
-// guessDelay judges the milliseconds of one entry. Programs compute these, so a number is not suspect for being odd.
+// guessDelay judges the milliseconds of one entry. Programs compute these, so a short one is not suspect for being odd.
 func guessDelay(ms int64) string {
 	if slices.Contains(customarySeconds, ms) {
 		return seconds
