@@ -56,6 +56,11 @@ var (
 
 // parsePolicies reads the text of stream-policies as a record has it; see PlainPolicies. fault says which rule is wrong, and why.
 func parsePolicies(text []byte) (rules []policyRule, fault string) {
+	return parsePoliciesAt(level.WrongWordsAreNamed, text)
+}
+
+// parsePoliciesAt is parsePolicies with the fault in the words of a feature level.
+func parsePoliciesAt(featureLevel uint8, text []byte) (rules []policyRule, fault string) {
 	if len(text) > maxPoliciesText {
 		return nil, fmt.Sprintf("argument must have at most %d bytes", maxPoliciesText)
 	}
@@ -76,10 +81,10 @@ func parsePolicies(text []byte) (rules []policyRule, fault string) {
 		var change policyChange
 		for i := 1; i < len(words); i += 2 {
 			if !isPolicyOption(words[i]) {
-				return wrong(errRuleOption.Error())
+				return wrong(unknownOptionError(words[i]).textAt(featureLevel))
 			}
 			if refusal := change.set(words[i], words[i+1]); refusal != nil {
-				return wrong(string(bytes.TrimPrefix(detail.Shown(refusal).Str, []byte("ERR "))))
+				return wrong(string(bytes.TrimPrefix(detail.ShownAt(featureLevel, refusal).Str, []byte("ERR "))))
 			}
 		}
 		rule := policyRule{pattern: words[0], namesLocal: change.hasLocal()}
@@ -125,8 +130,8 @@ func CheckPolicies(text []byte) *resp.Value {
 
 // SetPolicies runs _SETTING stream-policies.
 func (tx *Tx) SetPolicies(text []byte) (resp.Value, error) {
-	if refusal := CheckPolicies(text); refusal != nil {
-		return *refusal, nil
+	if _, fault := parsePoliciesAt(tx.Level, text); fault != "" {
+		return *keyspace.SettingRefusal(PoliciesSetting, fault), nil
 	}
 	if tx.Level < level.Three && anyRule(text, func(r policyRule) bool { return r.namesLocal }) {
 		return errLocalLevel, nil
@@ -272,7 +277,12 @@ func plainRules(text string) (rules []string, marked bool, err error) {
 // unknownOptionError is a word that stands in the place of an option. Its text is the reply of CONFIG SET.
 type unknownOptionError string
 
-func (unknownOptionError) Error() string { return errRuleOption.Error() }
+func (e unknownOptionError) Error() string { return e.textAt(level.WrongWordsAreNamed) }
+
+func (e unknownOptionError) textAt(featureLevel uint8) string {
+	refusal := detail.Unexpected(resp.Err(errRuleOption.Error()), string(e))
+	return string(detail.ShownAt(featureLevel, refusal).Str)
+}
 
 // CheckWrittenPolicies makes the checks that stream-policies get in a setting or a file, beyond those of CONFIG SET.
 // It names an unknown option, and refuses an age without a unit: meant as seconds, it would delete entries far too early.

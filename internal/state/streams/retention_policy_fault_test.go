@@ -1,0 +1,18 @@
+package streams
+
+import (
+	"strings"
+	"testing"
+
+	"millrace/internal/base/level"
+)
+
+func TestFaultOfPoliciesFollowsTheLevel(t *testing.T) {
+	for text, word := range map[string]string{"a TRIM-MAXLEN -1": `"-1"`, "a TRIM-MAXLNE 1": `"TRIM-MAXLNE"`} {
+		_, before := parsePoliciesAt(level.WrongWordsAreNamed-1, []byte(text))
+		_, after := parsePoliciesAt(level.WrongWordsAreNamed, []byte(text))
+		if strings.Contains(before, word) || !strings.HasSuffix(after, word) {
+			t.Errorf("%s: %q, and then %q", text, before, after)
+		}
+	}
+}
