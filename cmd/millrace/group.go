@@ -53,7 +53,8 @@ func groupCommand() *cobra.Command {
 			return p, planError(in, err)
 		}),
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match, and which of them are stuck", func(in *invocation) error {
-			return printListing(&o, in, q, in.Groups, columns.Groups.ForAll)
+			list := func(q admin.Query) (admin.Listing[admin.Group], error) { return figures.Groups(in.Conn, q) }
+			return printListing(&o, in, q, list, columns.Groups.ForAll)
 		}), &q, "state, consumers, lag, pending, age or dead"),
 		o.watchFlag(o.verb("info STREAM GROUP", "Show the state, the position and the policy of a group, and how to mend it", func(in *invocation) error {
 			g, err := in.Group(in.args[0], in.args[1])

@@ -9,7 +9,7 @@ import (
 )
 
 // factsBytes is about the memory of the facts in the row of a group.
-const factsBytes = 80
+const factsBytes = 96
 
 // state returns the state of g, some time after its row was read.
 func (g *groupRow) state(since time.Duration) groupstate.State {

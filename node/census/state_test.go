@@ -35,7 +35,15 @@ var stateStories = map[string][]string{
 	"filter": {
 		createGroup, setGroup + "FILTER int(f.x)>0", addEntry, readEntry, "1m", "filter-failing",
 		setGroup + "FILTER int(f.x)>0", "filter-failing", addEntry + " x 0", readEntry, "idle",
-		addEntry, readEntry, "filter-failing", setGroup + "FILTER has(f.x)", "idle",
+		addEntry, readEntry, "idle", addEntry + " x y", readEntry, "filter-failing", "1m", "idle",
+		addEntry + " x y", readEntry, "1m", "filter-failing", setGroup + "FILTER has(f.x)", "idle",
+	},
+	"poison entry": {
+		createGroup + " ORDERED k", setGroup + "ACK-TIMEOUT 20s", addEntry, addEntry, readEntry, readEntry, "21s", readEntry, "held",
+		"21s", readEntry, "21s", readEntry, "21s", readEntry, "stalled", setGroup + "MAX-DELIVERIES 9", "held",
+	},
+	"dead worker beside another key": {
+		createGroup + " ORDERED k", addEntry, addEntry, readEntry, "1m", "XADD s * k 2", readEntry, "stalled",
 	},
 	"trim": {
 		createGroup, addEntry, addEntry, "XTRIM s MAXLEN 1", "70s", "losing-entries", readEntry, "working",

@@ -14,8 +14,14 @@ type Facts struct {
 	SpentMS    int64 // the first entry is spent that will get no dead letter; it may lie ahead
 	MissedMS   int64 // a trim last took an undelivered entry
 
-	FilterFailedMS int64 // the present filter last failed on an entry
-	FilterWorkedMS int64 // it last accepted or rejected one
+	// These describe the oldest pending entry of an ordered group that has parked entries.
+	BlockerMS         int64 // its last delivery, unless it will time out
+	BlockerDeliveries int64 // zero if MAX-DELIVERIES will end them
+
+	FilterFailedMS     int64 // the present filter last failed on an entry, other than for a missing field
+	FilterWorkedMS     int64 // it last accepted or rejected one
+	FilterFailed       bool  // it has failed at all, if only for a missing field
+	FilterKeepsFailing bool  // it has failed several times in a row, other than for a missing field
 
 	Paused       bool
 	CountsMisses bool // false in a mirror, whose groups may follow the source later than its trims
@@ -37,6 +43,8 @@ func (f *Facts) Add(part Facts) {
 	f.ProgressMS = max(f.ProgressMS, part.ProgressMS)
 	f.RetryMS = earliest(f.RetryMS, part.RetryMS)
 	f.SpentMS = earliest(f.SpentMS, part.SpentMS)
+	f.BlockerMS = earliest(f.BlockerMS, part.BlockerMS)
+	f.BlockerDeliveries = max(f.BlockerDeliveries, part.BlockerDeliveries)
 	f.FilterFailedMS = max(f.FilterFailedMS, part.FilterFailedMS)
 	f.FilterWorkedMS = max(f.FilterWorkedMS, part.FilterWorkedMS)
 	theirs := part.flags()
@@ -56,11 +64,14 @@ func earliest(aMS, bMS int64) int64 {
 // the ends of these lists. MissedMS is left out, because only the census knows it.
 
 func (f *Facts) flags() []*bool {
-	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken}
+	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing}
 }
 
 func (f *Facts) numbers() []*int64 {
-	return []*int64{&f.NowMS, &f.AckTimeoutMS, &f.ReadMS, &f.ProgressMS, &f.RetryMS, &f.SpentMS, &f.FilterFailedMS, &f.FilterWorkedMS}
+	return []*int64{
+		&f.NowMS, &f.AckTimeoutMS, &f.ReadMS, &f.ProgressMS, &f.RetryMS, &f.SpentMS, &f.FilterFailedMS, &f.FilterWorkedMS,
+		&f.BlockerMS, &f.BlockerDeliveries,
+	}
 }
 
 // Value returns f for a reply.

@@ -22,7 +22,7 @@ const (
 	LosingEntries State = "losing-entries" // trims take entries before their delivery
 	Spent         State = "spent"          // entries were given up, and stay pending
 	NoConsumers   State = "no-consumers"   // entries are ready, and nobody reads
-	Stalled       State = "stalled"        // nobody finishes the pending entries, and no retry will take them back
+	Stalled       State = "stalled"        // nobody finishes a pending entry, and the retry policy will not end that
 )
 
 // Stuck reports whether a group in this state needs a person.
@@ -33,6 +33,9 @@ func (s State) Stuck() bool {
 // recentMS is how long an event counts: a read, an acknowledgement, a failure of the filter, or a loss.
 const recentMS = 60_000
 
+// poisonDeliveries is the number of deliveries from which an entry is not expected to succeed.
+const poisonDeliveries = 5
+
 // Of returns the state of a group. heldBy is its held-by in XINFO GROUPS. If several states apply, a cause comes before its
 // effects: a paused group also loses entries, and a spent entry also keeps its key busy.
 func Of(f Facts, heldBy string) State {
@@ -41,10 +44,10 @@ func Of(f Facts, heldBy string) State {
 		return Unknown
 	case f.Paused:
 		return Paused
-	case f.FilterFailedMS > f.FilterWorkedMS || f.recent(f.FilterFailedMS):
-		return FilterFailing
 	case f.Overtaken || f.recent(f.MissedMS):
 		return LosingEntries
+	case f.filterFails():
+		return FilterFailing
 	case f.reached(f.SpentMS):
 		return Spent
 	case !f.Lags && !f.Pending:
@@ -53,7 +56,7 @@ func Of(f Facts, heldBy string) State {
 		return Held
 	case heldBy != "max-pending" && f.unattended():
 		return NoConsumers
-	case f.stalls(heldBy):
+	case f.stalls(heldBy), f.blocksKey():
 		return Stalled
 	case heldBy != "", f.Lags && !f.Ready:
 		return Held
@@ -63,6 +66,20 @@ func Of(f Facts, heldBy string) State {
 
 func (f *Facts) reached(atMS int64) bool { return atMS != 0 && atMS <= f.NowMS }
 func (f *Facts) recent(atMS int64) bool  { return atMS != 0 && f.NowMS-atMS < recentMS }
+
+// filterFails reports whether the filter needs mending. Entries of a mixed stream may lack its fields, so that only counts
+// while it has never worked, as with a misspelled field.
+func (f *Facts) filterFails() bool {
+	neverWorked := f.FilterFailed && f.FilterWorkedMS == 0
+	stoppedWorking := f.FilterKeepsFailing && f.FilterFailedMS >= f.FilterWorkedMS
+	return neverWorked || stoppedWorking || f.recent(f.FilterFailedMS)
+}
+
+// blocksKey reports whether an entry keeps its key busy for good. Other keys and its own redeliveries may look like progress.
+func (f *Facts) blocksKey() bool {
+	abandoned := f.BlockerMS != 0 && !f.recent(f.BlockerMS)
+	return abandoned || f.BlockerDeliveries >= poisonDeliveries
+}
 
 // unattended reports whether a read would get an entry, and nobody reads. Silence alone proves nothing, because a blocked
 // consumer is silent too. But it would have got that entry.

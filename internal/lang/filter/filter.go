@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"sync"
 
 	"cel.dev/cel-go/cel"
@@ -223,6 +224,9 @@ func fieldOf(e ast.Expr) (name string, ok bool) {
 // ErrNoVerdict means that an expression has no result for an entry: a field is missing or no number, or the values are too large.
 var ErrNoVerdict = errors.New("filter: no verdict")
 
+// ErrNoField is the ErrNoVerdict of a missing field.
+var ErrNoField = fmt.Errorf("%w: a field is missing", ErrNoVerdict)
+
 // Match reports whether an entry matches, and the units that this took. fields yields its fields with their values;
 // of a field that comes twice, the last value counts. idMS is the first part of its ID.
 func (f *Filter) Match(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, cost int, err error) {
@@ -238,6 +242,9 @@ func (f *Filter) Match(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, c
 		return false, maxCost, ErrNoVerdict
 	}
 	out, _, err := f.program.Eval(map[string]any{"f": values, "id_ms": idMS}) // it turns a panic into an error
+	if err != nil && strings.HasPrefix(err.Error(), "no such key") {          // cel-go exports no type for it
+		return false, cost, ErrNoField
+	}
 	if err != nil {
 		return false, cost, ErrNoVerdict
 	}

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"errors"
 	"iter"
 	"slices"
 
@@ -53,21 +54,37 @@ func (g *group) filters() bool { return g.retry != nil && g.retry.filter != "" }
 
 // filterHistory says how the present filter of a group has fared, from level.GroupsHaveStates on. A zero time means never.
 //
-//	+------------------+------------------+------------------+
-//	| failures uvarint | failedMS uvarint | workedMS uvarint |
-//	+------------------+------------------+------------------+
+//	+------------------+------------------+------------------+----------------+
+//	| failures uvarint | failedMS uvarint | workedMS uvarint | streak uvarint |
+//	+------------------+------------------+------------------+----------------+
 type filterHistory struct {
-	failures uint64 // entries for which it could not be computed
-	failedMS uint64 // when it last failed
+	failures uint64 // entries for which it could not be computed; a missing field only counts until it has worked
+	failedMS uint64 // when it last failed, other than for a missing field
 	workedMS uint64 // when it last accepted or rejected an entry
+	streak   uint64 // failures since then, other than for a missing field
 }
 
-func (f filterHistory) append(b []byte) []byte {
-	return keyspace.AppendUvarints(b, f.failures, f.failedMS, f.workedMS)
+// note adds the outcome of the filter for one entry.
+func (f *filterHistory) note(failure error, nowMS uint64) {
+	switch {
+	case failure == nil:
+		f.workedMS = nowMS
+		f.streak = 0
+	case !errors.Is(failure, filter.ErrNoField):
+		f.failures++
+		f.streak++
+		f.failedMS = nowMS
+	case f.workedMS == 0:
+		f.failures++
+	}
+}
+
+func (f *filterHistory) append(b []byte) []byte {
+	return keyspace.AppendUvarints(b, f.failures, f.failedMS, f.workedMS, f.streak)
 }
 
 func readFilterHistory(r *keyspace.Reader) filterHistory {
-	return filterHistory{failures: r.Uvarint(), failedMS: r.Uvarint(), workedMS: r.Uvarint()}
+	return filterHistory{failures: r.Uvarint(), failedMS: r.Uvarint(), workedMS: r.Uvarint(), streak: r.Uvarint()}
 }
 
 // filterFailures returns the number of entries on which the present filter of g has failed.
@@ -83,16 +100,9 @@ func (tx *Tx) matchesNew(g *group, f *filter.Filter, id ID, raw []byte, limit *r
 	if f == nil {
 		return true, nil
 	}
-	ok, failed, err := tx.evaluate(f, id, raw, limit)
-	if tx.Level < level.GroupsHaveStates {
-		return ok, err
-	}
-	history := &g.retry.filtered
-	if failed {
-		history.failures++
-		history.failedMS = uint64(tx.NowMS)
-	} else {
-		history.workedMS = uint64(tx.NowMS)
+	ok, failure, err := tx.evaluate(f, id, raw, limit)
+	if tx.Level >= level.GroupsHaveStates {
+		g.retry.filtered.note(failure, uint64(tx.NowMS))
 	}
 	return ok, err
 }
@@ -106,16 +116,15 @@ func (tx *Tx) matches(f *filter.Filter, id ID, raw []byte, limit *readLimit) (bo
 	return ok, err
 }
 
-// evaluate runs f on an entry. failed says that f has no result for it, for example because a field is missing.
-func (tx *Tx) evaluate(f *filter.Filter, id ID, raw []byte, limit *readLimit) (ok, failed bool, err error) {
-	ok, cost, err := f.Match(int64(min(id.MS, maxInt64)), entryFields(raw))
-	failed = err != nil
-	if failed {
+// evaluate runs f on an entry. failure says why f has no result for it, for example because a field is missing.
+func (tx *Tx) evaluate(f *filter.Filter, id ID, raw []byte, limit *readLimit) (ok bool, failure, err error) {
+	ok, cost, failure := f.Match(int64(min(id.MS, maxInt64)), entryFields(raw))
+	if failure != nil {
 		tx.count(FilterFailed, 1)
 	}
 	cost += len(raw) >> 8
 	limit.skips -= cost
-	return ok, failed, tx.Step(cost)
+	return ok, failure, tx.Step(cost)
 }
 
 // Project takes all fields out of the reply for an entry that are not among names. Without names, all stay.

@@ -33,6 +33,7 @@ const (
 	censusReleased = 1000
 	// Indexes in the row of a group.
 	censusLagAt    = 3
+	censusIdleAt   = 5
 	censusHeldByAt = 18
 	censusMissedAt = 19
 )
@@ -187,7 +188,7 @@ func (c *censusWalk) endRow(h *Head, g *group, row []resp.Value) ([]resp.Value, 
 	if !hasFacts {
 		return row, nil
 	}
-	facts, err := c.facts(h, g, row[censusLagAt].Int, string(row[censusHeldByAt].Str))
+	facts, err := c.facts(h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
 	return append(row, countValue(g.filterFailures()), facts.Value()), err
 }
 

@@ -5,11 +5,12 @@ import (
 	"millrace/internal/state/keyspace"
 )
 
-// censusActive bounds the consumers whose times the census reads in a group. If only others work, it still sees the group move.
+// censusActive is how many of a group's newest consumers the census reads. The work of older consumers still counts as
+// progress, because it changes the group's position or its number of pending entries.
 const censusActive = 32
 
-// facts returns the facts from which the state of g follows. lag and heldBy are those in its row.
-func (c *censusWalk) facts(h *Head, g *group, lag int64, heldBy string) (groupstate.Facts, error) {
+// facts returns the facts from which the state of g follows. lag, idleMS and heldBy are those in its row.
+func (c *censusWalk) facts(h *Head, g *group, lag, idleMS int64, heldBy string) (groupstate.Facts, error) {
 	lags := lag != 0
 	free := heldBy == "" || heldBy == HeldByNothing
 	missedSinceMove := g.misses.kept && g.missesNow(h).missed > g.misses.missed
@@ -23,6 +24,9 @@ func (c *censusWalk) facts(h *Head, g *group, lag int64, heldBy string) (groupst
 		Overtaken:    lags && missedSinceMove,
 	}
 	if err := c.addPolicy(&f, h, g); err != nil {
+		return f, err
+	}
+	if err := c.addBlocker(&f, h, g, idleMS); err != nil {
 		return f, err
 	}
 	hasWork := f.Lags || f.Pending
@@ -42,6 +46,8 @@ func (c *censusWalk) addPolicy(f *groupstate.Facts, h *Head, g *group) (err erro
 	f.AckTimeoutMS = int64(p.ackTimeoutMS)
 	f.FilterFailedMS = int64(p.filtered.failedMS)
 	f.FilterWorkedMS = int64(p.filtered.workedMS)
+	f.FilterFailed = p.filtered.failures > 0
+	f.FilterKeepsFailing = p.filtered.streak > 1
 	if !p.on() || g.pending == 0 {
 		return nil
 	}
@@ -53,6 +59,26 @@ func (c *censusWalk) addPolicy(f *groupstate.Facts, h *Head, g *group) (err erro
 	}
 	f.SpentMS, err = c.tx.firstTurn(h, g, p.finalFrom, keptPlaces)
 	return err
+}
+
+// addBlocker adds the facts about the oldest pending entry of g, if parked entries may be waiting for it.
+func (c *censusWalk) addBlocker(f *groupstate.Facts, h *Head, g *group, idleMS int64) error {
+	onePerKey := g.limits().keyPending <= 1
+	if g.parked() == 0 || g.pending == 0 || !onePerKey {
+		return nil
+	}
+	if f.AckTimeoutMS == 0 && idleMS > 0 {
+		f.BlockerMS = f.NowMS - idleMS
+	}
+	retriesForEver := g.retry != nil && g.retry.on() && g.retry.maxDeliveries == 0
+	if !retriesForEver {
+		return nil
+	}
+	c.work++
+	return c.tx.eachPending(h, g, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		f.BlockerDeliveries = int64(p.deliveries)
+		return false, nil
+	})
 }
 
 // addActivity adds the last read and the last delivery among the newest consumers of g.

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/admin"
 	"millrace/internal/format/groupstate"
@@ -65,15 +66,12 @@ func Advise(g *admin.GroupInfo) Advice {
 	case groupstate.FilterFailing:
 		return Advice{
 			"The filter fails on entries, and the group passes over them.",
-			"Set a filter that fits them: has(f.x) guards a missing field, and double(f.x) reads 12.50. Then millrace group reset brings them back.",
+			"Check the names of the fields, and use double(f.x), not int(f.x), for decimals such as 12.50. " +
+				"To get the skipped entries, move the group back with millrace group reset. Finished entries after that point come again too.",
 			"XGROUP CFGSET " + names + " FILTER 'EXPRESSION'",
 		}
 	case groupstate.LosingEntries:
-		return Advice{
-			"Trims take entries before the group has delivered them.",
-			"Start more workers, and keep entries until they are acknowledged. An XADD or XTRIM that trims needs the option ACKED itself.",
-			"millrace retention set " + stream + " --refs acked",
-		}
+		return adviseLosing(g, stream, names)
 	case groupstate.Spent:
 		return adviseSpent(g, names)
 	case groupstate.NoConsumers:
@@ -83,16 +81,52 @@ func Advise(g *admin.GroupInfo) Advice {
 			"XREADGROUP GROUP " + group + " WORKER BLOCK 5000 STREAMS " + stream + " '>'",
 		}
 	case groupstate.Stalled:
-		return Advice{
-			strings.TrimSpace("No pending entry was finished for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
-			"Let pending entries time out, so that other workers get them. Choose a time above that of your longest job.",
-			"millrace retry set " + names + " --ack-timeout 1m",
-		}
+		return adviseStalled(g, names)
 	case groupstate.Held:
 		return adviseHeld(g, names)
 	case groupstate.Unknown, groupstate.Idle, groupstate.Working:
 	}
 	return Advice{}
+}
+
+// The advised timeout is long, because a job that outlasts it runs twice.
+const (
+	timeoutFlag    = " --ack-timeout 1h"
+	timeoutCaution = "One hour is a cautious value: choose a time just above your longest job, because a slower job runs twice."
+)
+
+func adviseLosing(g *admin.GroupInfo, stream, names string) Advice {
+	const cause = "Trims take entries before the group has delivered them."
+	if g.Consumers == 0 {
+		return Advice{cause + " It has no consumers.", "If nobody needs the group, delete it. Otherwise start its workers.", "millrace group delete " + names}
+	}
+	return Advice{
+		cause,
+		"If nobody reads the group any more, use millrace group delete: keeping its entries would fill the disk. " +
+			"Otherwise start more workers, and keep entries until they are acknowledged. An XADD or XTRIM that trims needs the option ACKED itself.",
+		"millrace retention set " + stream + " --refs acked",
+	}
+}
+
+func adviseStalled(g *admin.GroupInfo, names string) Advice {
+	command := "millrace retry set " + names
+	workersGiveBack := g.Retry.Redeliveries > 0 && g.OldestPendingMS < time.Minute.Milliseconds()
+	isRetried := g.Retry.AckTimeoutMS > 0 || workersGiveBack
+	if !isRetried || g.Parked == 0 {
+		return Advice{
+			strings.TrimSpace("An entry has been pending for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
+			"Let pending entries time out, so that other workers get them. " + timeoutCaution,
+			command + timeoutFlag,
+		}
+	}
+	command += " --max-deliveries 5"
+	if dead, ok := hashtag.DeadLetterName(string(g.Stream)); ok && g.Retry.DeadLetter == "" {
+		command += " --dead-letter " + shellWord(admin.Text(dead))
+	}
+	return Advice{
+		"An entry is delivered again and again, and blocks the later entries with its key.",
+		"Limit the deliveries, so that it becomes a dead letter.", command,
+	}
 }
 
 // holds has a sentence for each held-by.
@@ -113,8 +147,8 @@ func adviseHeld(g *admin.GroupInfo, names string) Advice {
 		return Advice{cause, "It goes on with each acknowledgement. If that is too slow, raise the limit or take it off.", limit}
 	case g.Retry.AckTimeoutMS == 0:
 		return Advice{
-			cause, "It goes on with each acknowledgement. In case a worker has died, set a timeout above your longest job.",
-			"millrace retry set " + names + " --ack-timeout 1m",
+			cause, "It goes on with each acknowledgement. In case a worker has died, set a timeout. " + timeoutCaution,
+			"millrace retry set " + names + timeoutFlag,
 		}
 	}
 	return Advice{cause, "It goes on when its pending entries are acknowledged or time out.", "millrace group pending " + names}
