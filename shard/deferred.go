@@ -22,9 +22,10 @@ func newCache(cfg *Config, m ability.Deferrable, reads *readWatch) *writeback.Ca
 	}
 	return writeback.New(writeback.Config{
 		DB: cfg.State, MaxBytes: maxBytes, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
-		Written: func(bytes int, work time.Duration) {
+		Written: func(bytes, ranges int, work time.Duration) {
 			if cfg.Flusher != nil {
 				cfg.Flusher.Wrote(bytes)
+				cfg.Flusher.DeletedRanges(ranges)
 				cfg.Flusher.Worked(work)
 			}
 		},

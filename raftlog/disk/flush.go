@@ -17,6 +17,9 @@ const (
 	maxFlushPause = time.Minute
 )
 
+// maxUnflushedRanges bounds the range tombstones in a memtable. After each new one, the next read sorts all of them again.
+const maxUnflushedRanges = 512
+
 // Flusher forces the flushes of one database. Each forced flush makes small tables that compactions have to
 // merge, so callers share them: one is under way, and all who ask meanwhile get the next one.
 //
@@ -28,6 +31,7 @@ type Flusher struct {
 	next    *round        // guarded by mu, as all below; the flush that was asked for and has not begun, or nil
 	running bool          // run has not returned
 	work    time.Duration // see Worked; since the last flush began
+	ranges  int           // see DeletedRanges; since the last flush began
 	timer   *time.Timer   // asks for a flush; nil while none is due
 	fixed   bool          // the timer was set by Within, so that other flushes do not postpone it
 	closed  bool
@@ -78,6 +82,16 @@ func (f *Flusher) Wrote(bytes int) {
 	f.unflushed += uint64(bytes)
 }
 
+// DeletedRanges notes that a batch with n range tombstones was committed. It does not block.
+func (f *Flusher) DeletedRanges(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.ranges += n
+	if f.ranges >= maxUnflushedRanges {
+		f.askLocked()
+	}
+}
+
 // Unflushed returns about how many bytes the disk will need for the committed writes that are only in memory.
 func (f *Flusher) Unflushed() uint64 {
 	f.mu.Lock()
@@ -118,6 +132,7 @@ func (f *Flusher) began() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.work, f.flushing = 0, f.unflushed
+	f.ranges = 0
 	if f.timer != nil && !f.fixed {
 		f.timer.Reset(maxFlushPause)
 	}
@@ -168,6 +183,7 @@ func (f *Flusher) take() (r *round) {
 		f.timer.Stop()
 	}
 	f.work, f.timer, f.fixed = 0, nil, false
+	f.ranges = 0
 	return r
 }
 

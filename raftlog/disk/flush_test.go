@@ -45,6 +45,8 @@ func TestFlusherBounds(t *testing.T) {
 		"no write":              {func(*Flusher) {}, nil},
 		"a write":               {func(f *Flusher) { f.Worked(1) }, []time.Duration{maxFlushPause}},
 		"much work":             {func(f *Flusher) { f.Worked(half); f.Worked(half) }, []time.Duration{0}},
+		"many ranges":           {func(f *Flusher) { f.DeletedRanges(maxUnflushedRanges - 1); f.DeletedRanges(1) }, []time.Duration{0}},
+		"flushed ranges":        {func(f *Flusher) { f.DeletedRanges(maxUnflushedRanges - 1); f.began(); f.DeletedRanges(1) }, nil},
 		"Pebble flushes":        {func(f *Flusher) { f.Worked(half); time.Sleep(5 * time.Nanosecond); f.began(); f.Worked(half) }, []time.Duration{5 + maxFlushPause}},
 		"Within is not delayed": {func(f *Flusher) { f.Worked(1); f.Within(9); time.Sleep(5 * time.Nanosecond); f.began(); f.Within(9) }, []time.Duration{9}},
 	} {

@@ -32,7 +32,8 @@ const maxReadBytes = 128 << 10
 type Batch struct {
 	cache *Cache
 
-	large pebblekv.Batch // B is nil while the batch is small
+	large  pebblekv.Batch // B is nil while the batch is small
+	ranges int            // calls of DeleteRange
 
 	// While the batch is small:
 	log       *pebble.Batch // has each write in order, so a Mark stays valid when the batch becomes large; nil in Cache.Read
@@ -222,6 +223,7 @@ func (b *Batch) change(key []byte, v version) {
 
 // DeleteRange implements kv.Batch.
 func (b *Batch) DeleteRange(lo, hi []byte) error {
+	b.ranges++
 	err := b.makeRoom(len(lo) + len(hi))
 	if err == nil && !b.isLarge() && !b.mayDefer(lo, hi) {
 		err = b.enlarge()
@@ -337,7 +339,7 @@ func (b *Batch) unwritten(lo, hi []byte) (writes []write, deleted spans, err err
 func (b *Batch) Commit(work time.Duration) error {
 	c := b.cache
 	if b.isLarge() { // the cache is empty, so no write-back need wait for this commit
-		return c.commit(b.large.B, work)
+		return c.commit(b.large.B, b.ranges, work)
 	}
 	c.committing.Lock()
 	defer c.committing.Unlock()

@@ -34,8 +34,9 @@ type Config struct {
 	Delay time.Duration
 	// Urgent reports whether a batch that writes key must reach Pebble with its commit.
 	Urgent func(key []byte) bool
-	// Written is called after each commit to Pebble, with its bytes and the time that its batches took to compute. It must not block.
-	Written func(bytes int, work time.Duration)
+	// Written is called after each commit to Pebble, with its bytes, its range deletions, and the time that its batches took
+	// to compute. It must not block.
+	Written func(bytes, ranges int, work time.Duration)
 	// Waiting is called before and after an open batch may wait for a write-back.
 	Waiting func()
 }
@@ -196,7 +197,7 @@ func (c *Cache) writeBack() error {
 			e.writeTo(b)
 		}
 	}
-	err := c.commit(b, c.work)
+	err := c.commit(b, len(c.deleted), c.work)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, list := range c.dirty {
@@ -221,12 +222,12 @@ func (e *entry) writeTo(b *pebble.Batch) {
 }
 
 // commit commits b to Pebble. It does not sync, because the log is synced, and is kept until the state is flushed.
-func (c *Cache) commit(b *pebble.Batch, work time.Duration) error {
+func (c *Cache) commit(b *pebble.Batch, ranges int, work time.Duration) error {
 	bytes := b.Len()
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}
-	c.cfg.Written(bytes, work)
+	c.cfg.Written(bytes, ranges, work)
 	return nil
 }
 
