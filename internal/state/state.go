@@ -141,6 +141,9 @@ func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }
 // CountChanges makes s add to n the number of commands that change something.
 func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
 
+// LimitFronts bounds the memory of what the trims of s read ahead. It is no method, because package stream exports those.
+func LimitFronts(s *State, bytes func() int) { s.streams.FrontBytes = bytes }
+
 // ObserveUnits makes s tell o about numbers in the wrong unit, in the records that this replica has proposed. It is no method,
 // because package stream exports those.
 func ObserveUnits(s *State, o streams.UnitObserver) { s.units = o }

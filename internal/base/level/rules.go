@@ -95,6 +95,12 @@ const (
 	// RetriesTakeTurns begins a reply with new entries if retries have filled the one before it.
 	RetriesTakeTurns = Six
 
+	// ChunksCountDeletions marks each chunk that counts all its deleted entries, so that a trim need not read the next entry.
+	ChunksCountDeletions = Six
+
+	// TrimsDeleteRanges deletes the trimmed entries of short streams, and those of exact trims, with range tombstones.
+	TrimsDeleteRanges = Six
+
 	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
 	WrongWordsAreNamed = Six
 )

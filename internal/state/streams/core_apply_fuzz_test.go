@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/format/detail"
 	"millrace/internal/format/partition"
 	"millrace/internal/state"
 	"millrace/internal/state/statetest"
@@ -71,7 +72,7 @@ func FuzzApply(f *testing.F) {
 			// Only Check can say why words are not resolved; it then quotes a value. A mirror refuses a write before it looks at the words,
 			// and so does the check of keys.
 			if c.Check != nil && !partitioned && c.Name != "xsched|set" && c.Name != "_setting" && !strings.HasPrefix(one, "-MIRRORED") {
-				if refusal := c.Check(argv); refusal != nil && !bytes.Contains(refusal.Str, []byte(`: "`)) && resp.Print(*refusal, 3) != one {
+				if refusal := c.Check(argv); refusal != nil && !bytes.Contains(refusal.Str, []byte(`: "`)) && resp.Print(detail.Shown(refusal), 3) != one {
 					t.Fatalf("%q: Check answers %v, Run %s", argv, refusal, one)
 				}
 			}

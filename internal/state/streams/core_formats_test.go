@@ -139,6 +139,9 @@ func TestRecordBytes(t *testing.T) {
 		}
 		newer := append([]byte(nil), b...)
 		newer[at]++
+		if r.name == "chunk" {
+			newer[at] = countedChunkVersion + 1
+		}
 		if _, err := r.decode(newer); err == nil {
 			t.Errorf("%s of a newer version is read without an error", r.name)
 		}

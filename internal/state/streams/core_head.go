@@ -91,6 +91,7 @@ type Head struct {
 	frontDirty bool       // front is newer than its record
 	following  []chunk    // cache of the chunks right after front; see Tx.chunkAfter
 	ahead      []ID       // cache of the IDs right after First; see Tx.entryAfter
+	hasRoom    bool       // whether these two caches may be long; see frontRooms
 	open       *openBlock // entries of the record that are not written yet; nil: none
 	recent     recent
 	next       readAhead

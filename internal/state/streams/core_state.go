@@ -36,6 +36,10 @@ type State struct {
 	withAhead    int // about the number of cached heads with room for entries read ahead
 	aheadRefused int // reads that found no such room; see boundAhead
 
+	// FrontBytes returns the memory for what trims read ahead; see frontRooms. Nil means defaultFrontBytes.
+	FrontBytes func() int
+	fronts     frontRooms
+
 	loaded     *loadedList   // nil until read
 	coldBlocks decodedBlocks // some of them
 	missed     *cold.Miss    // see Missed
@@ -97,6 +101,7 @@ func (s *State) Committed() {
 	}
 	s.boundRecent()
 	s.boundAhead()
+	s.boundFronts()
 	if s.Evict() {
 		s.resetRuns() // because it refers to heads
 	}
@@ -109,5 +114,6 @@ func (s *State) Reset() {
 	s.bulky = slices.Delete(s.bulky, 0, len(s.bulky))
 	s.resetRuns()
 	s.decoded, s.withRecent, s.withAhead, s.aheadRefused = 0, 0, 0, 0
+	s.fronts = frontRooms{}
 	s.loaded, s.rules, s.rulesLoaded = nil, nil, false
 }

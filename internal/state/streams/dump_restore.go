@@ -175,6 +175,7 @@ func (tx *Tx) restoreChunk(h *Head, from *rdb.Chunk, last bool, ends map[ID]int6
 		First: ID(from.ID), Last: ID(from.Last), Total: live + from.Deleted, Live: live,
 		Bytes: uint64(from.Bytes), Fields: hashFields(fields),
 	}
+	n.counted = tx.Level >= level.ChunksCountDeletions && live > 0 && from.Entries[0].ID == from.ID
 	for _, e := range from.Entries {
 		if _, err := tx.storeEntry(h, ID(e.ID), e.Words, ends[ID(e.ID)]); err != nil {
 			return err

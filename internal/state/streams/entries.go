@@ -196,6 +196,7 @@ func (tx *Tx) putEntry(h *Head, id ID, words [][]byte, size uint64, endMS int64)
 	if h.Length == 0 {
 		h.First = id
 	}
+	h.extendAhead(id)
 	h.Length++
 	h.Added++
 	modified, last := h.Modified, h.LastEntry

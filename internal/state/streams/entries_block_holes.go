@@ -207,8 +207,8 @@ func (tx *Tx) reclaim(h *Head, most int) (units int, err error) {
 	if err := keyspace.FirstError(tx.EndCommand(), tx.seal(h)); err != nil {
 		return 0, err
 	}
-	units = int(min(h.trimmed.count, trimmedRangeMin))
-	if err := tx.dropTrimmed(h, trimmedRangeMin); err != nil || h.span.none() {
+	units = int(min(h.trimmed.count, tx.rangeMin()))
+	if err := tx.dropTrimmed(h, tx.rangeMin()); err != nil || h.span.none() {
 		return units, err
 	}
 	if tx.noSpace { // a block that is written again takes room before it frees any

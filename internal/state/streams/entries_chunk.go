@@ -26,6 +26,8 @@ import (
 //	| version | last:    | total uvarint | live uvarint | bytes uvarint | fields |
 //	| u8 = 2  | short ID |               |              |               | u64    |
 //	+---------+----------+---------------+--------------+---------------+--------+
+//
+// The version is 3 if counted is set.
 type chunk struct {
 	First  ID     // ID of the first entry ever put into it; the chunk's key
 	Last   ID     // ID of the last entry ever put into it
@@ -33,15 +35,29 @@ type chunk struct {
 	Live   uint64 // entries that are not deleted
 	Bytes  uint64 // size of Redis's listpack, which decides when the chunk is full
 	Fields uint64 // hash of its first entry's field names, which Redis stores only once
+
+	// counted says that Total includes the entry First. That is not so if RESTORE or an upload has left deleted entries out,
+	// and unknown for a chunk from before level.ChunksCountDeletions.
+	counted bool
 }
 
-const chunkVersion = 2
+const (
+	chunkVersion        = 2
+	countedChunkVersion = 3
+)
+
+// beginsLive reports whether c.First is known to be a live entry.
+func (c *chunk) beginsLive() bool { return c.counted && c.Live == c.Total }
 
 // listpackMaxBytes is the size above which Redis begins a new listpack, whatever the settings.
 const listpackMaxBytes = 1 << 30
 
 func (c *chunk) append(dst []byte) []byte {
-	dst = c.Last.appendShort(append(dst, chunkVersion))
+	version := byte(chunkVersion)
+	if c.counted {
+		version = countedChunkVersion
+	}
+	dst = c.Last.appendShort(append(dst, version))
 	dst = binary.AppendUvarint(dst, c.Total)
 	dst = binary.AppendUvarint(dst, c.Live)
 	dst = binary.AppendUvarint(dst, c.Bytes)
@@ -50,8 +66,10 @@ func (c *chunk) append(dst []byte) []byte {
 
 // readChunk reads what append wrote.
 func readChunk(first ID, r *keyspace.Reader) chunk {
-	r.Require(r.U8() == chunkVersion)
-	return chunk{First: first, Last: readShortID(r), Total: r.Uvarint(), Live: r.Uvarint(), Bytes: r.Uvarint(), Fields: r.U64()}
+	version := r.U8()
+	counted := version == countedChunkVersion
+	r.Require(counted || version == chunkVersion)
+	return chunk{First: first, Last: readShortID(r), Total: r.Uvarint(), Live: r.Uvarint(), Bytes: r.Uvarint(), Fields: r.U64(), counted: counted}
 }
 
 func decodeChunk(first ID, b []byte) (chunk, error) {
@@ -70,8 +88,8 @@ func (c *chunk) full(size, maxEntries, maxBytes uint64) bool {
 }
 
 // begin makes c a new chunk with one entry.
-func (c *chunk) begin(id ID, words [][]byte, fields uint64) {
-	*c = chunk{First: id, Last: id, Total: 1, Live: 1, Fields: fields}
+func (c *chunk) begin(id ID, words [][]byte, fields uint64, counted bool) {
+	*c = chunk{First: id, Last: id, Total: 1, Live: 1, Fields: fields, counted: counted}
 	c.Bytes = listpackEmpty + listpackInt(1) + listpackInt(0) + listpackInt(int64(len(words)/2)) + listpackInt(0)
 	for i := 0; i < len(words); i += 2 {
 		c.Bytes += listpackString(words[i])
@@ -183,9 +201,10 @@ func hashFields(words [][]byte) uint64 {
 // chunk of h, or begins a new chunk with it when the last one is full.
 func (tx *Tx) appendChunk(h *Head, id ID, words [][]byte, size uint64) error {
 	fields := hashFields(words)
+	counted := tx.Level >= level.ChunksCountDeletions
 	if h.Chunks == 0 {
 		h.Chunks = 1
-		h.Tail.begin(id, words, fields)
+		h.Tail.begin(id, words, fields, counted)
 		return nil
 	}
 	set := tx.Settings()
@@ -194,14 +213,14 @@ func (tx *Tx) appendChunk(h *Head, id ID, words [][]byte, size uint64) error {
 		return nil
 	}
 	if h.deadTail() { // it has no entries, so its record would never be read
-		h.Tail.begin(id, words, fields)
+		h.Tail.begin(id, words, fields, counted)
 		return nil
 	}
 	if err := tx.putChunk(h, &h.Tail); err != nil {
 		return err
 	}
 	h.Chunks++
-	h.Tail.begin(id, words, fields)
+	h.Tail.begin(id, words, fields, counted)
 	return nil
 }
 
@@ -271,36 +290,6 @@ func (tx *Tx) frontChunk(h *Head) (chunk, error) {
 		h.front, h.following = c, nil
 	}
 	return c, err
-}
-
-// chunksAhead is the number of chunks that chunkAfter reads ahead. Thanks to them, only one of so many trims needs an
-// iterator.
-const chunksAhead = 8
-
-// chunkAfter returns the chunk after c, which is neither the last chunk of h nor the one before that. It takes the
-// chunk out of h.following, and reads about n ahead if there is none.
-func (tx *Tx) chunkAfter(h *Head, c *chunk, n uint64) (next chunk, err error) {
-	if len(h.following) == 0 {
-		h.following = make([]chunk, 0, n)
-		lo, hi := tx.bounds(h, kindChunk, c.First, h.Tail.First)
-		err = tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
-			if first := idOfKey(key); c.First.Less(first) {
-				if next, err = decodeChunk(first, value); err != nil {
-					return false, err
-				}
-				h.following = append(h.following, next)
-			}
-			return uint64(len(h.following)) < n, nil
-		})
-		if err == nil && len(h.following) == 0 {
-			err = fmt.Errorf("stream: %q has no chunk after %v", h.Name, c.First)
-		}
-		if err != nil {
-			return next, err
-		}
-	}
-	next, h.following = h.following[0], h.following[1:]
-	return next, nil
 }
 
 // updateChunk stores the changed chunk c, or removes it when it has no live entry left.

@@ -1,6 +1,10 @@
 package streams
 
-import "millrace/internal/state/keyspace"
+import (
+	"unsafe"
+
+	"millrace/internal/state/keyspace"
+)
 
 // GroupsCached returns the number of groups and consumers that the shard keeps decoded for a stream,
 // and the bound of this number at the start of a batch.
@@ -115,4 +119,14 @@ func (tx *Tx) cachedHead(name string) *Head {
 		}
 	}
 	return nil
+}
+
+// LongFrontBytes returns the memory of the chunks and IDs that trims have read ahead, in the heads with more than any may hold.
+func LongFrontBytes(tx *Tx) (n int) {
+	for h := range tx.state.heads {
+		if cap(h.following) > shortFront || cap(h.ahead) > 2*shortFront {
+			n += cap(h.following)*int(unsafe.Sizeof(chunk{})) + cap(h.ahead)*idBytes
+		}
+	}
+	return n
 }

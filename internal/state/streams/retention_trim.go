@@ -361,10 +361,10 @@ func (tx *Tx) countWithin(h *Head, t *trimArgs) (count uint64, upTo ID, err erro
 		upTo, err = tx.entryAfter(h, count)
 		return count, upTo, err
 	}
-	err = tx.eachEntry(h, h.First, MaxID, false, func(id ID, _ []byte) (bool, error) {
+	err = tx.eachFrontID(h, func(id ID) (bool, error) {
 		if id.Less(t.minID) {
 			count++
-			return true, nil
+			return true, tx.Step(1)
 		}
 		upTo = id
 		return false, nil
@@ -372,50 +372,13 @@ func (tx *Tx) countWithin(h *Head, t *trimArgs) (count uint64, upTo ID, err erro
 	return count, upTo, err
 }
 
-// aheadMax is the number of IDs that entryAfter reads ahead. A stream that XADD keeps at
-// one length loses one entry for each new one. Thanks to the IDs read ahead, only one of
-// aheadMax such trims needs an iterator.
-const aheadMax = 64
-
-// entryAfter returns the ID of the entry n places after the first of h. n must be above
-// zero and below Length. It costs n units, whether or not the IDs were read ahead.
-func (tx *Tx) entryAfter(h *Head, n uint64) (at ID, err error) {
-	if err := tx.Step(int(n)); err != nil {
-		return ID{}, err
-	}
-	if n <= uint64(len(h.ahead)) {
-		return h.ahead[n-1], nil
-	}
-	if h.ahead == nil {
-		h.ahead = make([]ID, 0, aheadMax)
-	}
-	h.ahead = h.ahead[:0]
-	i, ahead := uint64(0), uint64(aheadMax)
-	if h.hasCold() {
-		ahead = 0
-	}
-	err = tx.walkEntries(h, h.First, MaxID, false, func(id ID, _ []byte) (bool, error) {
-		if i > 0 && uint64(len(h.ahead)) < ahead {
-			h.ahead = append(h.ahead, id)
-		}
-		if i == n {
-			at = id
-		}
-		i++
-		return i <= max(n, ahead), nil
-	})
-	if err == nil && i <= n {
-		err = fmt.Errorf("stream: %q counts %d entries and has %d", h.Name, h.Length, i)
-	}
-	return at, err
-}
-
 // dropEntries deletes the first count entries of h, which are those before the live entry upTo. The caller
 // updates their chunks.
 func (tx *Tx) dropEntries(h *Head, count uint64, upTo ID) error {
 	var err error
+	fillsRanges := tx.Level >= level.TrimsDeleteRanges && h.Length/2 >= trimmedRangeMin
 	switch {
-	case !h.span.none() || h.hasCold():
+	case !h.span.none() || h.hasCold() || fillsRanges:
 		h.ahead = slices.Delete(h.ahead, 0, int(min(count, uint64(len(h.ahead)))))
 		return tx.leaveBefore(h, count, upTo)
 	case count <= uint64(len(h.ahead)):
@@ -443,9 +406,12 @@ func (tx *Tx) dropAll(h *Head) error {
 	if h.trimmed.count > 0 {
 		from = h.trimmed.from
 	}
-	err := keyspace.FirstError(
-		tx.deleteFrom(h, kindEntry, from, h.trimmed.count+h.Length),
-		tx.deleteSpan(h, kindChunk, ID{}, h.Tail.First, h.Chunks))
+	// Both ranges are narrow, so that they neither overlap nor cross the tombstones of other trims.
+	last := maxID(from, h.span.end(h.LastEntry))
+	err := tx.deleteKeys(from.appendBytes(h.namedKey(kindEntry, nil)), h.appendEntriesEnd(nil, last), h.trimmed.count+h.Length)
+	if err == nil && h.Chunks > 1 {
+		err = tx.deleteSpan(h, kindChunk, h.front.First, h.Tail.First, h.Chunks) // from 0-0 if the front is not cached
+	}
 	if err != nil {
 		return fmt.Errorf("trim all of %q: %w", h.Name, err)
 	}
@@ -469,11 +435,6 @@ func (tx *Tx) deleteSpan(h *Head, kind byte, from, end ID, count uint64) error {
 	// Not in tx.KeyBuf, because the scan below builds other keys there.
 	return tx.deleteKeys(from.appendBytes(append(append([]byte(nil), h.Prefix...), kind)),
 		end.appendBytes(append(append([]byte(nil), h.Prefix...), kind)), count)
-}
-
-// deleteFrom deletes h's records of kind with IDs from from on, of which there are about count.
-func (tx *Tx) deleteFrom(h *Head, kind byte, from ID, count uint64) error {
-	return tx.deleteKeys(from.appendBytes(h.namedKey(kind, nil)), h.namedKey(kind+1, nil), count)
 }
 
 // deleteKeys deletes the keys in [lo, hi), of which there are about count.
@@ -542,7 +503,7 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 	if h.Chunks > 1 {
 		h.front = c.first
 	}
-	if len(h.following) > chunksAhead {
+	if c.chunks > h.frontDepth() { // a long trim has read further ahead than the cache may keep
 		h.following = nil
 	}
 	return c.first, c.deleted, tx.leaveEntries(h, c.deleted, &c.first)
@@ -574,7 +535,7 @@ func (tx *Tx) cutFromStart(h *Head, front chunk, t *trimArgs, limit uint64) (cut
 			cut.first = h.Tail
 		default:
 			// Twice as many each time, so that a long trim needs few iterators.
-			if cut.first, err = tx.chunkAfter(h, c, max(chunksAhead, cut.chunks)); err != nil {
+			if cut.first, err = tx.chunkAfter(h, c, cut.chunks); err != nil {
 				return cut, false, err
 			}
 		}

@@ -3,6 +3,7 @@ package streams
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
@@ -16,8 +17,8 @@ import (
 // For example, each trim of a stream of 1,000 entries takes a chunk of 37. The first 13 trims delete only the
 // records of the chunks. The 14th deletes 518 entries at once.
 //
-// In a stream with blocks, an exact trim leaves its entries too. The block of the first live entry stays whole. If no
-// further trims come, Tx.reclaim deletes what is left.
+// An exact trim leaves its entries too, unless the stream is very short and has no blocks. The block of the first live
+// entry stays whole. If no further trims come, Tx.reclaim deletes what is left.
 
 // trimmedHead is the part of a head about trimmed entries that are still stored.
 //
@@ -33,9 +34,20 @@ const (
 	// maxTrimmed is the number of trimmed entries that are deleted whatever the length of the stream.
 	maxTrimmed = 1024
 	// trimmedRangeMin is the smallest number of trimmed entries that one range tombstone deletes. Fewer are
-	// deleted one by one, because every later iterator pays for each range tombstone.
-	trimmedRangeMin = 256
+	// deleted one by one, because every later iterator pays for each range tombstone. With a greater number,
+	// short streams leave so many point tombstones that Pebble keeps rewriting their tables.
+	trimmedRangeMin = 32
+	// earlyRangeMin takes its place below level.TrimsDeleteRanges.
+	earlyRangeMin = 256
 )
+
+// rangeMin returns the trimmedRangeMin of the record's level.
+func (tx *Tx) rangeMin() uint64 {
+	if tx.Level < level.TrimsDeleteRanges {
+		return earlyRangeMin
+	}
+	return trimmedRangeMin
+}
 
 func (t *trimmedHead) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, t.count)
@@ -55,8 +67,10 @@ func readTrimmed(r *keyspace.Reader) (t trimmedHead) {
 // leaveEntries takes the first count entries from h, which are those before the chunk next. From level 3 on,
 // Head.First is exact afterwards. Below, it is the start of next, and so only a bound if that entry is deleted.
 func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
-	h.ahead = h.ahead[:0]
-	// Its first entry may be deleted. A restored chunk does not count deleted entries, so that only a look tells.
+	h.ahead = slices.Delete(h.ahead, 0, int(min(count, uint64(len(h.ahead)))))
+	if next.beginsLive() && !h.isCold(next.First) {
+		return tx.leaveBefore(h, count, next.First)
+	}
 	it, err := tx.entryIter(h, next.First, MaxID)
 	if err != nil {
 		return err
@@ -70,6 +84,7 @@ func (tx *Tx) leaveEntries(h *Head, count uint64, next *chunk) error {
 	}
 	if tx.Level < level.Three && first != next.First {
 		first = next.First
+		h.ahead = h.ahead[:0]
 		tx.unsettle(h, firstEnd)
 	}
 	return tx.leaveBefore(h, count, first)
@@ -93,7 +108,7 @@ func (tx *Tx) leaveBefore(h *Head, count uint64, first ID) error {
 	h.First = first
 	tx.Modify(&h.Key)
 	if h.trimmed.count >= min(maxTrimmed, h.Length/2) {
-		if err := tx.dropTrimmed(h, trimmedRangeMin); err != nil || h.span.none() {
+		if err := tx.dropTrimmed(h, tx.rangeMin()); err != nil || h.span.none() {
 			return err
 		}
 	}
