@@ -100,16 +100,43 @@ var subjects = []subject{
 			sentBy(notPerJob, "spop", "SADD k j<new>", "SPOP k"),
 		},
 	}, {
-		key: "events", fill: []string{"XADD k * job <n>"}, drain: []string{"XTRIM k MAXLEN <size>"},
+		key: "events", fill: []string{addEntries}, drain: []string{"XTRIM k MAXLEN <size>"},
 		rows: []commandRow{
-			sentBy("BullMQ", "xadd-capped", "XADD k MAXLEN ~ <size> * job <any>"),
-			sentBy("BullMQ", "xtrim", "XADD k * job <any>", "XTRIM k MAXLEN ~ <size>"),
+			sentBy("BullMQ", "xadd-capped", "XADD k MAXLEN ~ <size> <new>-0 message m"),
+			sentBy("BullMQ", "xtrim", addEntry, "XTRIM k MAXLEN ~ <size>"),
+			sentBy(notPerJob, "xadd-minid", "XADD k MINID ~ <old>-1 <new>-0 message m"),
 		},
 	}, {
-		key: "group", setup: []string{"XGROUP CREATE k g 0 MKSTREAM"}, fill: []string{"XADD k <n>-0 message m"}, length: "XLEN k",
-		drain: []string{"XREADGROUP GROUP g c COUNT <count> STREAMS k >", "XACK k g ... <n>-0", "XDEL k ... <n>-0"},
+		// Each entry has left with a trim of its own, as under an exact cap.
+		key: "capped", setup: []string{createGroup}, fill: []string{addEntries}, drain: []string{"XTRIM k MINID <n>-1"}, length: "XLEN k",
+		rows: append(entryRows("capped"),
+			sentBy(notPerJob, "capped-maxlen", "XADD k MAXLEN <size> <new>-0 message m"),
+			sentBy(notPerJob, "capped-minid", "XADD k MINID <old>-1 <new>-0 message m"),
+		),
+	}, {
+		key: "group", setup: []string{createGroup}, fill: []string{addEntries}, drain: []string{readEntries, ackEntries, deleteEntries}, length: "XLEN k",
+		rows: append(entryRows("group"), sentBy("Symfony", "xreadgroup", addEntry, readEntry, ackEntry, deleteEntry)),
+	}, {
+		// The same queue behind one entry that was acknowledged, but never deleted.
+		key: "undeleted", setup: []string{createGroup, addOldEntry, readEntry, "XACK k g 1-0"},
+		fill: []string{addEntries}, drain: []string{readEntries, ackEntries, deleteEntries}, length: "XLEN k",
+		rows: append(entryRows("undeleted"), sentBy("Symfony", "undeleted-job", addEntry, readEntry, ackEntry, deleteEntry)),
+	}, {
+		// The elements are pending entries.
+		key: "pending", setup: []string{createGroup},
+		fill: []string{addEntries, readEntries}, drain: []string{ackEntries, deleteEntries}, length: "XLEN k",
+		rows: pendingRows("pending"),
+	}, {
+		// The same behind one entry that stays pending.
+		key: "stuck", setup: []string{createGroup, addOldEntry, readEntry},
+		fill: []string{addEntries, readEntries}, drain: []string{ackEntries, deleteEntries}, length: "XLEN k",
+		rows: pendingRows("stuck"),
+	}, {
+		// The elements are whole streams.
+		key: "streams", fill: []string{"XADD s<n> * message m"}, drain: []string{"DEL ... s<n>"}, length: "DBSIZE",
 		rows: []commandRow{
-			sentBy("Symfony", "xreadgroup", "XADD k <new>-0 message m", "XREADGROUP GROUP g c COUNT 1 STREAMS k >", "XACK k g <old>-0", "XDEL k <old>-0"),
+			sentBy(notPerJob, "streams-xread", "XREAD STREAMS s<any> 0"),
+			sentBy(notPerJob, "streams-del", "XADD s<new> * message m", "EXPIRE s<new> 86400", "XREAD STREAMS s<old> 0", "DEL s<old>"),
 		},
 	}, {
 		// Each job is a key of its own, so the database grows.
@@ -124,4 +151,52 @@ var subjects = []subject{
 			sentBy("BullMQ, asynq", "incr", "INCR id"),
 		},
 	},
+}
+
+// The subjects of streams share these lines. Those in the plural fill or drain a range of elements.
+const (
+	createGroup = "XGROUP CREATE k g 0 MKSTREAM"
+	addOldEntry = "XADD k 1-0 message old"
+
+	addEntry    = "XADD k <new>-0 message m"
+	readEntry   = "XREADGROUP GROUP g c COUNT 1 STREAMS k >"
+	ackEntry    = "XACK k g <old>-0"
+	deleteEntry = "XDEL k <old>-0"
+
+	addEntries    = "XADD k <n>-0 message m"
+	readEntries   = "XREADGROUP GROUP g c COUNT <count> STREAMS k >"
+	ackEntries    = "XACK k g ... <n>-0"
+	deleteEntries = "XDEL k ... <n>-0"
+)
+
+// entryRows returns rows that read a stream and leave it as it is. Their keys begin with that of the subject.
+func entryRows(key string) []commandRow {
+	return []commandRow{
+		sentBy(notPerJob, key+"-xlen", "XLEN k"),
+		sentBy(notPerJob, key+"-xrange", "XRANGE k - + COUNT 10"),
+		sentBy(notPerJob, key+"-xrevrange", "XREVRANGE k + - COUNT 10"),
+		// A reader that pages backwards runs into the removed entries on its last page.
+		sentBy(notPerJob, key+"-last-page", "XREVRANGE k <old>-0 - COUNT 10"),
+		sentBy(notPerJob, key+"-xread", "XREAD COUNT 10 STREAMS k 0"),
+		sentBy(notPerJob, key+"-xinfo", "XINFO STREAM k"),
+		sentBy(notPerJob, key+"-groups", "XINFO GROUPS k"),
+		sentBy(notPerJob, key+"-trim-none", "XTRIM k MINID 1"),
+	}
+}
+
+// pendingRows returns the rows about the pending entries of a group. No entry has been idle for the day that some of them ask for.
+func pendingRows(key string) []commandRow {
+	return []commandRow{
+		sentBy(notPerJob, key+"-summary", "XPENDING k g"),
+		sentBy(notPerJob, key+"-xpending", "XPENDING k g - + 10"),
+		sentBy(notPerJob, key+"-own", "XPENDING k g - + 10 c"),
+		sentBy(notPerJob, key+"-idle", "XPENDING k g IDLE 86400000 - + 10"),
+		sentBy(notPerJob, key+"-consumers", "XINFO CONSUMERS k g"),
+		sentBy(notPerJob, key+"-full", "XINFO STREAM k FULL"),
+		// COUNT 1 looks at ten entries, which the smallest key has too.
+		sentBy(notPerJob, key+"-xautoclaim", "XAUTOCLAIM k g c 86400000 0-0 COUNT 1"),
+		sentBy(notPerJob, key+"-history", "XREADGROUP GROUP g c COUNT 10 STREAMS k 0"),
+		sentBy(notPerJob, key+"-xclaim", "XCLAIM k g c 0 <any>-0"),
+		sentBy("Symfony", key+"-job", addEntry, readEntry, ackEntry, deleteEntry),
+	}
 }
