@@ -12,6 +12,8 @@
 // The rows of pairs.go compare a feature of Millrace with a plain load on the same cluster. Row nodes (nodes.go) measures
 // one partitioned stream on clusters of 3, 6 and 9 nodes. The rows of tier.go measure tiered storage, each on clusters of its own.
 //
+// The rows of steady.go and app.go measure streams in their steady state: at their cap, or created and deleted all the time.
+//
 // The rows of asynq.go and bull.go measure whole jobs of a framework. A turn fails unless each of its jobs was done exactly once.
 //
 // The rows of failover.go kill or suspend a leader, and measure how long writes stop. Redis gets sentinels for them.

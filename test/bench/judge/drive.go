@@ -27,6 +27,8 @@ type sample struct {
 	CPUUS float64 `json:"cpu_us,omitempty"` // processor time of all server processes for each operation, with KernelUS
 	// KernelUS is the part of CPUUS that the kernel's threads have used.
 	KernelUS float64 `json:"kernel_us,omitempty"`
+	// Rate is the number of operations in a second. Only the rows whose Value is CPUUS have it.
+	Rate float64 `json:"rate,omitempty"`
 	// Fsyncs is the p50 in bare fsyncs of the same turn. Only row alone has it.
 	Fsyncs float64 `json:"fsyncs,omitempty"`
 	// WrittenB is the number of bytes that all servers wrote to disk for each operation.
@@ -40,6 +42,15 @@ type sample struct {
 	Clusters []clusterFigures `json:"clusters,omitempty"`
 	// Cold is set in row tier-size: for some cold data, and for ten times as much.
 	Cold []coldCosts `json:"cold,omitempty"`
+}
+
+// perEntry converts a sample of commands that each return n entries to a sample of entries.
+func (s sample) perEntry(n float64) sample {
+	s.Value *= n
+	s.CPUUS /= n
+	s.KernelUS /= n
+	s.WrittenB /= n
+	return s
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

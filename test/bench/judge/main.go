@@ -19,7 +19,6 @@ import (
 type options struct {
 	rounds   int
 	duration time.Duration // of one turn
-	growth   time.Duration // of the only turn of row growth
 	memory   int64         // bytes of entries that row memory writes
 	long     time.Duration // of the only turn of each long row
 	replay   int64         // bytes of the stream that row replay reads
@@ -47,7 +46,6 @@ func main() {
 	var o options
 	flag.IntVar(&o.rounds, "rounds", 5, "turns of each system in a row; the result is their median")
 	flag.DurationVar(&o.duration, "duration", 5*time.Second, "length of a turn")
-	flag.DurationVar(&o.growth, "growth", 3*time.Minute, "length of the only turn of row growth")
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
 	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay, of both loads of row tier-xadd, of the stall of row tier-stall, and of all three clusters of the rows nodes and nodes-deep")
 	flag.Int64Var(&o.replay, "replay-bytes", 1<<30, "bytes of the stream that row replay reads; a node has 512 MiB of memory. Row tier-size has as many cold bytes, and row tier-scan a quarter")
@@ -69,7 +67,7 @@ func main() {
 	flag.IntVar(&o.passed, "passed", 1_000_000, "elements that pass through each used key of -commands")
 	flag.Parse()
 	if o.quick {
-		o.rounds, o.duration, o.growth, o.memory = 1, 1500*time.Millisecond, 9*time.Second, 256<<20
+		o.rounds, o.duration, o.memory = 1, 1500*time.Millisecond, 256<<20
 		o.long, o.replay = 3*time.Second, 16<<20
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

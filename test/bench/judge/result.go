@@ -42,6 +42,7 @@ func median(turns []sample) sample {
 	}
 	return sample{
 		Value:    of(func(s sample) float64 { return s.Value }),
+		Rate:     of(func(s sample) float64 { return s.Rate }),
 		P50MS:    of(func(s sample) float64 { return s.P50MS }),
 		Fsyncs:   of(func(s sample) float64 { return s.Fsyncs }),
 		P99MS:    of(func(s sample) float64 { return s.P99MS }),
@@ -88,6 +89,9 @@ func number(x float64) string {
 
 func (r *row) show(s sample) string {
 	text := number(s.Value) + r.unit
+	if s.Rate > 0 {
+		text += ", " + number(s.Rate) + "/s"
+	}
 	if s.P50MS > 0 {
 		text += fmt.Sprintf(", p50 %s p99 %s ms", number(s.P50MS), number(s.P99MS))
 	}

@@ -130,16 +130,14 @@ func readManyTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	})(ctx, b, s)
 }
 
-// jobTurn measures the processor time of a job.
-func jobTurn(ctx context.Context, b *bench, s *system) (sample, error) {
-	got, err := perStream("job", 16, (*system).worker)(ctx, b, s)
-	got.Value = got.CPUUS
-	return got, err
-}
-
-// ackNothingSetup creates the groups whose entries are acknowledged before any is read.
-func ackNothingSetup(ctx context.Context, _ *bench, s *system) error {
-	return s.regroup(ctx, names("xack-none", 16))
+// costOf returns a turn whose result is the servers' processor time for an operation, instead of the rate.
+func costOf(turn turnFunc) turnFunc {
+	return func(ctx context.Context, b *bench, s *system) (sample, error) {
+		got, err := turn(ctx, b, s)
+		got.Rate = got.Value
+		got.Value = got.CPUUS
+		return got, err
+	}
 }
 
 // rows are in the order in which they run. Idle servers are measured first, because later
@@ -180,11 +178,8 @@ var rows = []row{
 		key: "xlen", title: "XLEN, 16 clients, 16 in flight each", unit: "/s",
 		load: on(load{filled("xlen", 16, constant(10)), pipeline("xlen", 16, 16, each(":", "XLEN", "KEY"))}, millrace, redis),
 	}, {
-		key: "xack-none", title: "XACK of nothing, 16 clients, 16 in flight each", unit: "/s",
-		load: on(load{ackNothingSetup, pipeline("xack-none", 16, 16, each(":", "XACK", "KEY", "g", "1-1"))}, millrace, redis),
-	}, {
 		key: "job", title: "queue job (XADD, XREADGROUP, XACK, XDEL), 16 workers: processor time", unit: " µs", less: true,
-		load: on(load{turn: jobTurn}, millrace, redis),
+		load: on(load{turn: costOf(perStream("job", 16, (*system).worker))}, millrace, redis),
 	}, {
 		key: "blocked", title: "1,000 consumers blocked in one group; latency of waking up", unit: " entries/s",
 		load: on(load{turn: blockedTurn}, millrace, redis),
@@ -249,8 +244,20 @@ var rows = []row{
 		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: coldSizeTurn}, millrace),
 	}, {
-		key: "growth", title: "XADD MAXLEN ~ 1000 to 1,000 streams: processor time at the end, by that at the start", unit: "", less: true, once: true, slow: true,
-		load: on(load{turn: growthTurn}, millrace, redis),
+		key: "capped-1k", title: "XADD MAXLEN ~ 10000 of 1 KiB to 16 full streams: processor time for an entry", unit: " µs", less: true, slow: true,
+		load: on(load{largeCapped.fill, costOf(largeCapped.addTurn)}, millrace, redis),
+	}, {
+		key: "capped-many", title: "XADD MAXLEN ~ 1000 to 1,000 full streams: processor time for an entry", unit: " µs", less: true, slow: true,
+		load: on(load{manyCapped.fill, costOf(manyCapped.addTurn)}, millrace, redis),
+	}, {
+		key: "capped-read", title: "the oldest or newest 20 entries of such streams: processor time for an entry", unit: " µs", less: true, slow: true,
+		load: on(load{manyCapped.fill, costOf(manyCapped.readTurn)}, millrace, redis),
+	}, {
+		key: "capped-app", title: "a full stream with 3 groups of 8 workers that acknowledge and claim: processor time for an entry", unit: " µs", less: true,
+		load: on(load{appSetup, costOf(appTurn)}, millrace, redis),
+	}, {
+		key: "short-lived", title: "streams of about 50 entries (XADD, EXPIRE, blocked XREAD, DEL): processor time for an entry", unit: " µs", less: true,
+		load: on(load{turn: costOf(shortLivedTurn)}, millrace, redis),
 	}, {
 		key: "memory", title: "resident memory of a node with --memory " + memoryBudget, unit: " MiB", less: true, once: true, slow: true,
 		load: on(load{turn: memoryTurn}, millrace),

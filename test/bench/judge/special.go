@@ -50,33 +50,6 @@ func idleTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 	return sample{Value: 100 * float64(used(s.pids).since(before).cpu) / float64(time.Since(began))}, nil
 }
 
-// growthParts is the number of equal parts of a turn of row growth. The result is the
-// processor time of an XADD in the last part, divided by that in the first.
-const growthParts = 6
-
-// growthTurn adds to streams that keep about 1,000 entries each.
-func growthTurn(ctx context.Context, b *bench, s *system) (sample, error) {
-	lanes, err := s.lanes(ctx, 16, names("growth", 1000), func(streams []string) *script {
-		return addScript(1024, 16, valueBytes, streams, true, "MAXLEN", "~", "1000")
-	})
-	if err != nil {
-		return sample{}, err
-	}
-	defer closeLanes(lanes)
-	var first, last sample
-	for part := range growthParts {
-		if last, err = drive(ctx, s.pids, lanes, b.growth/growthParts); err != nil {
-			return sample{}, err
-		}
-		if part == 0 {
-			first = last
-		}
-		b.say("  growth part %d: %.0f µs of processor and %.0f bytes written for each XADD", part+1, last.CPUUS, last.WrittenB)
-	}
-	last.Value = last.CPUUS / first.CPUUS
-	return last, nil
-}
-
 const (
 	memoryBudget = "256MiB"
 	memoryValue  = 4 << 10
@@ -130,8 +103,5 @@ func xrangeTurn(ctx context.Context, b *bench, s *system) (sample, error) {
 		})
 		return sc
 	})(ctx, b, s)
-	got.Value *= count
-	got.CPUUS /= count
-	got.KernelUS /= count
-	return got, err
+	return got.perEntry(count), err
 }
