@@ -136,7 +136,7 @@ var subjects = []subject{
 		key: "streams", fill: []string{"XADD s<n> * message m"}, drain: []string{"DEL ... s<n>"}, length: "DBSIZE",
 		rows: []commandRow{
 			sentBy(notPerJob, "streams-xread", "XREAD STREAMS s<any> 0"),
-			sentBy(notPerJob, "streams-del", "XADD s<new> * message m", "EXPIRE s<new> 86400", "XREAD STREAMS s<old> 0", "DEL s<old>"),
+			sentBy(notPerJob, "streams-del", "XADD s<new> * message m", "EXPIRE s<new> 86400", "DEL s<old>"),
 		},
 	}, {
 		// Each job is a key of its own, so the database grows.
