@@ -13,7 +13,7 @@ import (
 	"millrace/call"
 	"millrace/internal/format/cold"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/shard/internal/writeback"
 )
 
 const (
@@ -67,12 +67,12 @@ func (p *pins) on(v kv.Reader) kv.Reader {
 	if p == nil {
 		return v
 	}
-	return pinnedView{v.(*pebblekv.Reader), p}
+	return pinnedView{v.(*writeback.View), p}
 }
 
 // pinnedView is a view with the blocks of one read.
 type pinnedView struct {
-	*pebblekv.Reader
+	*writeback.View
 	pins *pins
 }
 

@@ -65,11 +65,11 @@ func (sh *shared) newIter() (*pebble.Iterator, error) {
 }
 
 // newView returns a view of the state with all records that were applied.
-func (sh *shared) newView() (*pebble.Snapshot, error) {
+func (sh *shared) newView() (*writeback.View, error) {
 	if !mutant.DeferredSkipped {
 		if err := sh.cache.WriteBack(); err != nil {
 			return nil, err
 		}
 	}
-	return sh.cfg.State.NewSnapshot(), nil
+	return sh.cache.View(), nil
 }

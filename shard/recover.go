@@ -236,6 +236,7 @@ func (a *applier) replace(dir string, files int) error {
 	}
 	a.fence.Lock()
 	defer a.fence.Unlock()
+	a.cache.ForgetGaps()
 	if _, err := a.cfg.State.IngestAndExcise(context.Background(), paths, nil, nil, pebble.KeyRange{Start: a.lo, End: a.hi}); err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/raftlog/disk"
 	"millrace/resp"
 )
@@ -63,8 +62,9 @@ func (vw *viewer) view(f func(v kv.Reader, nowMS int64)) {
 		return
 	}
 	defer snap.Close()
-	n := vw.notesOn(snap)
-	f(&pebblekv.Reader{R: snap, Decoded: &n.decoded}, vw.clock.now())
+	n := vw.notesOn(snap.R)
+	snap.Decoded = &n.decoded
+	f(snap, vw.clock.now())
 	vw.last.Store(n)
 	vw.meter.worked(vw.watch.now() - start)
 }
@@ -77,7 +77,7 @@ func (v failedView) Iter(_, _ []byte) (kv.Iterator, error) { return nil, v.err }
 
 // notesOn returns the notes of an earlier view if no record was applied between the two, or else
 // empty ones. The position in the state tells, because each record changes it.
-func (vw *viewer) notesOn(snap *pebble.Snapshot) *notes {
+func (vw *viewer) notesOn(snap pebble.Reader) *notes {
 	applied, closer, err := snap.Get(vw.appliedKey)
 	if err != nil { // nothing was applied yet, or the command meets the same error
 		return new(notes)

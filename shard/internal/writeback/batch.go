@@ -31,6 +31,7 @@ const maxReadBytes = 128 << 10
 // it writes much, deletes a range beyond one value, or undoes a write. Then it is an indexed batch of Pebble, and the cache is empty.
 type Batch struct {
 	cache *Cache
+	gaps  gapReader
 
 	large  pebblekv.Batch // B is nil while the batch is small
 	ranges int            // calls of DeleteRange
@@ -84,10 +85,13 @@ func (c *Cache) openBatch() (*Batch, error) {
 		return nil, c.err
 	}
 	c.open, c.used, c.maxBytes = true, true, c.cfg.MaxBytes()
+	c.gaps.begin(&c.batch.gaps)
+	c.maxBytes -= min(len(c.batch.gaps.known.spans)*gapBytes, c.maxBytes/2)
 	return &c.batch, nil
 }
 
 func (c *Cache) closeBatch() {
+	c.gaps.end(&c.batch.gaps)
 	c.batch = Batch{cache: c, changed: c.batch.changed}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,6 +109,7 @@ func (b *Batch) enlarge() error {
 		return nil
 	}
 	c := b.cache
+	c.gaps.end(&b.gaps)
 	c.cfg.Waiting()
 	err := c.Release()
 	c.cfg.Waiting()
@@ -114,6 +119,8 @@ func (b *Batch) enlarge() error {
 	c.bypass.note(int(b.log.Count()), len(b.changed))
 	b.forgetChanged()
 	b.large = pebblekv.NewBatch(c.cfg.DB.NewIndexedBatch())
+	c.gaps.begin(&b.gaps)
+	eachSet(b.log, b.gaps.noteSet)
 	return b.large.B.Apply(b.log, nil)
 }
 
@@ -176,6 +183,7 @@ func (b *Batch) Set(key, value []byte) error {
 		return err
 	}
 	if b.isLarge() {
+		b.gaps.noteSet(key)
 		return b.large.Set(key, value)
 	}
 	op := b.log.SetDeferred(len(key), len(value))
@@ -267,7 +275,12 @@ func (b *Batch) Undo(m kv.Mark) error {
 	if err := b.enlarge(); err != nil {
 		return err
 	}
-	return b.large.Undo(m)
+	b.gaps.forget()
+	b.cache.gaps.end(&b.gaps)
+	b.cache.gaps.begin(&b.gaps)
+	err := b.large.Undo(m)
+	eachSet(b.large.B, b.gaps.noteSet)
+	return err
 }
 
 // Iter implements kv.Reader.
@@ -281,7 +294,7 @@ func (b *Batch) Iter(lo, hi []byte) (kv.Iterator, error) {
 		}
 	}
 	if b.isLarge() {
-		return b.iterLarge(lo, hi)
+		return b.gaps.iter(b.large.B, lo, hi)
 	}
 	writes, deleted, err := b.unwritten(lo, hi) // first, so that a write-back between the two steps loses nothing
 	if err != nil {
@@ -291,17 +304,8 @@ func (b *Batch) Iter(lo, hi []byte) (kv.Iterator, error) {
 		return pebblekv.Reader{R: b.cache.cfg.DB}.Iter(lo, hi)
 	}
 	it := &mergedIter{writes: writes}
-	it.init(b.cache, lo, hi, deleted.within(lo, hi))
+	it.init(b.cache.cfg.DB, lo, hi, deleted.within(lo, hi))
 	return it, nil
-}
-
-// iterLarge is Iter for a large batch.
-func (b *Batch) iterLarge(lo, hi []byte) (kv.Iterator, error) {
-	it, err := b.large.Iter(lo, hi)
-	if plain, ok := it.(*pebble.Iterator); ok && b.cache.bypass.left > 0 && isOneValue(lo, hi) {
-		return bypassingIter{plain, &b.cache.bypass}, err
-	}
-	return it, err
 }
 
 // unwritten returns the keys in [lo, hi) that Pebble lacks, in order, and the range deletions that it may lack there. A nil bound
@@ -339,8 +343,9 @@ func (b *Batch) unwritten(lo, hi []byte) (writes []write, deleted spans, err err
 func (b *Batch) Commit(work time.Duration) error {
 	c := b.cache
 	if b.isLarge() { // the cache is empty, so no write-back need wait for this commit
-		return c.commit(b.large.B, b.ranges, work)
+		return b.commitLarge(work)
 	}
+	c.gaps.end(&b.gaps)
 	c.committing.Lock()
 	defer c.committing.Unlock()
 	c.mu.Lock()
@@ -367,6 +372,22 @@ func (b *Batch) Commit(work time.Duration) error {
 	return c.err
 }
 
+// commitLarge is Commit for a large batch. The gaps that it has found are true only once Pebble has its deletions.
+func (b *Batch) commitLarge(work time.Duration) error {
+	c := b.cache
+	if b.gaps.slowed {
+		c.bypass.left = 0
+	}
+	if len(b.gaps.found.spans) == 0 {
+		c.gaps.end(&b.gaps) // so that the commit need not keep its keys
+	}
+	if err := c.commit(b.large.B, b.ranges, work); err != nil {
+		return err
+	}
+	c.gaps.end(&b.gaps)
+	return nil
+}
+
 // Close ends the batch. Without a Commit before it, the writes are dropped.
 func (b *Batch) Close() {
 	c := b.cache
@@ -375,6 +396,7 @@ func (b *Batch) Close() {
 	}
 	b.forgetChanged()
 	if b.isLarge() {
+		b.gaps.forget()
 		b.large.B.Close()
 	}
 	if b.log != nil {

@@ -1,7 +1,5 @@
 package writeback
 
-import "github.com/cockroachdb/pebble/v2"
-
 const (
 	// judgedKeys is the number of keys after which a bypass judges the cache.
 	judgedKeys = 512
@@ -40,17 +38,4 @@ func (p *bypass) takes() bool {
 	}
 	p.left--
 	return true
-}
-
-// bypassingIter is an iterator over a value while the cache is off. It ends the bypass if it passes many tombstones.
-type bypassingIter struct {
-	*pebble.Iterator
-	bypass *bypass
-}
-
-func (it bypassingIter) Close() error {
-	if passed(it.Iterator) >= manyPassed {
-		it.bypass.left = 0
-	}
-	return it.Iterator.Close()
 }

@@ -44,7 +44,8 @@ type Config struct {
 // Cache holds the keys that the batches of one shard have read or written lately. One goroutine at a time
 // runs a [Batch]. Any goroutine may call WriteBack meanwhile.
 type Cache struct {
-	cfg Config
+	cfg  Config
+	gaps gapIndex
 
 	// The open batch owns these. While none is open, mu guards them.
 	batch    Batch
@@ -224,6 +225,8 @@ func (e *entry) writeTo(b *pebble.Batch) {
 // commit commits b to Pebble. It does not sync, because the log is synced, and is kept until the state is flushed.
 func (c *Cache) commit(b *pebble.Batch, ranges int, work time.Duration) error {
 	bytes := b.Len()
+	c.gaps.beginCommit(b)
+	defer c.gaps.endCommit()
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}

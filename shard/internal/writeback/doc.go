@@ -4,6 +4,7 @@
 // index, the shard's counters and the metadata of the client's key. A [Cache] writes such a key once for hundreds of
 // records. A key that is created and deleted meanwhile, such as the lease of a pop, never reaches Pebble.
 // The cache also saves reads, because it knows spans of keys for which Pebble need not be asked; see value.go.
+// Batches and each [View] also jump over the tombstones that earlier iterators have passed; see gaps.go.
 //
 //	open Batch ──Commit──► Cache ──WriteBack──► Pebble
 //

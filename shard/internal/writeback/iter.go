@@ -3,6 +3,8 @@ package writeback
 import (
 	"bytes"
 	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // write is a key whose version hides the one in Pebble.
@@ -28,9 +30,9 @@ type mergedIter struct {
 }
 
 // init makes an iterator over the keys in [lo, hi), in which Pebble is not asked for some spans.
-func (it *mergedIter) init(c *Cache, lo, hi []byte, skip spans) {
+func (it *mergedIter) init(db *pebble.DB, lo, hi []byte, skip spans) {
 	bounds := append(append(make([]byte, 0, len(lo)+len(hi)), lo...), hi...)
-	it.stored = storedIter{db: c.cfg.DB, lo: bounds[:len(lo):len(lo)], skip: skip}
+	it.stored = storedIter{db: db, lo: bounds[:len(lo):len(lo)], skip: skip}
 	if hi != nil {
 		it.stored.hi = bounds[len(lo):]
 	}

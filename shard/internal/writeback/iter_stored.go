@@ -23,15 +23,28 @@ type storedIter struct {
 	skip   spans
 
 	it    *pebble.Iterator
-	piece int // the one to which it is bounded
+	piece int    // the one to which it is bounded
+	end   []byte // of that piece
 	valid bool
 	err   error
 
 	learns  bool
 	entered int    // pieces so far
 	steps   int    // before the present move
+	moved   int    // steps of the latest move
 	from    []byte // see noteFrom
 	empty   []span // those that long moves have found, if it learns
+	gaps    []span // those of them that took gapSteps
+}
+
+// adopt makes s learn on an open iterator over [lo, hi).
+func (s *storedIter) adopt(it *pebble.Iterator) {
+	s.it = it
+	s.end = s.hi
+	s.learns = true
+	if len(s.skip) > 0 {
+		s.piece = -1
+	}
 }
 
 // enter bounds the iterator to a piece. It reports false if no key can be found there.
@@ -49,6 +62,7 @@ func (s *storedIter) enter(piece int) bool {
 	if hi != nil && bytes.Compare(lo, hi) >= 0 {
 		return false
 	}
+	s.end = hi
 	if s.piece, s.entered = piece, s.entered+1; s.it == nil {
 		s.it, s.err = s.db.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	} else {
@@ -78,9 +92,30 @@ func (s *storedIter) forward(piece int) {
 func (s *storedIter) backward(piece int) {
 	for ; !s.valid && piece >= 0 && s.err == nil; piece-- {
 		if s.enter(piece) {
-			s.found(s.it.Last())
+			s.found(s.lastBelow(s.end))
 		}
 	}
+}
+
+// endsPiece reports whether no key can follow this one in the piece. To find that out, Pebble would pass all its old versions.
+func (s *storedIter) endsPiece(key []byte) bool {
+	return len(s.end) == len(key)+1 && s.end[len(key)] == 0 && bytes.HasPrefix(s.end, key)
+}
+
+// lastBelow moves to the piece's last key below limit, which may be nil. A gap mostly begins right after a key. That key is
+// sought forward, because Pebble passes all old versions of a key that it reaches backward.
+func (s *storedIter) lastBelow(limit []byte) bool {
+	if limit == nil {
+		return s.it.Last()
+	}
+	last, followsKey := bytes.CutSuffix(s.end, []byte{0})
+	reachesGap := s.piece < len(s.skip) && bytes.Compare(limit, s.end) >= 0
+	if followsKey && reachesGap {
+		if ok := s.it.SeekGE(last); ok || s.it.Error() != nil {
+			return ok
+		}
+	}
+	return s.it.SeekLT(limit)
 }
 
 func (s *storedIter) seekGE(key []byte) {
@@ -90,7 +125,7 @@ func (s *storedIter) seekGE(key []byte) {
 		s.found(s.it.SeekGE(key))
 	}
 	if s.forward(piece + 1); s.wasLong() {
-		s.empty = append(s.empty, s.ahead(key, s.key()))
+		s.remember(s.ahead(key, s.key()))
 	}
 }
 
@@ -100,20 +135,20 @@ func (s *storedIter) seekLT(key []byte) {
 	piece := len(s.skip)
 	if key != nil {
 		if piece = s.skip.search(key); s.err == nil && s.enter(piece) {
-			s.found(s.it.SeekLT(key))
+			s.found(s.lastBelow(key))
 		}
 		piece--
 	}
 	if s.backward(piece); s.wasLong() {
-		s.empty = append(s.empty, s.behind(key, s.key()))
+		s.remember(s.behind(key, s.key()))
 	}
 }
 
 func (s *storedIter) next() {
 	s.noteFrom(s.it.Key())
-	s.found(s.it.Next())
+	s.found(!s.endsPiece(s.from) && s.it.Next())
 	if s.forward(s.piece + 1); s.wasLong() {
-		s.empty = append(s.empty, s.ahead(successor(s.from), s.key()))
+		s.remember(s.ahead(successor(s.from), s.key()))
 	}
 }
 
@@ -121,7 +156,7 @@ func (s *storedIter) prev() {
 	s.noteFrom(s.it.Key())
 	s.found(s.it.Prev())
 	if s.backward(s.piece - 1); s.wasLong() {
-		s.empty = append(s.empty, s.behind(s.from, s.key()))
+		s.remember(s.behind(s.from, s.key()))
 	}
 }
 
@@ -141,14 +176,24 @@ func (s *storedIter) wasLong() bool {
 	}
 	before := s.steps
 	s.steps = passed(s.it) + pieceSteps*(s.entered-1)
-	return s.steps-before >= longWay
+	s.moved = s.steps - before
+	return s.moved >= longWay
+}
+
+// remember notes the span that a long move has crossed.
+func (s *storedIter) remember(crossed span) {
+	s.empty = append(s.empty, crossed)
+	if s.moved >= gapSteps {
+		s.gaps = append(s.gaps, crossed)
+	}
 }
 
 // passed returns the number of tombstones and old versions that an iterator has passed.
 func passed(it *pebble.Iterator) int {
 	n := it.Stats()
 	return n.ForwardStepCount[pebble.InternalIterCall] + n.ReverseStepCount[pebble.InternalIterCall] -
-		n.ForwardStepCount[pebble.InterfaceCall] - n.ReverseStepCount[pebble.InterfaceCall]
+		n.ForwardStepCount[pebble.InterfaceCall] - n.ReverseStepCount[pebble.InterfaceCall] +
+		int(n.InternalStats.PointsCoveredByRangeTombstones)
 }
 
 // ahead returns the span that a move forward has crossed from a key to the one that it has found, which is nil at the end.

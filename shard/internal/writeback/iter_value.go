@@ -21,7 +21,7 @@ type valueIter struct {
 func (b *Batch) iterValue(lo, hi []byte) *valueIter {
 	v := b.cache.valueOf(lo)
 	it := &valueIter{mergedIter: mergedIter{shared: v.within(lo, hi)}, batch: b, of: v}
-	it.init(b.cache, lo, hi, v.complete.within(lo, hi))
+	it.init(b.cache.cfg.DB, lo, hi, v.complete.within(lo, hi))
 	it.stored.learns = true
 	v.open = append(v.open, it)
 	return it
@@ -68,10 +68,25 @@ func (it *valueIter) keepStored() {
 	}
 }
 
+// reportGaps tells the batch of the gaps that the iterator has found. It leaves out the skipped spans, in which Pebble may have keys.
+func (it *valueIter) reportGaps() {
+	found := &it.batch.gaps.found
+	for _, gap := range it.stored.gaps {
+		for _, skipped := range it.stored.skip.within(gap.lo, gap.hi) {
+			found.add(span{gap.lo, skipped.lo})
+			gap.lo = skipped.hi
+		}
+		found.add(gap)
+	}
+}
+
 func (it *valueIter) Close() error {
 	v, c := it.of, it.batch.cache
 	if i := slices.Index(v.open, it); i >= 0 {
 		v.open = slices.Delete(v.open, i, i+1)
+	}
+	if !it.batch.isLarge() {
+		it.reportGaps()
 	}
 	for _, s := range it.stored.empty {
 		if !it.batch.isLarge() && c.bytes < c.maxBytes && len(v.complete) < maxSpans && bytes.Compare(s.lo, s.hi) < 0 {

@@ -74,6 +74,7 @@ type twins struct {
 	marks       []kv.Mark
 	iters       [][2]kv.Iterator
 	states      []string // of plainDB after each commit, from the one that db was last seen with
+	views       []*View
 	serial      int
 }
 
@@ -174,11 +175,13 @@ func (w *twins) note(t *rapid.T) {
 }
 
 // scan compares all keys of a range in one direction, with an iterator that is closed at once.
-func (w *twins) scan(t *rapid.T) {
+func (w *twins) scan(t *rapid.T) { sameScan(t, w.batch, w.plain) }
+
+func sameScan(t *rapid.T, got, want kv.Reader) {
 	lo, hi := bounds(t)
 	backward := rapid.Bool().Draw(t, "backward")
 	var shown [2][]string
-	for i, r := range []kv.Reader{w.batch, w.plain} {
+	for i, r := range []kv.Reader{got, want} {
 		it, err := r.Iter(lo, hi)
 		must(t, err)
 		first, next := it.First, it.Next
@@ -192,6 +195,22 @@ func (w *twins) scan(t *rapid.T) {
 	}
 	if !slices.Equal(shown[0], shown[1]) {
 		t.Fatalf("from %q to %q: %s, want %s", lo, hi, shown[0], shown[1])
+	}
+}
+
+// view scans a new or an old view, with gaps and without, and may close it.
+func (w *twins) view(t *rapid.T) {
+	if len(w.views) == 0 || rapid.Bool().Draw(t, "new") {
+		w.views = append(w.views, w.cache.View())
+	}
+	i := rapid.IntRange(0, len(w.views)-1).Draw(t, "view")
+	v := w.views[i]
+	for range 3 {
+		sameScan(t, v, v.Reader)
+	}
+	if rapid.Bool().Draw(t, "close") {
+		must(t, v.Close())
+		w.views = slices.Delete(w.views, i, i+1)
 	}
 }
 
@@ -268,10 +287,11 @@ func TestLikePlainBatch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &twins{db: openDB(t, false), plainDB: openDB(t, false), states: []string{""}}
 		w.cache = newCache(w.db, time.Hour, func(time.Duration) {})
+		bury(t, w.db)
 		w.begin(t)
 		steps := map[string]func(*rapid.T){
 			"": w.check, "set": w.set, "set again": w.set, "get": w.get, "move": w.move, "undo": w.undo,
-			"sweep": w.sweep, "note": w.note, "scan": w.scan, "close": w.closeIters,
+			"sweep": w.sweep, "note": w.note, "scan": w.scan, "close": w.closeIters, "view": w.view,
 			"mark":   func(*rapid.T) { w.marks = append(w.marks, w.batch.Mark()) },
 			"commit": func(t *rapid.T) { w.end(t, !rarely.Draw(t, "drop")); w.begin(t) },
 			"delete": func(t *rapid.T) {
@@ -295,6 +315,9 @@ func TestLikePlainBatch(t *testing.T) {
 		w.writeBack(t)
 		w.check(t)
 		w.end(t, false)
+		for _, v := range w.views {
+			must(t, v.Close())
+		}
 		must(t, w.cache.Release(), w.db.Close(), w.plainDB.Close())
 	})
 }

@@ -31,6 +31,14 @@ func (s spans) within(lo, hi []byte) spans {
 	return s[:sort.Search(len(s), func(i int) bool { return bytes.Compare(hi, s[i].lo) <= 0 })]
 }
 
+// ofValue returns a copy of the spans that overlap the records of a value.
+func (s spans) ofValue(p prefix) spans {
+	if len(s) == 0 {
+		return nil
+	}
+	return append(spans(nil), s.within(p[:], p.end())...)
+}
+
 // with returns s with the keys of one more span. It may reuse the memory of s.
 func (s spans) with(added span) spans {
 	from := sort.Search(len(s), func(i int) bool { return bytes.Compare(added.lo, s[i].hi) <= 0 })

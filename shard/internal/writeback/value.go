@@ -11,7 +11,7 @@ import (
 // So the cache keeps their entries in order too, and knows spans in which it has every record. There it does not ask Pebble:
 //
 //   - A new value is one such span. So a job that comes and goes between two write-backs is never read from Pebble, or written to it.
-//   - A range deletion is one.
+//   - A range deletion is one, and so is a gap (gaps.go).
 //   - A range in which an iterator has found only tombstones is one. So each pop from a queue need not cross those of all earlier pops.
 
 const (
@@ -76,9 +76,9 @@ func (c *Cache) valueOf(key []byte) *value {
 		if c.values == nil {
 			c.values = make(map[prefix]*value, c.lastValues)
 		}
-		v = new(value)
+		v = &value{complete: c.batch.gaps.known.spans.ofValue(prefix(key))}
 		c.values[prefix(key)] = v
-		c.bytes += valueBytes
+		c.bytes += valueBytes + spanBytes*len(v.complete)
 	}
 	return v
 }
