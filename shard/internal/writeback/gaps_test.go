@@ -3,6 +3,8 @@ package writeback
 import (
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -191,4 +193,38 @@ func TestCommandsBehindStuckEntries(t *testing.T) {
 			must(t, c.Release())
 		}
 	}
+}
+
+// One key moves about among tombstones, so each view and each batch must find a key.
+func TestGapsBesideCommits(t *testing.T) {
+	db := openDB(t, false)
+	bury(t, db)
+	key := func(i int) []byte { return fmt.Appendf(nil, "%sm%02d", valueA, i*7%50) }
+	must(t, db.Set(key(0), nil, pebble.NoSync))
+	c := newCache(db, time.Hour, func(time.Duration) {})
+	var done atomic.Bool
+	var readers sync.WaitGroup
+	for range 2 {
+		readers.Go(func() {
+			for !done.Load() && !t.Failed() {
+				v := c.View()
+				if !hasKey(t, v) {
+					t.Error("a view finds no key")
+				}
+				must(t, v.Close(), c.WriteBack())
+			}
+		})
+	}
+	for i := range 500 {
+		b, err := c.Begin(i%4 > 0)
+		must(t, err, b.Delete(key(i)), b.Set(key(i+1), nil))
+		if !hasKey(t, b) {
+			t.Errorf("batch %d finds no key", i)
+		}
+		must(t, b.Commit(0))
+		b.Close()
+	}
+	done.Store(true)
+	readers.Wait()
+	must(t, c.Release(), db.Close())
 }
