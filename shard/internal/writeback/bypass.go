@@ -1,10 +1,11 @@
 package writeback
 
 const (
-	// judgedKeys is the number of keys after which a bypass judges the cache.
-	judgedKeys = 512
+	// judgedKeys is the number of keys after which a bypass judges the cache. The first write of a key saves nothing, so
+	// a smaller number would misjudge a shard with some hundred busy streams.
+	judgedKeys = 4096
 	// bypassBatches is the number of batches that run without the cache after it has saved too little.
-	bypassBatches = 256
+	bypassBatches = 2048
 	// manyPassed is the number of tombstones in the way of one iterator from which the cache is needed again.
 	manyPassed = 256
 )

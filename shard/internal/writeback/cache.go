@@ -3,6 +3,7 @@ package writeback
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -194,6 +195,9 @@ func (c *Cache) writeBack() error {
 		copy(op.Value, s.hi)
 	}
 	for _, list := range c.dirty {
+		// The memtable finds the place of a key faster beside the one before. A batch may be reading the list, hence the copy.
+		list = slices.Clone(list)
+		slices.SortFunc(list, func(x, y *entry) int { return strings.Compare(x.key, y.key) })
 		for _, e := range list {
 			e.writeTo(b)
 		}
