@@ -101,6 +101,9 @@ const (
 	// TrimsDeleteRanges deletes the trimmed entries of short streams, and those of exact trims, with range tombstones.
 	TrimsDeleteRanges = Six
 
+	// RadixTreeIsSampled lets XINFO STREAM estimate radix-tree-nodes from fewer chunks.
+	RadixTreeIsSampled = Six
+
 	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
 	WrongWordsAreNamed = Six
 )

@@ -158,7 +158,12 @@ func (it *entryIter) last() bool { return it.lastHot() || it.lastCold() }
 
 // lastHot moves to the last entry that is not cold.
 func (it *entryIter) lastHot() bool {
-	if it.inCold = false; it.place(it.to) {
+	it.inCold = false
+	endsWithStored := it.stored != nil && len(it.open.ids) == 0 && it.to == it.h.LastEntry
+	if endsWithStored { // after a seek forward, the first step back would search each level again
+		it.enter(it.stored.Last())
+	}
+	if it.place(it.to) {
 		return it.backward()
 	}
 	if it.in == nil && it.err == nil { // no block ends at to or later

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -90,7 +91,7 @@ func runXInfoStream(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	out, err := tx.streamFields(h, radixExactMax)
+	out, err := tx.streamFields(h, tx.radixSample())
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -182,9 +183,14 @@ func parseFull(argv [][]byte) (full bool, count int64, refusal *resp.Value) {
 	return true, count, nil
 }
 
-// radixExactMax is the number of chunks that radixTree reads. For a longer stream it
-// extrapolates from them. With 100 entries in a chunk, that is a million entries.
-const radixExactMax = 10000
+// radixSample returns the number of chunks that radixTree reads. For a longer stream it extrapolates from them, because
+// monitors ask every few seconds, and the tree does not even exist here.
+func (tx *Tx) radixSample() uint64 {
+	if tx.Level < level.RadixTreeIsSampled {
+		return 10_000
+	}
+	return 256
+}
 
 // radixTree returns the number of keys and of tree nodes in the radix tree in which Redis
 // would keep the chunks of h. There is one key, of 16 bytes, for each chunk. The tree nodes
@@ -221,6 +227,9 @@ func (tx *Tx) radixTree(h *Head, most uint64) (keys, nodes uint64, err error) {
 	nodes = t.nodes
 	if t.keys < h.Chunks {
 		nodes = nodes / t.keys * h.Chunks
+		if tx.Level >= level.RadixTreeIsSampled {
+			nodes = t.nodes * h.Chunks / t.keys
+		}
 	}
 	return h.Chunks, nodes, nil
 }

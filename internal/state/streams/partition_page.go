@@ -216,7 +216,7 @@ func runXSummary(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil || !h.isPartition() {
 			return errNoPartition, err
 		}
-		fields, err := tx.streamFields(h, radixExactMax/uint64(h.part.count))
+		fields, err := tx.streamFields(h, max(tx.radixSample()/uint64(h.part.count), 1))
 		groups := resp.Int(int64(h.GroupCount))
 		if err == nil && count >= 0 {
 			groups, err = tx.fullGroups(h, count)
