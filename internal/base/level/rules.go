@@ -104,6 +104,9 @@ const (
 	// RadixTreeIsSampled lets XINFO STREAM estimate radix-tree-nodes from fewer chunks.
 	RadixTreeIsSampled = Six
 
+	// CountsFromOutside lets ZCOUNT count the members outside its range, if those are few.
+	CountsFromOutside = Six
+
 	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
 	WrongWordsAreNamed = Six
 )

@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -19,7 +20,7 @@ var zcount = keyspace.Command{
 		Categories: []string{"read", "sortedset", "fast"},
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Counts the members of a sorted set in a range of scores.",
-		Complexity: "O(M) for M members in the range; O(1) for all, and for a range that a script has counted lately.",
+		Complexity: "O(M) for M members in the range; O(1) for nearly all, and for a range that a script has counted lately.",
 		Check: func(argv [][]byte) *resp.Value {
 			_, refusal := parseScoreRange(argv[2], argv[3])
 			return refusal
@@ -50,28 +51,65 @@ func runZCount(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // countScores counts the members with sortable scores in [lo, hi). It walks only over those outside of the best counted range.
+// A rate limiter's range has nearly all members. So each time that the walk has doubled, it probes whether the others are few.
 func countScores(tx *keyspace.Tx, m *meta, lo, hi uint64) (n uint64, refusal *resp.Value, err error) {
 	known, walked := m.counted.largestWithin(lo, hi), uint64(0)
+	var outside uint64
+	var outsideKnown bool
+	var probeRefusal *resp.Value
+	visit := func(float64, storedName) (_ bool, err error) {
+		walked++
+		if isProbePoint(walked) && tx.Level >= level.CountsFromOutside {
+			outside, outsideKnown, probeRefusal, err = countOutside(tx, m, sortableRange(lo, hi), int64(walked/probeShare))
+		}
+		return !outsideKnown && probeRefusal == nil, err
+	}
 	for _, rest := range [...][2]uint64{{lo, known.lo}, {known.hi, hi}} {
-		if rest[0] >= rest[1] {
+		if rest[0] >= rest[1] || outsideKnown {
 			continue
 		}
-		r := scoreRange{binary.BigEndian.AppendUint64(nil, rest[0]), binary.BigEndian.AppendUint64(nil, rest[1])}
-		refusal, err = eachPlace(tx, m, r, false, func(float64, storedName) (bool, error) {
-			walked++
-			return true, nil
-		})
+		refusal, err = eachPlace(tx, m, sortableRange(rest[0], rest[1]), false, visit)
+		refusal = cmp.Or(refusal, probeRefusal)
 		if err != nil || refusal != nil {
 			return 0, refusal, err
 		}
 	}
 	n = known.members + walked
+	if outsideKnown {
+		n = m.Length - outside
+	}
 	mayStore := tx.InScript && tx.Metered() && tx.Level >= level.CountedRanges
 	if mayStore && walked >= worthCounting {
 		m.counted.keep(countedRange{lo, hi, n})
 		tx.QueueFlush(&m.Key) // no client can see this change, so WATCH must not either
 	}
 	return n, nil, nil
+}
+
+func sortableRange(lo, hi uint64) scoreRange {
+	return scoreRange{binary.BigEndian.AppendUint64(nil, lo), binary.BigEndian.AppendUint64(nil, hi)}
+}
+
+// A probe may take a quarter of the steps of the walk so far. Probes end early, so that they bring no long walk beyond its budget.
+const (
+	probeShare = 4
+	firstProbe = 16
+	lastProbe  = 1 << 16
+)
+
+func isProbePoint(walked uint64) bool {
+	isPowerOfTwo := walked&(walked-1) == 0
+	return isPowerOfTwo && firstProbe <= walked && walked <= lastProbe
+}
+
+// countOutside counts the members of m below and above a range. done is false if they are more than most.
+func countOutside(tx *keyspace.Tx, m *meta, r scoreRange, most int64) (n uint64, done bool, refusal *resp.Value, err error) {
+	below, done, refusal, err := countUpTo(tx, m, scoreRange{hi: r.lo}, most)
+	if !done || refusal != nil || err != nil {
+		return 0, false, refusal, err
+	}
+	above, done, refusal, err := countUpTo(tx, m, scoreRange{lo: r.hi}, most-below)
+	return uint64(below + above), done, refusal, err
 }
 
 const (
