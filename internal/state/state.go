@@ -144,6 +144,9 @@ func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
 // LimitFronts bounds the memory of what the trims of s read ahead. It is no method, because package stream exports those.
 func LimitFronts(s *State, bytes func() int) { s.streams.FrontBytes = bytes }
 
+// LimitCopies is LimitFronts for the copies of lists that are searched often.
+func LimitCopies(s *State, bytes func() int) { s.streams.Copies.MaxBytes = bytes }
+
 // ObserveUnits makes s tell o about numbers in the wrong unit, in the records that this replica has proposed. It is no method,
 // because package stream exports those.
 func ObserveUnits(s *State, o streams.UnitObserver) { s.units = o }

@@ -36,6 +36,8 @@ type Store struct {
 	Published []byte
 	// Changes holds the keys that the batch has written or removed, for the census.
 	Changes changes.Batch
+	// Copies bounds the elements that decoded keys keep in memory.
+	Copies Copies
 	// JobEvents is nil if they are not counted.
 	JobEvents *JobEvents
 	// LargeCall is shared by the shards of a node, or nil. A call holds it while it takes much memory, so that several such calls
@@ -162,6 +164,7 @@ func (s *Store) trim() {
 // Reset drops everything that was read from the storage or is to be written there.
 func (s *Store) Reset() {
 	s.ReleaseLargeCall()
+	s.Copies.dropAll()
 	clear(s.cached)
 	clear(s.dropped)
 	clear(s.dirty)

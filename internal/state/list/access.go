@@ -79,6 +79,7 @@ func (l access) put(e *element) error {
 	if l.tx.Exhausted() {
 		return keyspace.ErrOverspent
 	}
+	l.copyPut(e)
 	l.tx.ValueBuf = e.append(l.tx.ValueBuf[:0])
 	return l.tx.Batch.Set(l.recordKey(e.position), l.tx.ValueBuf)
 }
@@ -99,6 +100,7 @@ func (l access) drop(positions ...int64) error {
 		if l.tx.Exhausted() {
 			return keyspace.ErrOverspent
 		}
+		l.copyDelete(position)
 		if err := l.tx.Batch.Delete(l.recordKey(position)); err != nil {
 			return err
 		}
@@ -125,7 +127,7 @@ func (l access) changed() error {
 // walk calls f for the elements from a position towards an end, until f returns false or an error. The value of
 // an element is valid during the call only.
 func (l access) walk(position int64, toward End, f func(e *element) (bool, error)) error {
-	return l.iterate(position, toward, func(e *element, sought bool) (bool, error) {
+	return l.iterate(nil, position, toward, func(e *element, sought bool) (bool, error) {
 		if sought {
 			l.tx.Spend(1) // payVisit checks the sum
 		}
@@ -137,38 +139,57 @@ func (l access) walk(position int64, toward End, f func(e *element) (bool, error
 }
 
 // search is walk for a caller that only looks at most elements. From feature level 4 on, several of them share a unit.
+// f must change neither the list nor the element.
 func (l access) search(position int64, toward End, f func(e *element) (bool, error)) error {
 	if l.tx.Level < level.Four {
 		return l.walk(position, toward, f)
 	}
-	unpaid := 0
-	return l.iterate(position, toward, func(e *element, sought bool) (bool, error) {
+	copied, err := l.copyForSearch()
+	if err != nil {
+		return err
+	}
+	unpaid, passed := 0, 0
+	err = l.iterate(copied, position, toward, func(e *element, sought bool) (bool, error) {
+		passed++
 		if err := l.paySearch(e, sought, &unpaid); err != nil {
 			return false, err
 		}
 		return f(e)
 	})
+	if l.tx.Batch != nil {
+		l.copy.credit += passed
+	}
+	return err
 }
 
 // iterate is walk, but takes no units. sought says that a seek has reached the element, and not a step.
-func (l access) iterate(position int64, toward End, f func(e *element, sought bool) (bool, error)) (err error) {
+// Unless copied is nil, the elements come from there, and sought says what the storage would have needed.
+func (l access) iterate(copied *listCopy, position int64, toward End, f func(e *element, sought bool) (bool, error)) (err error) {
 	ends := l.ends
-	it, err := l.tx.KV.Iter(l.appendKey(nil, ends[Left]), l.appendKey(nil, ends[Right]+1))
-	if err != nil {
-		return err
+	var it kv.Iterator
+	var index int // in copied
+	if copied != nil {
+		index, _ = copied.find(position)
+	} else {
+		if it, err = l.tx.KV.Iter(l.appendKey(nil, ends[Left]), l.appendKey(nil, ends[Right]+1)); err != nil {
+			return err
+		}
+		defer func() { err = keyspace.FirstError(err, it.Close()) }()
 	}
-	defer func() { err = keyspace.FirstError(err, it.Close()) }()
-	var e element
+	e := new(element)
 	prefersSeeks := l.tx.Batch != nil && l.hasGaps() && l.Length <= cachedLength
 	run := 0 // elements since the last gap
 	for steps, seek, lastSeek := 0, true, 0; ; steps++ {
 		if seek {
 			lastSeek = steps
 		}
-		if err := l.advance(it, &e, position, toward, seek || prefersSeeks && steps-lastSeek < nearGap); err != nil {
+		if copied != nil {
+			e = &copied.elements[index]
+			index = int(toward.from(int64(index), 1))
+		} else if err := l.advance(it, e, position, toward, seek || prefersSeeks && steps-lastSeek < nearGap); err != nil {
 			return err
 		}
-		if more, err := f(&e, seek); err != nil || !more || position == ends[toward] {
+		if more, err := f(e, seek); err != nil || !more || position == ends[toward] {
 			return err
 		}
 		next := e.neighbour(toward)

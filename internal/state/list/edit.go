@@ -227,5 +227,6 @@ func (l access) trim(end End, t *trimPlan) error {
 	}
 	// This range tombstone cannot wait for keyspace.Store.FlushRemoved, because a push in the same batch may use its positions again.
 	l.Length -= uint64(t.count)
+	l.DropCopy()
 	return l.tx.Batch.DeleteRange(l.appendKey(nil, min(outermost, innermost)), l.appendKey(nil, max(outermost, innermost)+1))
 }

@@ -71,6 +71,8 @@ type meta struct {
 	gapped [2]int64
 	// table has each of these gaps. It is empty if they are too many, or if the oldest is from before level.GapTables.
 	table gapTable
+
+	copy listCopy
 }
 
 // tableMetaVersion follows keyspace.MetaVersion, from level.GapTables on.

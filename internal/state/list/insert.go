@@ -145,7 +145,7 @@ func (l access) move(s shift, free element) (element, error) {
 	if s.count == 0 {
 		return free, nil
 	}
-	err := l.iterate(s.edge, s.toward.opposite(), func(e *element, _ bool) (bool, error) {
+	err := l.iterate(nil, s.edge, s.toward.opposite(), func(e *element, _ bool) (bool, error) {
 		free.value, free.pushedMS = e.value, e.pushedMS
 		err := l.put(&free)
 		free, s.count = element{position: e.position}, s.count-1
@@ -211,7 +211,7 @@ func (l access) openGap(s shift, side End) (shift, error) {
 // slide moves the elements of s by width positions, where width is at most s.count. The bounds of the gaps follow their elements.
 func (l access) slide(s shift, width int64) error {
 	inward, gapped := s.toward.opposite(), l.gapped
-	err := l.iterate(s.edge, inward, func(e *element, _ bool) (bool, error) {
+	err := l.iterate(nil, s.edge, inward, func(e *element, _ bool) (bool, error) {
 		moved := *e
 		moved.position = s.toward.from(e.position, width)
 		if e.position == s.edge && e.position != l.ends[s.toward] {
@@ -227,6 +227,7 @@ func (l access) slide(s shift, width int64) error {
 		}
 		err := keyspace.FirstError(l.payWrite(len(e.value)), l.put(&moved))
 		if err == nil && s.count < width { // no later element takes this position
+			l.copyDelete(e.position)
 			err = l.tx.Batch.Delete(l.recordKey(e.position))
 		}
 		return s.count > 0, err

@@ -12,12 +12,18 @@ import (
 // New returns the machine over s, on a node with so much memory and so many replicas. The leader calls noSpace to learn whether the shard refuses commands
 // that need room. In a build with the tag faults, the machine cannot apply some records.
 func New(s *state.State, memoryBytes int64, replicas func() int, noSpace func() bool) shard.Machine {
-	state.LimitFronts(s, func() int { return int(memoryBytes / frontShare / int64(max(replicas(), 1))) })
+	ofReplica := func() int { return int(memoryBytes / int64(max(replicas(), 1))) }
+	state.LimitFronts(s, func() int { return ofReplica() / frontShare })
+	state.LimitCopies(s, func() int { return ofReplica() / copyShare })
 	return withFaults(streamMachine{s, noSpace, memoryBytes, replicas})
 }
 
-// The replicas of a node divide 1/frontShare of its memory among the chunks and IDs that their trims read ahead.
-const frontShare = 64
+// The replicas of a node divide 1/frontShare of its memory among the chunks and IDs that their trims read ahead, and
+// 1/copyShare among the copies of lists.
+const (
+	frontShare = 64
+	copyShare  = 32
+)
 
 // streamMachine hands the state machine of Redis Streams to a shard. Package state does
 // not know the shard's interfaces, so its blocked commands are passed on here.
