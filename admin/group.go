@@ -36,6 +36,8 @@ type GroupInfo struct {
 	Policy map[string]Text `json:"policy"`
 	// Retry has the same with exact numbers.
 	Retry Retry `json:"-"`
+	// PolicyTrims says that the stream's policy may delete entries which the group still needs.
+	PolicyTrims bool `json:"-"`
 }
 
 // Group describes a group. The census adds the fields that XINFO does not know, if the user may ask it.
@@ -50,10 +52,12 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	groups[0].Missed = Field(at(policy, 0), "missed").Int
 	groups[0].Keyless = Field(at(policy, 0), "keyless").Int
 	groups[0].setLimits(at(policy, 0))
+	policyTrims := false
 	if stream, err := c.Do("XINFO", "STREAM", key, "POLICY"); err == nil { // the census may not know of a SCALE yet
 		groups[0].Partitions = int32(Field(stream, "partitions").Int)
+		policyTrims = Field(stream, "trimmed").Int > 0 && Plain(Field(stream, "trim-refs")) != "ACKED"
 	}
-	return GroupInfo{groups[0], policyOf(at(policy, 0)), retryOf(at(policy, 0))}, err
+	return GroupInfo{groups[0], policyOf(at(policy, 0)), retryOf(at(policy, 0)), policyTrims}, err
 }
 
 // setLimits takes the limits from a row of XINFO GROUPS key POLICY. Without any, only the census knows whether the group is held.

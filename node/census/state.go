@@ -27,6 +27,7 @@ func (g *groupRow) noteChanges(was *groupRow) {
 	f := &g.facts
 	f.ProgressMS = max(f.ProgressMS, was.facts.ProgressMS)
 	f.MissedMS = was.facts.MissedMS
+	f.FinishedMS = was.facts.FinishedMS
 	if g.Uncounted > 0 || was.Uncounted > 0 {
 		return
 	}
@@ -35,6 +36,10 @@ func (g *groupRow) noteChanges(was *groupRow) {
 	finished := g.Pending < was.Pending || g.Parked < was.Parked
 	if consumersWereIdle || moved || finished {
 		f.ProgressMS = f.NowMS
+	}
+	replaced := moved && g.Pending == was.Pending
+	if finished || replaced {
+		f.FinishedMS = f.NowMS
 	}
 	if f.CountsMisses && g.Missed > was.Missed {
 		f.MissedMS = f.NowMS

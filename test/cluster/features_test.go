@@ -271,7 +271,7 @@ var features = []feature{
 		name: "fair",
 		before: `XGROUP CREATE KEY workers 0 FAIR tenant KEY-PENDING 2
 			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
-		shows: `XINFO GROUPS KEY POLICY => .*,fair,tenant,parked,1,.*,key-pending,2,held-by,key-pending,missed,0
+		shows: `XINFO GROUPS KEY POLICY => .*,fair,tenant,parked,1,.*,key-pending,2,held-by,key-pending,missed,0(,keyless,3)?
 			XPENDING KEY workers - + 9 => 1-0,ann,\d+,1,2-0,ann,\d+,1`,
 		works: `XREADGROUP GROUP workers bob STREAMS KEY > => ()
 			XACK KEY workers 2-0 => 1

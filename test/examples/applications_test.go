@@ -105,7 +105,8 @@ func checkMail(t *testing.T, rdb *redis.Client) {
 		t.Errorf("the groups are %+v, want one that has read 2 entries", group)
 	}
 	retry := onlyRow(t, rdb, "XPENDING", "mail", "senders", "RETRY", "-", "+", 10)
-	pause := time.Duration(retry[4].(int64)) * time.Millisecond
+	pauseMS, _ := retry[4].(int64)
+	pause := time.Duration(pauseMS) * time.Millisecond
 	if retry[5] != "waiting" || (pause-5*time.Minute).Abs() > time.Minute {
 		t.Errorf("the failed entry is %v, want it to wait for five minutes", retry)
 	}

@@ -12,10 +12,12 @@ type Facts struct {
 	ProgressMS int64 // an entry was last delivered, claimed or finished, or the group got work after it had none
 	RetryMS    int64 // the first retry is due; it may lie ahead
 	SpentMS    int64 // the first entry is spent that will get no dead letter; it may lie ahead
+	FinishedMS int64 // the census last saw that an entry had left the pending ones
 	MissedMS   int64 // a trim last took an undelivered entry
 
-	// These describe the oldest pending entry of an ordered group that has parked entries.
-	BlockerMS         int64 // its last delivery, unless it will time out
+	// These describe the oldest pending entry.
+	KeysWait          bool  // parked entries may be waiting for it
+	BlockerMS         int64 // its last delivery, if KeysWait is set and it will not time out
 	BlockerDeliveries int64 // zero if MAX-DELIVERIES will end them
 
 	FilterFailedMS     int64 // the present filter last failed on an entry, other than for a missing field
@@ -61,10 +63,10 @@ func earliest(aMS, bMS int64) int64 {
 }
 
 // In a reply, the facts are an array of integers: the flags as bits from the lowest on, and then the numbers. New ones go to
-// the ends of these lists. MissedMS is left out, because only the census knows it.
+// the ends of these lists. MissedMS and FinishedMS are left out, because only the census knows them.
 
 func (f *Facts) flags() []*bool {
-	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing}
+	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing, &f.KeysWait}
 }
 
 func (f *Facts) numbers() []*int64 {

@@ -56,7 +56,7 @@ func Of(f Facts, heldBy string) State {
 		return Held
 	case heldBy != "max-pending" && f.unattended():
 		return NoConsumers
-	case f.stalls(heldBy), f.blocksKey():
+	case f.stalls(heldBy), f.blocksKey(), f.onlyRetries():
 		return Stalled
 	case heldBy != "", f.Lags && !f.Ready:
 		return Held
@@ -78,7 +78,13 @@ func (f *Facts) filterFails() bool {
 // blocksKey reports whether an entry keeps its key busy for good. Other keys and its own redeliveries may look like progress.
 func (f *Facts) blocksKey() bool {
 	abandoned := f.BlockerMS != 0 && !f.recent(f.BlockerMS)
-	return abandoned || f.BlockerDeliveries >= poisonDeliveries
+	poisoned := f.KeysWait && f.BlockerDeliveries >= poisonDeliveries
+	return abandoned || poisoned
+}
+
+// onlyRetries reports whether entries come again and again while none is finished, as when each worker crashes.
+func (f *Facts) onlyRetries() bool {
+	return f.BlockerDeliveries >= poisonDeliveries && !f.recent(f.FinishedMS)
 }
 
 // unattended reports whether a read would get an entry, and nobody reads. Silence alone proves nothing, because a blocked

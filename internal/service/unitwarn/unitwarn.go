@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/base/repeat"
 	"millrace/internal/format/database"
 	"millrace/internal/format/timeunit"
 )
@@ -49,7 +50,7 @@ func (w *Warner) Warn(key []byte, m timeunit.Mistake) {
 	if db != 0 {
 		log = log.With("db", int(db))
 	}
-	log.Warn("probably the wrong unit", "stream", command.Printable(db.Name(key), maxShownName),
+	log.Log(repeat.Bounded(), slog.LevelWarn, "probably the wrong unit", "stream", command.Printable(db.Name(key), maxShownName),
 		"option", m.Option(), "value", m.Number, "read_as", m.ReadAs(), "looks_like", m.Meant)
 }
 

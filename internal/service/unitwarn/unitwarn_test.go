@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"millrace/internal/base/repeat"
 	"millrace/internal/format/database"
 	"millrace/internal/format/timeunit"
 )
@@ -15,7 +16,7 @@ import (
 func TestWarningsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		w := New(slog.New(slog.NewTextHandler(&log, nil)))
+		w := New(slog.New(repeat.NewHandler(slog.NewTextHandler(&log, nil))))
 		m, _ := timeunit.Check([]byte("delay"), []byte("30000000000"))
 		for range 2 {
 			for i := range 1000 {

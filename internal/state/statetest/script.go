@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/state"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -177,7 +178,7 @@ func (s *Session) Do(cmds ...[][]byte) []resp.Value {
 			refusal = c.Check(argv)
 		}
 		if refusal != nil {
-			return []resp.Value{*refusal}
+			return []resp.Value{detail.Shown(refusal)}
 		}
 		cmds[i] = c.Resolved(argv)
 	}

@@ -61,13 +61,14 @@ func (c *censusWalk) addPolicy(f *groupstate.Facts, h *Head, g *group) (err erro
 	return err
 }
 
-// addBlocker adds the facts about the oldest pending entry of g, if parked entries may be waiting for it.
+// addBlocker adds the facts about the oldest pending entry of g, which may block a key or fail for ever.
 func (c *censusWalk) addBlocker(f *groupstate.Facts, h *Head, g *group, idleMS int64) error {
 	onePerKey := g.limits().keyPending <= 1
-	if g.parked() == 0 || g.pending == 0 || !onePerKey {
+	if g.pending == 0 {
 		return nil
 	}
-	if f.AckTimeoutMS == 0 && idleMS > 0 {
+	f.KeysWait = g.parked() > 0 && onePerKey
+	if f.KeysWait && f.AckTimeoutMS == 0 && idleMS > 0 {
 		f.BlockerMS = f.NowMS - idleMS
 	}
 	retriesForEver := g.retry != nil && g.retry.on() && g.retry.maxDeliveries == 0

@@ -8,6 +8,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/base/level"
+	"millrace/internal/format/detail"
 	"millrace/internal/format/partition"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/txn"
@@ -288,7 +289,7 @@ func refuseOnRoot(h *Head, cmd *keyspace.Command, words [][]byte) *resp.Value {
 		return &errChangeBytes
 	case cmd == &xcfgset:
 		if _, _, c, refusal := parseCfg(words[2:]); refusal == nil && c.compact != nil && *c.compact != "" && *c.compact != string(h.part.field) {
-			return &errCompactByOther
+			return detail.Got(errCompactByOther, *c.compact)
 		}
 	case cmd == &xgroupCreate && len(words[3]) > partition.MaxNameBytes:
 		return &errRootGroupName
@@ -299,12 +300,12 @@ func refuseOnRoot(h *Head, cmd *keyspace.Command, words [][]byte) *resp.Value {
 			}
 			if command.IsWord(words[i], "ORDERED") {
 				if i++; i < len(words) && !bytes.Equal(words[i], h.part.field) {
-					return &errOrderedByOther
+					return detail.Got(errOrderedByOther, words[i])
 				}
 			} else if command.IsWord(words[i], "FAIR") {
 				i++
 				if i < len(words) && !bytes.Equal(words[i], h.part.field) {
-					return &errFairByOther
+					return detail.Got(errFairByOther, words[i])
 				}
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/database"
 	"millrace/internal/format/groupstate"
 	"millrace/internal/format/hashtag"
 )
@@ -75,11 +76,7 @@ func Advise(g *admin.GroupInfo) Advice {
 	case groupstate.Spent:
 		return adviseSpent(g, names)
 	case groupstate.NoConsumers:
-		return Advice{
-			"Entries are ready, and no consumer reads them.",
-			"Start workers that read like this, in this database. If nobody needs the group, use millrace group delete.",
-			"XREADGROUP GROUP " + group + " WORKER BLOCK 5000 STREAMS " + stream + " '>'",
-		}
+		return adviseUnread(g, group, names)
 	case groupstate.Stalled:
 		return adviseStalled(g, names)
 	case groupstate.Held:
@@ -95,16 +92,37 @@ const (
 	timeoutCaution = "One hour is a cautious value: choose a time just above your longest job, because a slower job runs twice."
 )
 
+func adviseUnread(g *admin.GroupInfo, group, names string) Advice {
+	key := []byte(g.Stream)
+	db := database.Of(key)
+	remedy := "Start workers that read like this"
+	if db != 0 {
+		remedy += fmt.Sprintf(", in database %d", db)
+	}
+	remedy += ". If nobody needs the group, use millrace group delete."
+	if g.Pending > 0 && g.Retry.AckTimeoutMS == 0 {
+		remedy += " The pending entries of dead workers come again only with a timeout: millrace retry set " + names + timeoutFlag
+	}
+	read := "XREADGROUP GROUP " + group + " WORKER BLOCK 5000 STREAMS " + shellWord(admin.Text(db.Name(key))) + " '>'"
+	return Advice{"Entries are ready, and no consumer reads them.", remedy, read}
+}
+
 func adviseLosing(g *admin.GroupInfo, stream, names string) Advice {
 	const cause = "Trims take entries before the group has delivered them."
 	if g.Consumers == 0 {
 		return Advice{cause + " It has no consumers.", "If nobody needs the group, delete it. Otherwise start its workers.", "millrace group delete " + names}
 	}
+	remedy := "keep entries until they are acknowledged. An XADD or XTRIM that trims needs the option ACKED itself."
+	command := "millrace retention set " + stream + " --refs acked"
+	if !g.PolicyTrims {
+		remedy = "add ACKED to the XADD or XTRIM with which your program trims."
+		command = "XADD " + stream + " MAXLEN '~' LENGTH ACKED '*' FIELD VALUE"
+	}
 	return Advice{
 		cause,
 		"If nobody reads the group any more, use millrace group delete: keeping its entries would fill the disk. " +
-			"Otherwise start more workers, and keep entries until they are acknowledged. An XADD or XTRIM that trims needs the option ACKED itself.",
-		"millrace retention set " + stream + " --refs acked",
+			"Otherwise start more workers, and " + remedy,
+		command,
 	}
 }
 
@@ -112,7 +130,7 @@ func adviseStalled(g *admin.GroupInfo, names string) Advice {
 	command := "millrace retry set " + names
 	workersGiveBack := g.Retry.Redeliveries > 0 && g.OldestPendingMS < time.Minute.Milliseconds()
 	isRetried := g.Retry.AckTimeoutMS > 0 || workersGiveBack
-	if !isRetried || g.Parked == 0 {
+	if !isRetried {
 		return Advice{
 			strings.TrimSpace("An entry has been pending for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
 			"Let pending entries time out, so that other workers get them. " + timeoutCaution,
@@ -124,8 +142,8 @@ func adviseStalled(g *admin.GroupInfo, names string) Advice {
 		command += " --dead-letter " + shellWord(admin.Text(dead))
 	}
 	return Advice{
-		"An entry is delivered again and again, and blocks the later entries with its key.",
-		"Limit the deliveries, so that it becomes a dead letter.", command,
+		"An entry is delivered again and again, and is never acknowledged.",
+		"Check the workers. Limit the deliveries, so that it becomes a dead letter.", command,
 	}
 }
 

@@ -1,6 +1,7 @@
 package figures
 
 import (
+	"strings"
 	"testing"
 
 	"millrace/admin"
@@ -22,16 +23,17 @@ func TestAdviceCanBePasted(t *testing.T) {
 
 func TestAdviceFitsTheCause(t *testing.T) {
 	for want, g := range map[string]admin.GroupInfo{
-		"group delete s g":               {Group: admin.Group{State: "losing-entries"}},
-		"retention set s --refs acked":   {Group: admin.Group{State: "losing-entries", Consumers: 1}},
-		"retry set s g --ack-timeout 1h": {Group: admin.Group{State: "stalled", Parked: 1}},
+		"group delete s g":                               {Group: admin.Group{State: "losing-entries"}},
+		"retention set s --refs acked":                   {Group: admin.Group{State: "losing-entries", Consumers: 1}, PolicyTrims: true},
+		"XADD s MAXLEN '~' LENGTH ACKED '*' FIELD VALUE": {Group: admin.Group{State: "losing-entries", Consumers: 1}},
+		"retry set s g --ack-timeout 1h":                 {Group: admin.Group{State: "stalled", Parked: 1}},
 		"retry set s g --max-deliveries 5 --dead-letter '{s}:dead'": {
 			Group: admin.Group{State: "stalled", Parked: 1}, Retry: admin.Retry{AckTimeoutMS: 1000},
 		},
 	} {
 		g.Stream = "s"
 		g.Name = "g"
-		if got := Advise(&g).Command; got != "millrace "+want {
+		if got := Advise(&g).Command; strings.TrimPrefix(got, "millrace ") != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
