@@ -117,6 +117,7 @@ func (b *Batch) enlarge() error {
 		return err
 	}
 	c.bypass.note(int(b.log.Count()), len(b.changed))
+	c.bypass.judge()
 	b.forgetChanged()
 	b.large = pebblekv.NewBatch(c.cfg.DB.NewIndexedBatch())
 	c.gaps.begin(&b.gaps)
@@ -352,6 +353,7 @@ func (b *Batch) Commit(work time.Duration) error {
 	c.work += work
 	c.deleted = append(c.deleted, b.deleted...)
 	added := 0
+	wasWrittenBack := len(c.dirty[ofOthers])+len(c.dirty[ofValues]) == 0
 	for _, e := range b.changed {
 		c.setCommitted(e, e.next)
 		e.absent = e.absent || b.deleted != nil && b.deleted.contain([]byte(e.key))
@@ -365,6 +367,9 @@ func (b *Batch) Commit(work time.Duration) error {
 	tooMany := c.hasTooManyDirty()
 	c.mu.Unlock()
 	c.bypass.note(int(b.log.Count()), added)
+	if wasWrittenBack || tooMany {
+		c.bypass.judge()
+	}
 	b.forgetChanged()
 	if b.urgent || tooMany {
 		return c.writeBack()

@@ -1,11 +1,10 @@
 package writeback
 
 const (
-	// judgedKeys is the number of keys after which a bypass judges the cache. The first write of a key saves nothing, so
-	// a smaller number would misjudge a shard with some hundred busy streams.
-	judgedKeys = 4096
+	// judgedKeys is the least number of keys by which a bypass judges the cache.
+	judgedKeys = 512
 	// bypassBatches is the number of batches that run without the cache after it has saved too little.
-	bypassBatches = 2048
+	bypassBatches = 256
 	// manyPassed is the number of tombstones in the way of one iterator from which the cache is needed again.
 	manyPassed = 256
 )
@@ -20,6 +19,11 @@ type bypass struct {
 // note counts the writes of a batch, and the keys that it has added to the unwritten ones.
 func (p *bypass) note(writes, keys int) {
 	p.writes, p.keys = p.writes+writes, p.keys+keys
+}
+
+// judge is called after a write-back. Earlier it would misjudge a shard with some hundred busy streams, because the first write
+// of each key saves nothing.
+func (p *bypass) judge() {
 	if p.keys < judgedKeys {
 		return
 	}

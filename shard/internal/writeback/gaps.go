@@ -94,6 +94,8 @@ type gapIndex struct {
 	// suspects has the hashes of values in which an iterator has passed many tombstones. Other values get Pebble's own
 	// iterators, which are faster than those that look for gaps.
 	suspects [256]atomic.Uint32
+	// begun counts the commits that have begun. It rises under mu.
+	begun atomic.Uint64
 
 	mu      sync.Mutex // guards the rest
 	gaps    gapSet
@@ -111,10 +113,6 @@ func (g *gapIndex) suspect(key []byte) (uint32, *atomic.Uint32) {
 func (g *gapIndex) begin(r *gapReader) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.beginLocked(r)
-}
-
-func (g *gapIndex) beginLocked(r *gapReader) {
 	*r = gapReader{index: g, known: gapSet{spans: g.gaps.share(), splits: maxSplits}}
 	if g.commits == 0 { // otherwise r may neither see the keys of that commit nor hear of them
 		g.readers = append(g.readers, r)
@@ -147,6 +145,7 @@ func (g *gapIndex) beginCommit(b *pebble.Batch) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.commits++
+	g.begun.Add(1)
 	if len(g.gaps.spans)+len(g.readers) == 0 {
 		return
 	}

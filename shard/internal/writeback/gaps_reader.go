@@ -17,10 +17,13 @@ type View struct {
 
 // View returns a view of the batches that were written back. The caller closes it.
 func (c *Cache) View() *View {
-	c.gaps.mu.Lock() // so that the snapshot and the gaps are of the same moment
-	defer c.gaps.mu.Unlock()
-	v := &View{Reader: pebblekv.Reader{R: c.cfg.DB.NewSnapshot()}}
-	c.gaps.beginLocked(&v.gaps)
+	v := new(View)
+	begun := c.gaps.begun.Load()
+	c.gaps.begin(&v.gaps)
+	v.R = c.cfg.DB.NewSnapshot()      // not under the mutex of the gaps, because it may wait for the disk
+	if c.gaps.begun.Load() != begun { // the snapshot may have keys in the gaps
+		v.gaps.known = gapSet{}
+	}
 	return v
 }
 

@@ -344,7 +344,7 @@ func TestWritesThatReachPebble(t *testing.T) {
 	for i := range maxDirty {
 		many = append(many, set(fmt.Sprint(i), "v"), set("0", "v"))
 	}
-	for i := range judgedKeys + bypassBatches + 1 {
+	for i := range maxDirty + bypassBatches + 1 {
 		scattered = append(scattered, set(fmt.Sprint(i), "v"))
 	}
 	for _, c := range []struct {
@@ -362,7 +362,7 @@ func TestWritesThatReachPebble(t *testing.T) {
 		{"urgent", []func(*Batch) error{set("k", "1"), set("!", "1"), set("k", "2")}, 2, 3},
 		{"large", []func(*Batch) error{set("k", "1"), set("l", strings.Repeat("v", SmallBytes))}, 2, 2},
 		{"many", many, maxDirty, maxDirty + 1},
-		{"scattered", scattered, judgedKeys + bypassBatches, judgedKeys + bypassBatches + 1},
+		{"scattered", scattered, maxDirty + bypassBatches, maxDirty + bypassBatches + 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			db := openDB(t, false)
