@@ -21,11 +21,13 @@ type Copies struct {
 type CopyHolder interface{ DropCopy() }
 
 // Left returns the bytes that can still be taken.
-func (c *Copies) Left() int {
+func (c *Copies) Left() int { return c.maxBytes() - c.bytes }
+
+func (c *Copies) maxBytes() int {
 	if c.MaxBytes == nil {
-		return defaultCopyBytes - c.bytes
+		return defaultCopyBytes
 	}
-	return c.MaxBytes() - c.bytes
+	return c.MaxBytes()
 }
 
 // Take reserves n bytes for h, and reports whether there was room. If not, it may drop the copies of all holders.
@@ -34,6 +36,9 @@ func (c *Copies) Take(h CopyHolder, n int) bool {
 		c.bytes += n
 		c.holders = append(c.holders, h)
 		return true
+	}
+	if n > c.maxBytes() { // dropping the others would not help
+		return false
 	}
 	c.refusals++
 	if c.refusals >= maxCopyRefusals {

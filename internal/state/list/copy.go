@@ -15,6 +15,8 @@ const (
 	minCopied = 32
 	// copiedBytes is the memory of an element in a copy, beside its value.
 	copiedBytes = 80
+	// metaBytes bounds the memory of the metadata beside the name. A copy keeps both alive after a DEL.
+	metaBytes = 4 << 10
 
 	// A list gets a copy once searches have passed it copyAfter times, and their credit ends at maxPasses. Each element that
 	// comes or goes moves the others in the copy, and movesPerPass of them use up the credit of one pass.
@@ -61,7 +63,8 @@ func (l access) copyForSearch() (*listCopy, error) {
 // makeCopy reads all elements, unless they need more memory than is left. It takes no units.
 func (l access) makeCopy() error {
 	copies := &l.tx.Store.Copies
-	size, left := int(l.Length)*copiedBytes, copies.Left()
+	size := metaBytes + 2*len(l.Name) + int(l.Length)*copiedBytes
+	left := copies.Left()
 	var elements []element
 	err := l.iterate(nil, l.ends[Left], Right, func(e *element, _ bool) (bool, error) {
 		size += len(e.value)

@@ -15,7 +15,7 @@ import (
 func TestCopiesChangeNothing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 3))
 	rigs := []*statetest.Rig{statetest.NewRig(t), statetest.NewRig(t), statetest.NewRig(t)}
-	state.LimitCopies(rigs[1].State, func() int { return 12_000 })
+	state.LimitCopies(rigs[1].State, func() int { return 16_000 })
 	common := []string{"LREM k 0 %d", "LREM k 1 %d", "LREM k -1 %d", "LPUSH k %d", "RPUSH k %d"}
 	rare := []string{
 		"LSET k 20 %d", "LINSERT k BEFORE %d 7", "LINSERT k AFTER %d 8", "LPOP k", "RPOP k 3", "LTRIM k 2 -3", "LMOVE k k LEFT RIGHT",
