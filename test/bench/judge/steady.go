@@ -88,7 +88,11 @@ func (cs cappedStreams) addTurn(ctx context.Context, b *bench, s *system) (sampl
 }
 
 // readTurn asks random streams for their oldest or newest entries. The operations are entries.
+// It adds first, because the cost of a read varies twofold with the time since the last compaction, and all turns would meet the same.
 func (cs cappedStreams) readTurn(ctx context.Context, b *bench, s *system) (sample, error) {
+	if _, err := cs.addTurn(ctx, b, s); err != nil {
+		return sample{}, err
+	}
 	const entries = 20
 	count := strconv.Itoa(entries)
 	got, err := pipeline(cs.key, 16, cs.streams, func(streams []string) *script {
