@@ -133,7 +133,8 @@ func adviseStalled(g *admin.GroupInfo, names string) Advice {
 	if !isRetried {
 		return Advice{
 			strings.TrimSpace("An entry has been pending for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
-			"Let pending entries time out, so that other workers get them. " + timeoutCaution,
+			"Let pending entries time out, so that other workers get them. " + timeoutCaution +
+				" The dead worker's entries wait that long too, unless you then give them back with XNACK.",
 			command + timeoutFlag,
 		}
 	}
@@ -143,7 +144,7 @@ func adviseStalled(g *admin.GroupInfo, names string) Advice {
 	}
 	return Advice{
 		"An entry is delivered again and again, and is never acknowledged.",
-		"Check the workers. Limit the deliveries, so that it becomes a dead letter.", command,
+		"Check the workers. Limit the deliveries, so that it becomes a dead letter. With --dead-pause, the group stops if all entries fail.", command,
 	}
 }
 
