@@ -203,7 +203,7 @@ func (p *pool) checkFieldTimes(key string, page []resp.Value) (possible bool, er
 	}
 	times, err := p.do(words...)
 	switch {
-	case admin.Refused(err, "ERR unknown command"):
+	case admin.Refused(err, "ERR unknown command", "ERR 'hpttl' needs feature level"): // the second is Millrace during an upgrade
 		return false, nil
 	case slices.ContainsFunc(times.Elems, func(ms resp.Value) bool { return ms.Int >= 0 }):
 		return true, errExpiringFields

@@ -16,10 +16,7 @@ var absentData = []absentCommands{
 	{"SMOVE", "Millrace lacks it; use SREM and SADD in a MULTI"},
 	{"ZUNION ZINTER ZDIFF ZDIFFSTORE ZINTERCARD ZRANGESTORE", "Millrace lacks it; use ZUNIONSTORE, ZINTERSTORE, ZRANGE or ZMSCORE"},
 	{"SORT SORT_RO", "Millrace sorts only in sorted sets; use one, or sort in the client"},
-	{
-		"HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HEXPIRETIME HPEXPIRETIME HTTL HPTTL HPERSIST HGETEX HSETEX",
-		"Millrace has no field expiry; use a key with EXPIRE for each field",
-	},
+	{"HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HGETEX HSETEX", "Millrace has no field expiry; use a key with EXPIRE for each field"},
 	{"HGETDEL", "Millrace lacks it; use HMGET and HDEL in a MULTI"},
 }
 

@@ -87,8 +87,53 @@ var pageGroups = []struct{ group, title string }{
 var absent = []absentCommands{
 	{"HRANDFIELD", "no use of it is known; HSCAN and HKEYS name the fields"},
 	{"ZRANDMEMBER ZLEXCOUNT ZREMRANGEBYLEX", "no use of them is known; ZRANGE with BYLEX names the members of a range"},
-	{"SETBIT GETBIT BITCOUNT GEOADD GEOSEARCH", "no geospatial commands; BITFIELD reads and writes bits"},
+	{"SETBIT GETBIT BITCOUNT BITOP BITPOS", "BITFIELD reads and writes bits"},
+	{
+		"GEOADD GEODIST GEOHASH GEOPOS GEOSEARCH GEOSEARCHSTORE GEORADIUS GEORADIUS_RO GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO",
+		"no geospatial commands",
+	},
+	{"VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VRANGE VREM VSETATTR VSIM", "no vector sets"},
+	{"HOTKEYS CLUSTER|SLOT-STATS", "`millrace hotkeys` names the busiest keys"},
+	{"CLUSTER|MIGRATION CLUSTER|SYNCSLOTS SFLUSH TRIMSLOTS", "the cluster moves its shards itself"},
 	{"RESTORE-ASKING PFDEBUG PFSELFTEST", "nothing here to use them on"},
+}
+
+// absentFeatures follows the table of the absent commands.
+const absentFeatures = `
+These parts of Redis are missing too:
+
+| Part | What needs it |
+|---|---|
+| keyspace events | Spring Data Redis's repositories, to remove expired objects from their indexes, and Spring Session's indexed sessions. Its default sessions need none |
+| modules | the commands with a dot, such as JSON.SET, FT.SEARCH, TS.ADD and BF.ADD, and so the queries of Redis OM |
+`
+
+// TestEachCommandOfRedisIsListed fails if the page says nothing about a command of the version that we report.
+func TestEachCommandOfRedisIsListed(t *testing.T) {
+	names, err := os.ReadFile("testdata/redis-" + RedisVersion + ".txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &Router{}
+	r.table, r.handlers = buildTable()
+	listed := make(map[string]bool)
+	for _, a := range slices.Concat(absentData, absent) {
+		for name := range strings.FieldsSeq(strings.ToLower(a.names)) {
+			listed[name] = true
+		}
+	}
+	for line := range strings.Lines(string(names)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		for name := range strings.FieldsSeq(line) {
+			container, _, _ := strings.Cut(name, "|")
+			isAbsent := listed[name] || listed[container]
+			if r.named([]byte(name)) == nil && !isAbsent {
+				t.Errorf("%s is neither in the command table nor in the list of absent commands", name)
+			}
+		}
+	}
 }
 
 func commandsMarkdown(t *testing.T) string {
@@ -138,17 +183,18 @@ func commandsMarkdown(t *testing.T) string {
 		t.Fatal(err)
 	}
 	b.Write(examples)
-	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command`; the connection lives on.\n\n" +
+	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command` or `ERR unknown subcommand`; the connection lives on.\n\n" +
 		"| Commands | Why |\n|---|---|\n")
 	for _, a := range slices.Concat(absentData, absent) {
 		names := strings.Fields(a.names)
 		for _, n := range names {
-			if r.table[strings.ToLower(n)] != nil {
+			if r.named([]byte(n)) != nil {
 				t.Errorf("%s is both in the command table and in the list of absent commands", n)
 			}
 		}
-		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.Join(names, "` `"), a.why)
+		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.ReplaceAll(strings.Join(names, "` `"), "|", " "), a.why)
 	}
+	b.WriteString(absentFeatures)
 	return b.String()
 }
 

@@ -49,6 +49,7 @@ var keyWorkLines = map[string][]string{
 	"hincrby":          {"HINCRBY h m1 1"},
 	"hincrbyfloat":     {"HINCRBYFLOAT h m1 1"},
 	"hmset":            {"HMSET h {members}"},
+	"hpersist":         {"HPERSIST h FIELDS 1000 {members}"},
 	"hset":             {"HSET h {members}", "HSET new {members}"},
 	"hsetnx":           {"HSETNX h m1 v", "HSETNX h new v"},
 	"incr":             {"INCR n"},

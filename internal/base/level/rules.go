@@ -109,4 +109,7 @@ const (
 
 	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
 	WrongWordsAreNamed = Six
+
+	// FieldsHaveNoExpiry brings HTTL, HPTTL, HEXPIRETIME, HPEXPIRETIME and HPERSIST, which answer that no field expires.
+	FieldsHaveNoExpiry = Six
 )

@@ -127,18 +127,23 @@ func aboutEach(t keyspace.Type, answer answerFunc) runFunc {
 			return keyspace.Refused(refusal, err)
 		}
 		defer m.endLookahead()
-		r := tx.NewArrayReply()
-		for _, name := range argv[2:] {
-			v, err := answer(tx, m, name)
-			if err != nil {
-				return resp.Value{}, err
-			}
-			if !r.Add(v) {
-				return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
-			}
-		}
-		return resp.Array(r.Out...), nil
+		return answerEach(tx, m, argv[2:], answer)
 	}
+}
+
+// answerEach returns an array with the answer about each of the named elements of m.
+func answerEach(tx *keyspace.Tx, m *meta, names [][]byte, answer answerFunc) (resp.Value, error) {
+	r := tx.NewArrayReply()
+	for _, name := range names {
+		v, err := answer(tx, m, name)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		if !r.Add(v) {
+			return keyspace.Refused(tx.TooLarge(&keyspace.ErrReplyTooLarge))
+		}
+	}
+	return resp.Array(r.Out...), nil
 }
 
 // removeNamed runs HDEL, SREM and ZREM. drop removes one element from m, which may be nil, and reports whether it was there.

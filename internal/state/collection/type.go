@@ -17,6 +17,7 @@ var Hash = dataType(keyspace.DataType{
 	Name:   "hash",
 	Commands: []*keyspace.Command{
 		&hdel, &hexists, &hget, &hgetall, &hincrby, &hincrbyfloat, &hkeys, &hlen, &hmget, &hmset, &hscan, &hset, &hsetnx, &hstrlen, &hvals,
+		&hexpiretime, &hpersist, &hpexpiretime, &hpttl, &httl,
 	},
 	Kinds: string(kindField),
 }, func(v *rdb.Value) bool { return v.Hash != nil })

@@ -272,6 +272,19 @@ func TestNegativeZeroFromLevel4(t *testing.T) {
 	}
 }
 
+// Below the level, a script must get the reply that a replica of the release before computes.
+func TestFieldExpiryFromItsLevel(t *testing.T) {
+	for active, want := range map[uint8]string{
+		level.FieldsHaveNoExpiry - 1: "called from script: 'HTTL'",
+		level.FieldsHaveNoExpiry:     "[:-1, :-2]",
+	} {
+		r := statetest.NewRig(t)
+		r.State.SetLevel(active)
+		r.Run(statetest.Argv("HSET", "h", "a", "1"))
+		statetest.Caller{Rig: r}.Want(pcallArgs, "1 h HTTL h FIELDS 2 a b", want)
+	}
+}
+
 func TestEvalCannotForgeRedirect(t *testing.T) {
 	r := statetest.NewRig(t)
 	const forged, want = "_REROUTE AQF4AAAAAAA=", "-ERR _REROUTE"

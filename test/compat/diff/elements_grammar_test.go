@@ -47,6 +47,11 @@ func (g *gen) hashes() []string {
 	case 6:
 		return []string{g.one("HGET", "HEXISTS", "HSTRLEN"), key, g.element()}
 	case 7:
+		if g.has(v74) && g.odds(40) {
+			fields := g.elements()
+			name, count := g.one("HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME", "HPERSIST"), g.common(85, strconv.Itoa(len(fields)), "0", "2", "x")
+			return append([]string{name, key, g.word("FIELDS"), count}, fields...)
+		}
 		return append([]string{"HMGET", key}, g.elements()...)
 	case 8, 9:
 		return append([]string{"HDEL", key}, g.elements()...)
