@@ -18,9 +18,9 @@ import (
 // Time limits for the steps of stopping. A step that takes longer is abandoned, and the
 // next one begins.
 const (
-	transferTimeout = 5 * time.Second // moving leaderships to other nodes
-	drainTimeout    = 5 * time.Second // answering the commands that clients have sent
-	leaveTimeout    = 2 * time.Second // telling the other nodes, on their connections and through gossip
+	transferTimeout = 5 * time.Second  // moving leaderships to other nodes
+	drainTimeout    = 10 * time.Second // sending clients away, and answering the commands that they have sent
+	leaveTimeout    = 2 * time.Second  // telling the other nodes, on their connections and through gossip
 )
 
 // tasks returns the background tasks of a node. Run gives each a goroutine, and waits for all of them. A task is

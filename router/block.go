@@ -44,7 +44,7 @@ type ending uint8
 
 const (
 	endGone      ending = iota + 1 // the client has left, or the router closes
-	endDrained                     // the connection is drained
+	endDrained                     // the connection is drained, or being closed
 	endTime                        // the time has passed
 	endUnblocked                   // CLIENT UNBLOCK
 	endError                       // CLIENT UNBLOCK with ERROR
@@ -164,6 +164,9 @@ func (b *blockedRead) blockEnd() int64 {
 // step takes the read as far as it can go. The error is errWaits if the read waits.
 func (b *blockedRead) step() (reply []byte, err error) {
 	defer func() {
+		if errors.Is(err, errDismissed) {
+			reply, err = b.q.c.endWait(b.q)
+		}
 		if !errors.Is(err, errWaits) { // also after a panic
 			b.close()
 		}
@@ -273,7 +276,7 @@ func (b *blockedRead) interrupted() ending {
 		return endGone
 	case b.r.now() >= b.until:
 		return endTime
-	case p.readerDone:
+	case p.readerDone, p.stage.Load() == closing, p.stage.Load() == stopsTaking && b.takes():
 		return endDrained
 	case len(b.unblock.mode) == 0:
 		return 0
@@ -292,7 +295,7 @@ func (b *blockedRead) endReply(why ending) ([]byte, error) {
 	case endGone:
 		return nil, errGone
 	case endDrained:
-		return nil, errStopping
+		return nil, errDismissed
 	case endError:
 		return nil, fanout.Refusal(textUnblocked)
 	}
@@ -334,6 +337,10 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	case j.done && j.res.Err == nil, errors.Is(j.res.Err, errOutput): // the shard has answered
 		return j.res.Reply, err
 	case b.takes() && j.MayHaveRun(): // entries may have been delivered
+		if b.stopped == endDrained { // a close says that too, and libraries go on after it
+			p.drainLocked()
+			return nil, errGone
+		}
 		if b.stopped.byUnblock() {
 			b.unblock.result = unblockInDoubt
 			if j.done {

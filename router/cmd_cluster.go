@@ -305,7 +305,7 @@ type nodeLine struct {
 }
 
 // standIn returns the master to which CLUSTER NODES and SHARDS give the slots of shards without a known leader: a live one, if there is
-// one. It forwards their commands. A client that found no master for a slot would never ask again, because no node sends MOVED.
+// one. It forwards their commands. A client that found no master for a slot would never ask again, because only a node that stops sends MOVED.
 func (v clusterView) standIn() (id string) {
 	for _, n := range v.nodes {
 		if v.master(n.ID) == "" && (id == "" || n.Alive && !v.byID[id].Alive) {

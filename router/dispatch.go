@@ -63,6 +63,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
 		c.reject(q, []byte(textSelectInMulti))
+	case c.turnsAway(q):
 	case c.session.tx != nil && !runsInMulti[cmd.Name]:
 		c.session.lastCmd.Store(cmd)
 		c.noteWrite(cmd)
@@ -80,6 +81,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 			c.r.monitors.show(c.session.db, c.sock.addr, argv)
 		}
 		c.route(q, argv)
+		c.closeAfter(q)
 	}
 	return q
 }

@@ -36,9 +36,6 @@ func testDrain(t *testing.T) {
 		t.Errorf("Drain while a write is under way: %v", err)
 	}
 	idle.ended()
-	if got := blocked.recv(); got != "-"+textStopping {
-		t.Errorf("the blocked call gets %s", got)
-	}
 	blocked.ended()
 	g.cl.hold(0, false)
 	for _, want := range []string{`"1-1"`, `"2-1"`} {

@@ -163,6 +163,9 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
+	if tx.mayTake() {
+		c.r.lastTake.Store(q.start)
+	}
 	c.r.sealMessages(q.db, tx.queue)
 	shard, err := c.r.slotOf(q.db, tx.queue, watched)
 	spans := errors.Is(err, errCrossSlot)

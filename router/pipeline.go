@@ -22,6 +22,7 @@ type pipeline struct {
 	sock *socket
 
 	lastSeen atomic.Int64              // now() of the last command or reply
+	stage    atomic.Uint32             // of the planned closing; changed under mu
 	unblock  atomic.Pointer[unblocker] // of the blocking call that runs
 	gone     chan struct{}             // closed once the client has left, or the reader has ended
 	ending   chan struct{}             // closed once the connection is drained or dead
@@ -250,6 +251,7 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 		p.drainLocked() // the replies to further commands would never be sent
 	}
 	q.end = p.now()
+	p.noteTake(q)
 	p.mem.outBytes += len(reply)
 	p.mem.report()
 	if p.mem.outBytes > hard && !p.dead {
@@ -438,7 +440,7 @@ func (p *pipeline) closeInput() {
 	p.unpark()
 }
 
-// drain ends the connection once the running commands are answered. A blocked read gets TRYAGAIN.
+// drain ends the connection once the running commands are answered. A waiting read gets no reply.
 func (p *pipeline) drain() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -454,10 +456,11 @@ func (p *pipeline) drainLocked() {
 	p.room.Broadcast()
 }
 
-func (p *pipeline) isDraining() bool {
+// isEnding reports whether no more commands are read.
+func (p *pipeline) isEnding() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.draining
+	return p.draining || p.readerDone || p.dead
 }
 
 func (p *pipeline) isDead() bool {

@@ -37,7 +37,7 @@ import (
 // commands on strings and streams Millrace has all; some newer ones are there too, such as XNACK.
 const RedisVersion = "8.6.3"
 
-// shared is the environment that all parts of a router have in common. Its fields do not change.
+// shared is the environment that all parts of a router have in common. Only lastTake changes.
 type shared struct {
 	lim      Limits
 	settings *settings
@@ -45,6 +45,8 @@ type shared struct {
 	log      *slog.Logger
 	start    time.Time
 	ctx      context.Context // ends when the router is closed
+
+	lastTake atomic.Int64 // now() when a client last got a job; zero: never
 }
 
 // now is the time since the router was made, in nanoseconds. It never goes back.
@@ -236,54 +238,6 @@ func (r *Router) refuseNew() {
 	for _, l := range r.listeners() {
 		l.Close() // an error means that it was closed before
 	}
-}
-
-// Drain stops accepting clients, lets every connection finish its commands, and closes
-// it. Blocked calls get no answer. Drain returns nil once no connection is left and all pops are
-// confirmed, or an error if ctx ends first.
-func (r *Router) Drain(ctx context.Context) error {
-	r.refuseNew()
-	r.pausing.stop()
-	for _, c := range r.clients() {
-		c.pipe.drain()
-	}
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		r.mu.Lock()
-		left := len(r.conns)
-		r.mu.Unlock()
-		unconfirmed := r.UnconfirmedPops()
-		if left == 0 && unconfirmed == 0 {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			if left == 0 {
-				return fmt.Errorf("router: %d pops are not confirmed, so their elements will return: %w", unconfirmed, ctx.Err())
-			}
-			return fmt.Errorf("router: %d clients are still connected: %w", left, ctx.Err())
-		}
-	}
-}
-
-// CloseSome lets the oldest connections, at most most of them, finish their commands, and closes them as Drain does. It
-// returns how many others are left.
-func (r *Router) CloseSome(most int) (left int) {
-	clients := r.clients()
-	slices.SortFunc(clients, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
-	for _, c := range clients {
-		switch {
-		case c.pipe.isDraining():
-		case most > 0:
-			most--
-			c.pipe.drain()
-		default:
-			left++
-		}
-	}
-	return left
 }
 
 // Close stops accepting, ends every connection and waits for all goroutines.

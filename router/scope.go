@@ -105,6 +105,7 @@ func (sc *scope) standalone() bool {
 func asksTopology(run handler) handler {
 	return func(c *conn, q *request, argv [][]byte) {
 		c.scope.asCluster = true
+		c.session.update(func(s *session) { s.askedSlots = true })
 		run(c, q, argv)
 	}
 }

@@ -62,6 +62,7 @@ type session struct {
 	db              database.Number
 	name            string
 	libName, libVer string
+	askedSlots      bool // the client has asked which nodes have the slots
 	tracking        tracking
 	as              string // name of the user
 	asMade          uint64 // see acl.Rules; the user is another one if this differs

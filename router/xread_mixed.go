@@ -79,27 +79,19 @@ func (m *mixedRead) read() ([]byte, error) {
 		redirect := redirectIn(err)
 		switch {
 		case redirect == nil && !errors.Is(err, call.ErrMoved):
-			return reply, m.orDrained(err)
+			return reply, err
 		case m.r.now() >= until:
 			return nil, call.ErrTimeout
 		case tries > 0 && !m.q.c.pipe.sleep(dispatch.Backoff(tries), nil):
-			return nil, m.orDrained(errGone)
+			return nil, errGone
 		}
 		if redirect != nil {
 			if err := m.relearn(redirect.Layout.Name); err != nil {
-				return nil, m.orDrained(err)
+				return nil, err
 			}
 		}
 		m.pass.ready = shardOfKey{}
 	}
-}
-
-// orDrained returns err, or an error with a reply if a drain has cut short the calls of a client that is still there.
-func (m *mixedRead) orDrained(err error) error {
-	if errors.Is(err, errGone) && m.q.c.pipe.isDraining() {
-		return fanout.AfterChanges(m.Grouped, errStopping)
-	}
-	return err
 }
 
 func (m *mixedRead) relearn(name []byte) error {

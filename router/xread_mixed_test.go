@@ -459,9 +459,7 @@ func testDrainEndsReadsOfPartitions(t *testing.T) {
 		c.pipe.drain()
 	}
 	for _, c := range []*client{first, second} {
-		if got := c.recv(); got != "-"+textStopping {
-			t.Errorf("got %s", got)
-		}
+		c.ended()
 	}
 }
 

@@ -1,0 +1,213 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/internal/base/level"
+	"millrace/internal/base/tick"
+)
+
+// Every planned closing of connections goes through the same stages. A worker takes a job with one command and keeps it with
+// another, and few libraries repeat a command that was on its way. So taking stops before keeping:
+//
+//	stage        a command that takes a job      any other command               the stage ends
+//	stopsTaking  closes its connection, not run  is served                       keepTime after the last take
+//	closing      the same                        is served; then its connection  for each connection when it is silent,
+//	                                             closes                          and after closingTime at most
+//	drained      is not read                     is not read                     when the running commands are answered
+//
+// A connection closes right after a reply, or while it is silent, because then no command is likely to be on its way.
+// A waiting read ends without a reply, as when a Redis stops. Cluster-aware clients are redirected instead; see dismiss_redirect.go.
+
+// A stage says how far the planned closing of a connection has come. It only rises.
+type stage = uint32
+
+const (
+	serving stage = iota
+	stopsTaking
+	closing
+)
+
+const (
+	// takeTime bounds the wait for the takes that were under way. It covers the election of a leader.
+	takeTime = 3 * time.Second
+	// keepTime is how long a client has to keep the last job that it took.
+	keepTime = 2 * time.Second
+	// closingTime bounds the stage closing. A client that may be cluster-aware counts as silent only after so long.
+	closingTime = time.Second
+	// silentTime is the time without a command or a reply after which any other client counts as silent.
+	silentTime = 100 * time.Millisecond
+	// dismissTick is the time between two looks at the connections.
+	dismissTick = 5 * time.Millisecond
+)
+
+// errDismissed ends a waiting read whose connection is to be closed. It never becomes a reply; see conn.endWait.
+var errDismissed = errors.New("router: the client is sent away")
+
+// Drain stops accepting clients, sends those that it has away, and closes their connections once their commands are
+// answered. It returns nil once no connection is left and all pops are confirmed, or an error if ctx ends first.
+func (r *Router) Drain(ctx context.Context) error {
+	r.refuseNew()
+	r.pausing.stop()
+	all := r.clients()
+	r.stopTaking(ctx, all)
+	r.closeInOrder(ctx, all)
+	for {
+		left, unconfirmed := len(r.clients()), r.UnconfirmedPops()
+		switch {
+		case left == 0 && unconfirmed == 0:
+			return nil
+		case tick.Sleep(ctx, dismissTick):
+		case left == 0:
+			return fmt.Errorf("router: %d pops are not confirmed, so their elements will return: %w", unconfirmed, ctx.Err())
+		default:
+			return fmt.Errorf("router: %d clients are still connected: %w", left, ctx.Err())
+		}
+	}
+}
+
+// CloseSome sends the oldest clients away as Drain does, at most most of them, and returns how many others are left.
+// Taking stops on all connections, because a worker may take its jobs on one and keep them on another. With zero, it only counts.
+func (r *Router) CloseSome(most int) (left int) {
+	if most > 0 {
+		all := r.clients()
+		r.stopTaking(r.ctx, all)
+		all = stillRead(all)
+		slices.SortFunc(all, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
+		r.closeInOrder(r.ctx, all[:min(most, len(all))])
+	}
+	return len(stillRead(r.clients()))
+}
+
+// stillRead returns the connections whose commands are still read. It changes the elements of conns.
+func stillRead(conns []*conn) []*conn {
+	return slices.DeleteFunc(conns, func(c *conn) bool { return c.pipe.isEnding() })
+}
+
+// stopTaking is the stage stopsTaking. It does not wait if no job was taken lately.
+func (r *Router) stopTaking(ctx context.Context, conns []*conn) {
+	began := r.now()
+	for _, c := range conns {
+		c.pipe.advance(stopsTaking)
+	}
+	conns = slices.Clone(conns)
+	r.pollUntil(ctx, began+int64(takeTime), func() bool {
+		return !slices.ContainsFunc(conns, func(c *conn) bool { return c.pipe.awaitsTake(began) })
+	})
+	if last := r.lastTake.Load(); last != 0 {
+		r.pollUntil(ctx, last+int64(keepTime), func() bool {
+			conns = stillRead(conns)
+			return len(conns) == 0
+		})
+	}
+}
+
+// closeInOrder is the stage closing. It leaves all connections drained.
+func (r *Router) closeInOrder(ctx context.Context, conns []*conn) {
+	for _, c := range conns {
+		c.pipe.advance(closing)
+	}
+	conns = slices.Clone(conns)
+	r.pollUntil(ctx, r.now()+int64(closingTime), func() bool {
+		for _, c := range conns {
+			if c.isSilent() {
+				c.pipe.drain()
+			}
+		}
+		conns = stillRead(conns)
+		return len(conns) == 0
+	})
+	for _, c := range conns {
+		c.pipe.drain()
+	}
+}
+
+// pollUntil waits until done returns true, the router's time reaches end, or ctx ends.
+func (r *Router) pollUntil(ctx context.Context, end int64, done func() bool) {
+	for r.now() < end && !done() {
+		if !tick.Sleep(ctx, dismissTick) {
+			return
+		}
+	}
+}
+
+// isSilent reports whether the client is unlikely to send a command now. Any goroutine may call it.
+func (c *conn) isSilent() bool {
+	if c.session.subscriber.Load().Active() {
+		return true // its messages count as replies, so it may never look silent
+	}
+	needed := silentTime
+	if c.routing() != routesNothing {
+		needed = closingTime
+	}
+	return c.r.now()-c.pipe.lastSeen.Load() >= int64(needed)
+}
+
+// turnsAway answers a command that must not run on a connection that is being closed, and reports whether it did.
+func (c *conn) turnsAway(q *request) bool {
+	at := c.pipe.stage.Load()
+	if at == serving {
+		return false
+	}
+	takes := c.session.takesJob(q.cmd)
+	switch text, closes := c.redirection(q, takes || at == closing); {
+	case text != "":
+		q.last = closes
+		c.reject(q, []byte(text))
+	case takes:
+		q.last, q.cmd = true, nil
+		c.finish(q, nil, nil)
+	default:
+		return false
+	}
+	return true
+}
+
+// closeAfter ends a connection in the stage closing with the reply to q, unless the client is in the middle of a pipeline or
+// of a transaction.
+func (c *conn) closeAfter(q *request) {
+	if c.pipe.stage.Load() != closing || q.serial != nil { // the writer has the session during a serial request
+		return
+	}
+	inTransaction := c.session.tx != nil || len(c.session.watched.list) > 0
+	if !inTransaction && c.in.rd.Buffered() == 0 {
+		c.pipe.drain()
+	}
+}
+
+// endWait returns the result of a waiting read that has ended with errDismissed.
+func (c *conn) endWait(q *request) ([]byte, error) {
+	text, closes := "", true
+	if c.pipe.stage.Load() != serving {
+		text, closes = c.redirection(q, true)
+	}
+	if closes || text == "" {
+		c.pipe.drain()
+	}
+	if text == "" {
+		return nil, errGone
+	}
+	return errorReply(text), nil
+}
+
+// undoesTake reports whether the shard is to refuse the script of q if that takes a job, which only its run shows.
+// The connection is then closed in place of the refusal.
+func (c *conn) undoesTake(q *request) bool {
+	if c.pipe.stage.Load() == serving || q.cmd == nil || !runsScript(q.cmd) {
+		return false
+	}
+	return c.r.level == nil || c.r.level() >= level.TakingStopsFirst
+}
+
+// advance takes the connection to a stage, and lets a waiting read see it.
+func (p *pipeline) advance(to stage) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stage.Store(max(p.stage.Load(), to))
+	p.unpark()
+}
