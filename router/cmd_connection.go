@@ -58,7 +58,7 @@ func connectionLines() []line {
 			"Allows this connection's reads to be answered by a replica of this node, which may be behind.", runReadOnly).inGroup("cluster"),
 		cmd("readwrite", 1, loadingFast, "3.0.0",
 			"Sends this connection's reads to the leader again.", runReadWrite).inGroup("cluster"),
-		cmd("asking", 1, command.Fast, "3.0.0", "Accepted; Millrace never redirects.", runAsking).inGroup("cluster"),
+		cmd("asking", 1, command.Fast, "3.0.0", "Accepted; Millrace sends no ASK.", runAsking).inGroup("cluster"),
 	}
 }
 
@@ -112,7 +112,7 @@ func runReadWrite(c *conn, q *request, _ [][]byte) {
 	c.answer(q, resp.OK)
 }
 
-// ASKING follows a redirection in Redis Cluster. Millrace sends none.
+// ASKING follows a redirection in Redis Cluster. Millrace sends no ASK.
 func runAsking(c *conn, q *request, _ [][]byte) {
 	c.scope.asCluster = true
 	c.answer(q, resp.OK)
