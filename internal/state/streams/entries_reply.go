@@ -16,17 +16,22 @@ type entryList struct {
 	n        int // entries
 	b        []byte
 	expected uint64 // most entries that may come; zero: unknown
+	ahead    uint64 // most bytes to reserve for them
 }
 
-// listAhead bounds the memory that entryList reserves for entries to come.
-const listAhead = 64 << 10
+// These bound the memory that one list, and all lists of a reply, reserve for entries to come. Those may never come, because a
+// stream ends or reaches its share of the reply.
+const (
+	listAhead  = 64 << 10
+	replyAhead = 1 << 20
+)
 
 // MaxListBuf bounds the memory that reads on a view leave to later ones.
 const MaxListBuf = 64 << 10
 
-// newList returns a list to which at most expected entries will be added; zero: it is not known.
-func (tx *Tx) newList(expected uint64) entryList {
-	l := entryList{b: tx.listBuf[:0], expected: expected}
+// newList returns one of so many lists of a reply. At most expected entries will be added to it; zero: it is not known.
+func (tx *Tx) newList(expected uint64, lists int) entryList {
+	l := entryList{b: tx.listBuf[:0], expected: expected, ahead: uint64(min(listAhead, replyAhead/lists))}
 	tx.listBuf = nil
 	return l
 }
@@ -48,7 +53,7 @@ func (l *entryList) add(id ID, raw []byte) error {
 		return err
 	}
 	if l.n++; l.n == 8 && l.expected > 8 { // the others are probably as long as these
-		b = slices.Grow(b, int(min(uint64(len(b))*(l.expected-8)/7, listAhead)))
+		b = slices.Grow(b, int(min(uint64(len(b))*(l.expected-8)/7, l.ahead)))
 	}
 	l.b = b
 	return nil

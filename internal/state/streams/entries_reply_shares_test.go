@@ -148,3 +148,23 @@ func TestCapsKeepPriorities(t *testing.T) {
 		}
 	}
 }
+
+// A stream may give far fewer entries than COUNT, because of its share or, as here, because the reader is near its end.
+func TestReadOfManyStreamsReservesLittle(t *testing.T) {
+	const streams = 100
+	r := statetest.NewRig(t)
+	var names string
+	for i := range streams {
+		addSized(r, fmt.Sprint("s", i), 100, 600)
+		names += fmt.Sprint(" s", i)
+	}
+	reply := r.Read(statetest.Commands("XREAD COUNT 2000 STREAMS" + names + strings.Repeat(" 90", streams))...)[0]
+	var used, reserved int
+	for _, v := range reply.Elems {
+		used += len(v.Str)
+		reserved += cap(v.Str)
+	}
+	if used < streams*6000 || reserved > 2<<20 {
+		t.Errorf("a reply of %d bytes holds %d", used, reserved)
+	}
+}

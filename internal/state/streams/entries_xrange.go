@@ -98,7 +98,7 @@ func runRange(tx *Tx, argv [][]byte, reverse bool) (resp.Value, error) {
 // readEntries returns at most count entries of h from start to end, or all of them when count
 // is below one. It returns a refusal when they exceed keyspace.MaxReplyMemory.
 func (tx *Tx) readEntries(h *Head, start, end ID, count int64, reverse bool) (resp.Value, error) {
-	list := tx.newList(min(uint64(max(count, 0)), h.Length))
+	list := tx.newList(min(uint64(max(count, 0)), h.Length), 1)
 	most := tx.Room(keyspace.MaxReplyMemory)
 	err := tx.eachEntry(h, start, end, reverse, func(id ID, raw []byte) (bool, error) {
 		if err := list.add(id, raw); err != nil {

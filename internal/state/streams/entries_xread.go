@@ -160,11 +160,12 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 	}
 	// At least one entry is answered, because a null reply would say that there is none.
 	limit := readLimit{maxCount: a.MaxCount, maxSize: a.MaxSize, memory: max(tx.Room(maxReadBytes)-1, 0)}
-	err = tx.orderOfReads(a, reads).each(&limit, func(i int) error {
+	order := tx.orderOfReads(a, reads)
+	err = order.each(&limit, func(i int) error {
 		r := &reads[i]
 		if !r.begun {
 			r.begun = true
-			r.list = tx.newList(min(uint64(a.Count), r.h.Length))
+			r.list = tx.newList(min(uint64(a.Count), r.h.Length), len(order.positions))
 			limit.stream(a.Keys[i])
 		}
 		return tx.listEntries(r, a.Count, &limit)
