@@ -176,7 +176,7 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 	}
 	replies := slices.Repeat([][]byte{x.null()}, len(x.parts))
 	turns := x.newTurns(len(x.parts), end)
-	if p := slices.IndexFunc(x.parts, func(p xpart) bool { return p.first }); p >= 0 {
+	if p := x.owingPart(); p >= 0 {
 		turns.beginWith(p)
 	}
 	var failure error

@@ -134,7 +134,7 @@ func (d *delivery) run() ([]byte, error) {
 		if n > 0 && d.r.now() >= until {
 			break
 		}
-		g, err := d.look(false)
+		g, err := d.look(forReady)
 		if err != nil {
 			return nil, err
 		}
@@ -176,11 +176,16 @@ func (d *delivery) first() (round, time.Duration) {
 	at := slices.IndexFunc(d.shards, func(g fanout.Group) bool { return slices.Contains(g.Partitions, d.turn) })
 	for i := range d.shards {
 		g := d.shards[(at+i)%len(d.shards)]
-		if !d.r.groups.silent.avoids(g.Shard, d.r.now()) && !d.r.calls.HasOutage(g.Shard) {
+		if !d.avoids(g.Shard) {
 			return d.readOf(g), tryTimeout
 		}
 	}
 	return nil, 0
+}
+
+// avoids reports whether a shard is not expected to answer.
+func (d *delivery) avoids(shard uint32) bool {
+	return d.r.groups.silent.avoids(shard, d.r.now()) || d.r.calls.HasOutage(shard)
 }
 
 // readOf returns the round of one job that reads from the partitions g.
@@ -344,9 +349,27 @@ func entriesOfStreams(reply []byte) (total int, pieces [][]byte, err error) {
 	return total, pieces, err
 }
 
-// look asks all shards at once, and returns the ready partitions of the first that has some. With firstAnswer, it
-// ends at the first answer.
-func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
+// lookGoal says when a look ends.
+type lookGoal int
+
+const (
+	forReady lookGoal = iota // at the first shard that has ready partitions
+	forGroup                 // at the first answer, which shows that the group exists
+	forOwed                  // as forGroup, but findOwed follows
+)
+
+// check refuses a missing group. With seeksOwed, it also finds an owed last delivery.
+func (d *delivery) check(seeksOwed bool) error {
+	goal := forGroup
+	if seeksOwed {
+		goal = forOwed
+	}
+	_, err := d.look(goal)
+	return err
+}
+
+// look asks all shards at once, and returns the ready partitions of the answer at which it ends.
+func (d *delivery) look(goal lookGoal) (ready fanout.Group, err error) {
 	p, began := d.q.c.pipe, d.r.now()
 	d.outlook = 0
 	r := d.q.newRound(newCalls(call.Read, len(d.shards), func(i int) (uint32, [][]byte) {
@@ -372,8 +395,16 @@ func (d *delivery) look(firstAnswer bool) (ready fanout.Group, err error) {
 		j := &r[at]
 		if !d.heard(j) && !errors.Is(j.res.Err, call.ErrMoved) {
 			d.missed = j.err()
-		} else if ready, err = d.readyOf(d.shards[at], j); err != nil || ready.Partitions != nil || firstAnswer {
+			continue
+		}
+		if ready, err = d.readyOf(d.shards[at], j); err != nil {
 			return ready, err
+		}
+		if goal == forOwed {
+			d.findOwed(r, at)
+		}
+		if goal != forReady || ready.Partitions != nil {
+			return ready, nil
 		}
 	}
 	return ready, nil

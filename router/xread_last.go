@@ -19,6 +19,7 @@ import (
 //   - If no last delivery is due, it reads all shards at once, and tells them to withhold any that falls due meanwhile.
 //   - Otherwise it reads one after another. If the first answer with entries is a last delivery, that is the reply.
 //     If not, the other shards withhold theirs.
+//   - A last delivery that was withheld is owed: the next read begins with its stream.
 
 // mayDeliverLast reports whether an answer to x can be a last delivery that must stay alone.
 func (x *xread) mayDeliverLast() bool {
@@ -41,6 +42,46 @@ func (x *xread) withholdLast(outlooks [][]resp.Value) (mayBeDue bool) {
 		x.parts[p].joined = withholds && has(answers, streams.NoLastDue)
 	}
 	return mayBeDue
+}
+
+// owingPart returns the first part in which withholdLast has found an owed last delivery, or -1.
+func (x *xread) owingPart() int {
+	return slices.IndexFunc(x.parts, func(p xpart) bool { return p.first })
+}
+
+// seeksOwed reports whether the check of s must find out if it owes a last delivery. That is needless for a span that gets to be
+// the first anyway.
+func (m *mixedRead) seeksOwed(s span) bool {
+	neverFirst := s.first > 0 && m.keepsOrder()
+	return neverFirst && m.owed == nil && m.mayDeliverLast() && !m.reviews()
+}
+
+// findOwed goes through the answers to a look, from the one at an index on. If a partition owes a last delivery, the read
+// will begin there. A shard that fails or is slow is left to a later read.
+func (d *delivery) findOwed(r round, at int) {
+	until := min(d.r.now()+int64(tryTimeout), d.lastMoment())
+	for at >= 0 {
+		g := d.shards[at]
+		answers, _ := r[at].array(len(g.Partitions))
+		i := slices.IndexFunc(answers, func(v resp.Value) bool { return v.Int == streams.ReadyWithOwedLast })
+		if i >= 0 {
+			d.owed = &span{d.key, d.key + 1}
+			d.pass.ready = shardOfKey{key: d.key, shard: g.Shard, partitions: g.Partitions[i : i+1]}
+			return
+		}
+		awaited := false
+		for _, j := range r.all {
+			mayAnswer := !j.seen && !d.avoids(j.Shard)
+			awaited = awaited || mayAnswer
+		}
+		if !awaited {
+			return
+		}
+		var err error
+		if at, err = d.q.c.pipe.awaitAny(r, until, 0); err != nil {
+			return
+		}
+	}
 }
 
 // loneEntry names the only entry of an answer.

@@ -160,6 +160,36 @@ func TestLastDeliveryWakesReadOfTwoShards(t *testing.T) {
 	})
 }
 
+func TestPartitionsStarveNoLastDelivery(t *testing.T) {
+	const partitions = 6
+	for _, partitioned := range []string{"a", "b", "a b"} {
+		for _, options := range []string{"MAXCOUNT 10", "MAXCOUNT 10 BLOCK 10"} {
+			runInBubble(t, partitioned+"/"+options, func(t *testing.T) {
+				c := newRig(t, 3, nil).dial()
+				for name := range strings.FieldsSeq(partitioned) {
+					c.do(fmt.Sprint("XPART CREATE ", name, " ", partitions, " BY k"))
+				}
+				c.want("XGROUP CREATE a g 0 MKSTREAM", "+OK")
+				c.want("XGROUP CREATE b g 0 MKSTREAM", "+OK")
+				c.want("XGROUP CFGSET b g MAX-DELIVERIES 2", "+OK")
+				for k := range partitions { // so that the last delivery lies on each shard
+					c.do(fmt.Sprint("XADD b * k ", k))
+					id := c.readStreams("XREADGROUP GROUP g dead STREAMS b >")["b"][0]
+					c.want("XNACK b g FAIL IDS 1 "+id, ":1")
+					var got map[string][]string
+					for reads := 0; got["b"] == nil && reads <= partitions; reads++ {
+						c.do("XADD a * k v")
+						got = c.readStreams("XREADGROUP GROUP g w " + options + " STREAMS a b > >")
+					}
+					if len(got) != 1 || got["b"] == nil {
+						t.Fatalf("key %d: the read answers %v, want only b", k, got)
+					}
+				}
+			})
+		}
+	}
+}
+
 func TestOtherStreamsStarveNoLastDelivery(t *testing.T) {
 	for _, names := range [][]string{{"{j}1", "{j}2"}, {"a", "b"}} {
 		runInBubble(t, names[0], func(t *testing.T) {

@@ -23,6 +23,7 @@ type mixedRead struct {
 	end     int64               // of the BLOCK time, or forever
 
 	ahead  *delivery // see sendAhead
+	owed   *span     // is read first, because an earlier reply has left out its last delivery
 	pass   readPass
 	waited bool   // the keys and groups were found in order before
 	held   []bool // for each key: a mirror's copy has entries that it cannot show yet
@@ -153,13 +154,16 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 			return err
 		}
 		_, err = x.checkGroups(m.end)
+		if m.seeksOwed(s) && x.owingPart() >= 0 {
+			m.owed = &s
+		}
 		return err
 	}
 	refusal := streams.ReadIDRefusal(m.IDs[s.first], true)
 	if !alone || refusal != nil {
 		d, err := m.newDelivery(s.first, m.Read)
 		if err == nil {
-			_, err = d.look(true) // one shard's answer is enough
+			err = d.check(m.seeksOwed(s))
 		}
 		if err != nil || refusal == nil {
 			return err
@@ -172,6 +176,7 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 // readSpans reads the spans one after another. The error may be a redirect.
 func (m *mixedRead) readSpans() ([]byte, error) {
 	spans := m.spans()
+	m.owed = nil
 	if !m.waited {
 		if err := m.check(spans); err != nil {
 			return nil, err
@@ -194,6 +199,9 @@ func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 	pairs, found := make([][]byte, len(spans)), 0 // the encoded names and entries of each span, and the number of names
 	firstHistory := slices.IndexFunc(m.IDs, func(id []byte) bool { return !isNew(id) })
 	turns, reviews := m.newTurns(len(spans), m.end), m.reviews()
+	if m.owed != nil {
+		turns.beginWith(slices.Index(spans, *m.owed))
+	}
 	for i, a := range turns.all {
 		s := spans[i]
 		if firstHistory >= 0 && firstHistory < s.first { // as in Redis

@@ -68,14 +68,19 @@ func (t *readTurns) all(yield func(int, command.Read) bool) {
 // first returns the piece to begin with.
 func (t *readTurns) first() int {
 	x := t.x
-	if x.Capped() { // the order of the names is a priority
-		return 0
-	}
-	distinct := slices.CompactFunc(slices.SortedFunc(slices.Values(x.Keys), bytes.Compare), bytes.Equal)
-	if len(distinct) < len(x.Keys) { // as in Redis, the first mention of a stream gets its first entries
+	if x.keepsOrder() {
 		return 0
 	}
 	return x.r.groups.turns.among(uint32(len(t.order)), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
+}
+
+// keepsOrder reports whether the streams of x are read in the order of their names.
+func (x *xread) keepsOrder() bool {
+	if x.Capped() { // the order is a priority
+		return true
+	}
+	distinct := slices.CompactFunc(slices.SortedFunc(slices.Values(x.Keys), bytes.Compare), bytes.Equal)
+	return len(distinct) < len(x.Keys) // as in Redis, the first mention of a stream gets its first entries
 }
 
 // add counts the answer of a piece. l is its layout, or nil for ordinary streams.

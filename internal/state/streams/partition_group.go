@@ -14,6 +14,7 @@ import (
 
 // _XREADY, with the words of an XREADGROUP: answers 1 for each stream from which that command would get something, otherwise 0.
 // So a router finds the partitions with entries without a record. From level.NullMeansNothing on, the negative of an [Outlook] stands for 0.
+// From level.LastDeliveryAlone on, [ReadyWithOwedLast] may stand for 1.
 var xready = keyspace.Command{
 	Command: command.Command{
 		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
@@ -41,7 +42,14 @@ func runXReady(tx *Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
-		if answers[i] = resp.Int(1); ready {
+		if ready {
+			owed, err := tx.owesLast(&reads[i])
+			if err != nil {
+				return resp.Value{}, err
+			}
+			if answers[i] = resp.Int(1); owed {
+				answers[i] = resp.Int(ReadyWithOwedLast)
+			}
 			continue
 		}
 		o, err := tx.outlook(&reads[i])

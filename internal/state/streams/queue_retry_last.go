@@ -93,12 +93,8 @@ func (tx *Tx) retryFits(r *groupRead, a *command.Read) (bool, error) {
 // entries in the streams before it would hold up all its retries.
 func (tx *Tx) owedLastFirst(positions []int, reads []groupRead) error {
 	for place, i := range positions {
-		r := &reads[i]
-		if !r.fresh || !tx.isolates(r.g) || !r.g.retry.lastFirst {
-			continue
-		}
-		_, isLast, err := tx.nextRetry(r.h, r.g)
-		if isLast || err != nil {
+		owed, err := tx.owesLast(&reads[i])
+		if owed || err != nil {
 			copy(positions[1:], positions[:place])
 			positions[0] = i
 			return err
@@ -106,6 +102,19 @@ func (tx *Tx) owedLastFirst(positions []int, reads []groupRead) error {
 	}
 	return nil
 }
+
+// owesLast reports whether r would begin with a last delivery that an earlier reply has left out.
+func (tx *Tx) owesLast(r *groupRead) (bool, error) {
+	wasLeftOut := r.fresh && tx.isolates(r.g) && r.g.retry.lastFirst
+	if !wasLeftOut {
+		return false, nil
+	}
+	_, isLast, err := tx.nextRetry(r.h, r.g)
+	return isLast, err
+}
+
+// ReadyWithOwedLast is the answer of _XREADY for a stream whose last delivery an earlier reply has left out.
+const ReadyWithOwedLast = 2
 
 // The answers of _XGROUPCHECK for a group whose last deliveries come alone.
 const (
