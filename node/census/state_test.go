@@ -16,6 +16,9 @@ const (
 	setGroup    = "XGROUP CFGSET s g "
 	addEntry    = "XADD s * k 1"
 	readEntry   = "XREADGROUP GROUP g c COUNT 1 STREAMS s >"
+
+	claimEntries = "XAUTOCLAIM s g c 0 0"
+	heartbeat    = "XCLAIM s g c 0 ID JUSTID"
 )
 
 // stateStories are commands, pauses, and the states that the next count must find.
@@ -41,6 +44,17 @@ var stateStories = map[string][]string{
 	"poison entry": {
 		createGroup + " ORDERED k", setGroup + "ACK-TIMEOUT 20s", addEntry, addEntry, readEntry, readEntry, "21s", readEntry, "held",
 		"21s", readEntry, "21s", readEntry, "21s", readEntry, "stalled", setGroup + "MAX-DELIVERIES 9", "held",
+	},
+	"workers claim and crash": {
+		createGroup, addEntry, readEntry, claimEntries, claimEntries, claimEntries, "working", claimEntries, "stalled",
+		addEntry, readEntry, "stalled", "XACK s g ID", "working",
+	},
+	"claims beside finished entries": {
+		createGroup, addEntry, readEntry, "working", claimEntries, claimEntries, claimEntries, claimEntries,
+		addEntry, "XREADGROUP GROUP g c NOACK STREAMS s >", "working",
+	},
+	"heartbeats of a long job": {
+		createGroup, addEntry, readEntry, heartbeat, heartbeat, heartbeat, heartbeat, heartbeat, "working",
 	},
 	"dead worker beside another key": {
 		createGroup + " ORDERED k", addEntry, addEntry, readEntry, "1m", "XADD s * k 2", readEntry, "stalled",

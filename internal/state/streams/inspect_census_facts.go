@@ -71,8 +71,8 @@ func (c *censusWalk) addBlocker(f *groupstate.Facts, h *Head, g *group, idleMS i
 	if f.KeysWait && f.AckTimeoutMS == 0 && idleMS > 0 {
 		f.BlockerMS = f.NowMS - idleMS
 	}
-	retriesForEver := g.retry != nil && g.retry.on() && g.retry.maxDeliveries == 0
-	if !retriesForEver {
+	deliveriesEnd := g.retry != nil && g.retry.maxDeliveries > 0 // without a policy, the workers may claim it for ever
+	if deliveriesEnd {
 		return nil
 	}
 	c.work++

@@ -128,8 +128,10 @@ func adviseLosing(g *admin.GroupInfo, stream, names string) Advice {
 
 func adviseStalled(g *admin.GroupInfo, names string) Advice {
 	command := "millrace retry set " + names
-	workersGiveBack := g.Retry.Redeliveries > 0 && g.OldestPendingMS < time.Minute.Milliseconds()
-	isRetried := g.Retry.AckTimeoutMS > 0 || workersGiveBack
+	isRecent := g.OldestPendingMS < time.Minute.Milliseconds()
+	workersGiveBack := isRecent && g.Retry.Redeliveries > 0
+	workersClaim := isRecent && g.OldestPendingMS > 0 // the first delivery of an entry that stalls a group is older
+	isRetried := g.Retry.AckTimeoutMS > 0 || workersGiveBack || workersClaim
 	if !isRetried {
 		return Advice{
 			strings.TrimSpace("An entry has been pending for over a minute, so its worker may be dead. " + holds[g.HeldBy]),

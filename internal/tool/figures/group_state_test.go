@@ -27,6 +27,9 @@ func TestAdviceFitsTheCause(t *testing.T) {
 		"retention set s --refs acked":                   {Group: admin.Group{State: "losing-entries", Consumers: 1}, PolicyTrims: true},
 		"XADD s MAXLEN '~' LENGTH ACKED '*' FIELD VALUE": {Group: admin.Group{State: "losing-entries", Consumers: 1}},
 		"retry set s g --ack-timeout 1h":                 {Group: admin.Group{State: "stalled", Parked: 1}},
+		"retry set s g --max-deliveries 5": {
+			Group: admin.Group{State: "stalled", OldestPendingMS: 30_000}, Retry: admin.Retry{DeadLetter: "d"},
+		},
 		"retry set s g --max-deliveries 5 --dead-letter '{s}:dead'": {
 			Group: admin.Group{State: "stalled", Parked: 1}, Retry: admin.Retry{AckTimeoutMS: 1000},
 		},
