@@ -20,7 +20,7 @@ var zcount = keyspace.Command{
 		Categories: []string{"read", "sortedset", "fast"},
 		Since:      "2.0.0", Group: "sorted-set",
 		Summary:    "Counts the members of a sorted set in a range of scores.",
-		Complexity: "O(M) for M members in the range; O(1) for nearly all, and for a range that a script has counted lately.",
+		Complexity: "O(M) for M members in the range. O(K) if the K members outside it are at most M/8 and at most 16,384. O(1) for a range that a script has counted lately.",
 		Check: func(argv [][]byte) *resp.Value {
 			_, refusal := parseScoreRange(argv[2], argv[3])
 			return refusal
@@ -51,7 +51,7 @@ func runZCount(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // countScores counts the members with sortable scores in [lo, hi). It walks only over those outside of the best counted range.
-// A rate limiter's range has nearly all members. So each time that the walk has doubled, it probes whether the others are few.
+// A rate limiter's range leaves out few members. So each time that the walk has doubled, it probes whether the others are few.
 func countScores(tx *keyspace.Tx, m *meta, lo, hi uint64) (n uint64, refusal *resp.Value, err error) {
 	known, walked := m.counted.largestWithin(lo, hi), uint64(0)
 	var outside uint64
