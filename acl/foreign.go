@@ -17,6 +17,7 @@ var foreignSubcommands = map[string]string{
 	"commandlog": "get help len reset",
 	"hotkeys":    "get help reset start stop",
 	"script":     "show",
+	"sentinel":   "config debug failover flushconfig info-cache is-master-down-by-addr monitor pending-scripts remove reset set simulate-failure",
 }
 
 // foreignCategories are the categories of the modules that come with Redis 8 and Valkey.

@@ -282,7 +282,10 @@ func (u *User) NewerRule(active uint8) (rule string, needs uint8) {
 		}
 	}
 	for word := range strings.FieldsSeq(u.Rules()) {
-		if rule := strings.Trim(word, "()"); active < level.NewCommandRules && newCommandRule.MatchString(rule) {
+		switch rule := strings.Trim(word, "()"); {
+		case active < level.MoreSentinelRules && isNewSentinelRule(rule):
+			return rule, level.MoreSentinelRules
+		case active < level.NewCommandRules && newCommandRule.MatchString(rule):
 			return rule, level.NewCommandRules
 		}
 	}
@@ -290,6 +293,16 @@ func (u *User) NewerRule(active uint8) (rule string, needs uint8) {
 }
 
 var newCommandRule = regexp.MustCompile(`^[+-](sentinel(\|.*)?|millrace\|(keysizes|doctor))$`)
+
+// isNewSentinelRule reports whether a rule names a subcommand of SENTINEL that version 1.1 does not know.
+func isNewSentinelRule(rule string) bool {
+	return sentinelRule.MatchString(rule) && !oldSentinelRule.MatchString(rule)
+}
+
+var (
+	sentinelRule    = regexp.MustCompile(`^[+-]sentinel\|`)
+	oldSentinelRule = regexp.MustCompile(`\|(get-master-addr-by-name|help|masters?|replicas|sentinels|slaves)$`)
+)
 
 // ruleLevels has the feature levels of the rules that not every release reads. A rule with a value is named without it.
 var ruleLevels = map[string]uint8{closeRule: level.Four, standaloneRule: level.Four, scriptRule: level.Four}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +32,8 @@ type Addresses struct {
 	Peer      string `json:"peer_addr"`
 	Gossip    string `json:"gossip_addr"`
 	HTTP      string `json:"http_addr,omitempty"`
+	// Sentinel is the address at which the node is only a Sentinel.
+	Sentinel string `json:"sentinel_addr,omitempty"`
 }
 
 // save writes AddressesFile.
@@ -57,6 +60,12 @@ func (n *Node) advertise() error {
 			c.AdvertiseClient = host // the port is that of the address without TLS
 		}
 		if n.members.addrs.ClientTLS, err = advertisedClient(n.listeners.tlsClients.Addr().String(), c); err != nil {
+			return err
+		}
+	}
+	if n.listeners.sentinel != nil {
+		host, _, _ := splitAdvertised(n.cfg.AdvertiseClient) // Open has checked it
+		if n.members.addrs.Sentinel, err = advertised(n.listeners.sentinel.Addr().String(), cmp.Or(host, n.cfg.Advertise)); err != nil {
 			return err
 		}
 	}

@@ -126,6 +126,9 @@ type Config struct {
 	AutoReplace bool
 	// SentinelNames are the names of masters for clients of Redis Sentinel, each as NAME or NAME=DATABASE.
 	SentinelNames []string
+	// SentinelAddr is an address to listen on at which the node is only a Sentinel; empty: none. It takes clients with
+	// TLS if there is a ClientTLSAddr, and clients without if there is a ClientAddr.
+	SentinelAddr string
 
 	// StreamPolicies are rules for the cluster's parameter stream-policies. They count only with StreamPoliciesGiven,
 	// and replace only the rules that this node was given at its last start, or none.
@@ -245,8 +248,12 @@ func (c Config) Validate() error {
 	if c.DefaultDB < 0 || c.DefaultDB >= database.Count {
 		return badSetting("default-db", "%d is not between 0 and %d", c.DefaultDB, database.Count-1)
 	}
-	if _, err := sentinel.ParseNames(c.SentinelNames, c.DefaultDB); err != nil {
+	names, err := sentinel.ParseNames(c.SentinelNames, c.DefaultDB)
+	if err != nil {
 		return badSetting("sentinel-names", "%v", err)
+	}
+	if c.SentinelAddr != "" && len(names) == 0 {
+		return badSetting("sentinel-addr", "a Sentinel needs a name in sentinel-names")
 	}
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policiesName, "%v", err)
@@ -284,6 +291,7 @@ func badSetting(setting, format string, args ...any) error {
 func (c Config) checkAddrs() error {
 	for _, a := range []struct{ setting, addr string }{
 		{"client-addr", c.ClientAddr}, {"tls-port", c.ClientTLSAddr}, {"peer-addr", c.PeerAddr}, {"gossip-addr", c.GossipAddr}, {"http-addr", c.HTTPAddr},
+		{"sentinel-addr", c.SentinelAddr},
 	} {
 		if a.addr == "" && a.setting != "peer-addr" && a.setting != "gossip-addr" {
 			continue

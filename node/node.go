@@ -176,7 +176,7 @@ func (n *Node) listen() (err error) {
 
 // listeners are the listeners for clients and for HTTP. Each is nil if it has no address.
 type listeners struct {
-	clients, tlsClients, http net.Listener
+	clients, tlsClients, sentinel, http net.Listener
 }
 
 // open opens the listeners that cfg has addresses for.
@@ -191,7 +191,15 @@ func (l *listeners) open(cfg *Config, certs *certificates) (err error) {
 		if err != nil {
 			return fmt.Errorf("tls-port: %w", err)
 		}
-		l.tlsClients = certs.listenClients(ln, cfg.ClientTLS)
+		l.tlsClients = certs.listenClients(ln, cfg.ClientTLS, false)
+	}
+	if cfg.SentinelAddr != "" {
+		if l.sentinel, err = net.Listen("tcp", cfg.SentinelAddr); err != nil {
+			return fmt.Errorf("sentinel-addr: %w", err)
+		}
+		if l.tlsClients != nil {
+			l.sentinel = certs.listenClients(l.sentinel, cfg.ClientTLS, l.clients != nil)
+		}
 	}
 	if cfg.HTTPAddr != "" {
 		ln, err := net.Listen("tcp", cfg.HTTPAddr)
@@ -205,7 +213,7 @@ func (l *listeners) open(cfg *Config, certs *certificates) (err error) {
 
 // close closes the listeners. Their servers may have done so already.
 func (l *listeners) close() {
-	for _, ln := range []net.Listener{l.clients, l.tlsClients, l.http} {
+	for _, ln := range []net.Listener{l.clients, l.tlsClients, l.sentinel, l.http} {
 		if ln != nil {
 			ln.Close()
 		}
@@ -364,7 +372,7 @@ func (n *Node) startRouter() (err error) {
 		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
 		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Probe: n.shards.delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
 		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
-		Tiered: n.tier != nil, Sentinel: n.sentinels.directory,
+		Tiered: n.tier != nil, Sentinel: n.sentinels.directory, SentinelListener: n.listeners.sentinel,
 		FlushDB: func() bool { return n.members.maps.Table().Map().Settings.FlushDB },
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
 			return n.services.commands.run(ctx, "MILLRACE", argv)

@@ -113,6 +113,7 @@ func (n *Node) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 	n.leaderships.handOver(ctx)
 	cancel()
+	n.sentinels.handOver()
 	ctx, cancel = context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if err := n.router.Drain(ctx); err != nil {

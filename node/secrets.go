@@ -49,7 +49,7 @@ func (c Config) warnShortPassword(log *slog.Logger) {
 	if p := c.RequirePass; p == "" || len(p) >= shortPassword {
 		return
 	}
-	for _, addr := range []string{c.ClientAddr, c.ClientTLSAddr} {
+	for _, addr := range []string{c.ClientAddr, c.ClientTLSAddr, c.SentinelAddr} {
 		if addr != "" && !isLoopback(addr) {
 			log.Warn("the password of --requirepass is short, and other machines may try to guess it: take a longer one, as ACL GENPASS makes them", "address", addr)
 			return

@@ -3,12 +3,16 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"millrace/internal/format/database"
 	"millrace/internal/service/sentinel"
+	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/router"
@@ -18,6 +22,8 @@ const (
 	sentinelPart = "sentinel"
 	// sentinelTimeout limits an exchange of reports. A node that is later keeps its names.
 	sentinelTimeout = 400 * time.Millisecond
+	// handOverTimeout limits the wait for other nodes to take this node's names. It covers a database without a leader.
+	handOverTimeout = 2 * time.Second
 )
 
 // sentinels connects this node's sentinel.Directory to the cluster. It implements sentinel.Cluster.
@@ -33,7 +39,14 @@ func (s *sentinels) Report() sentinel.Report {
 	ms := s.health.members
 	t := ms.maps.Table()
 	self := t.Node(ms.id)
-	r := sentinel.Report{Node: ms.id, Ready: self != nil && self.State == placement.Active && s.health.ready() == nil && !ms.oldAddress.Load()}
+	unready := s.health.ready()
+	active := self != nil && self.State == placement.Active
+	// After a restart, the map or the DNS may still lead clients to an address at which nobody listens.
+	reachable := active && self.ClientAddr == ms.addrs.Client && self.ClientTLSAddr == ms.addrs.ClientTLS && !ms.oldAddress.Load()
+	r := sentinel.Report{
+		Node: ms.id, Ready: reachable && unready == nil, Stopping: ms.draining.Load(), Full: s.router.Full(), Addr: ms.addrs.Sentinel,
+		Faulty: errors.Is(unready, errHalted) || s.health.cutOff.err() != nil,
+	}
 	for _, node := range t.Nodes() {
 		if node.ID != ms.id && ms.linked(node.ID) {
 			r.Links = append(r.Links, node.ID)
@@ -48,6 +61,26 @@ func (s *sentinels) Report() sentinel.Report {
 		}
 	}
 	return r
+}
+
+// Others implements sentinel.Cluster.
+func (s *sentinels) Others() []string {
+	var serving, rest []string
+	for _, node := range s.gatherer.others() {
+		if node.State == placement.Active && !node.Drained {
+			serving = append(serving, node.ID)
+		} else {
+			rest = append(rest, node.ID)
+		}
+	}
+	return append(serving, rest...)
+}
+
+// Refuses implements sentinel.Cluster.
+func (s *sentinels) Refuses(node string) bool {
+	return slices.ContainsFunc(s.health.members.peers.Stats(), func(l peer.LinkStats) bool {
+		return l.Node == node && strings.Contains(l.LastError, syscall.ECONNREFUSED.Error())
+	})
 }
 
 // Exchange implements sentinel.Cluster. It waits for no new connection, so that a dead node delays no client.
@@ -81,6 +114,27 @@ func (s *sentinels) Deposed() {
 	if planned := self == nil || self.Drained || self.State == placement.Leaving || ms.draining.Load(); !planned {
 		s.router.CloseStandalone()
 	}
+}
+
+// CutOff implements sentinel.Cluster.
+func (s *sentinels) CutOff(wasMaster bool) {
+	if !s.health.members.draining.Load() { // a node that stops has its own order of closing
+		s.router.ReleaseSentinelClients(wasMaster)
+	}
+}
+
+// handOver moves the names of a node that stops or is drained, and waits until the switch is published. It comes before any
+// connection is closed, so that no client is sent back to this node.
+func (s *sentinels) handOver() {
+	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+	defer cancel()
+	s.directory.HandOver(ctx)
+}
+
+// closeSome is Router.CloseSome after handOver.
+func (s *sentinels) closeSome(most int) (left int) {
+	s.handOver()
+	return s.router.CloseSome(most)
 }
 
 // part answers the report of another node with this node's. It does not block.

@@ -68,7 +68,7 @@ func (n *Node) newServices() *services {
 	s.health.reaches = &reaches{gatherer: g, own: n.router.Reach}
 	s.health.fitness, s.health.cutOff.fitness, s.health.cutOff.shards = n.fitness, n.fitness, shards
 	n.fitness.syncs, n.fitness.gatherer, n.fitness.hasOutage = n.disks.log, g, n.router.HasOutage
-	s.operator = &operator{members: ms, shards: shards, health: s.health, closeClients: n.router.CloseSome}
+	s.operator = &operator{members: ms, shards: shards, health: s.health, closeClients: n.sentinels.closeSome}
 	s.exporter = &exporter{
 		health: s.health, members: ms, replicas: replicas, disks: n.disks, space: n.space, router: n.router, certs: &n.certs, tracer: n.tracer,
 		census: counted, chooser: &census.Chooser{Patterns: cfg.MetricsStreams, Top: cfg.MetricsTop}, more: []func(scrape){s.mirrors.collect, s.backups.collect, s.tier.collect},

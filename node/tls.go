@@ -135,10 +135,10 @@ const handshakeTimeout = 5 * time.Second
 // clientRefusal is the answer to a Redis client without TLS at the port for TLS.
 const clientRefusal = "-" + admin.NeedsTLS + "\r\n"
 
-// listenClients adds TLS to a listener for clients.
-func (c *certificates) listenClients(ln net.Listener, t TLS) net.Listener {
+// listenClients adds TLS to a listener for clients. With plain, it serves clients without TLS too.
+func (c *certificates) listenClients(ln net.Listener, t TLS, plain bool) net.Listener {
 	return &secure.Listener{
-		Listener: ln, Config: c.of["client"].Server(t.Auth, tls.VersionTLS12), Refusal: clientRefusal,
+		Listener: ln, Config: c.of["client"].Server(t.Auth, tls.VersionTLS12), Plain: plain, Refusal: clientRefusal,
 		Timeout: handshakeTimeout, Refused: c.refused("client", &c.refusals.client),
 	}
 }

@@ -91,7 +91,7 @@ func runReset(c *conn, q *request, _ [][]byte) {
 	c.dropSubscriptions()
 	c.session.reset()
 	c.pipe.expectStale(false)
-	c.scope.asCluster = false
+	c.scope.asCluster.Store(false)
 	c.use(c.firstDatabase())
 	c.pipe.account(func(m *memUsage) { m.noEvict = false })
 	q.mute, q.proto = false, 2
@@ -100,7 +100,8 @@ func runReset(c *conn, q *request, _ [][]byte) {
 
 // READONLY: reads may be stale from now on, if this node has a replica.
 func runReadOnly(c *conn, q *request, _ [][]byte) {
-	c.session.readOnly, c.scope.asCluster = true, true
+	c.session.readOnly = true
+	c.scope.asCluster.Store(true)
 	c.pipe.expectStale(true)
 	c.answer(q, resp.OK)
 }
@@ -114,7 +115,7 @@ func runReadWrite(c *conn, q *request, _ [][]byte) {
 
 // ASKING follows a redirection in Redis Cluster. Millrace sends no ASK.
 func runAsking(c *conn, q *request, _ [][]byte) {
-	c.scope.asCluster = true
+	c.scope.asCluster.Store(true)
 	c.answer(q, resp.OK)
 }
 
@@ -177,16 +178,18 @@ func runHello(c *conn, q *request, argv [][]byte) {
 		}
 	})
 	q.proto = h.proto
-	reply := resp.Map(
+	fields := []resp.Value{
 		resp.BulkString("server"), resp.BulkString("redis"),
 		resp.BulkString("version"), resp.BulkString(RedisVersion),
 		resp.BulkString("proto"), resp.Int(int64(h.proto)),
 		resp.BulkString("id"), resp.Int(int64(c.session.id)),
 		resp.BulkString("mode"), resp.BulkString(c.scope.mode()),
-		resp.BulkString("role"), resp.BulkString("master"),
-		resp.BulkString("modules"), resp.Array(),
-	)
-	c.r.hub.SetProto(c.session.subscriber.Load(), h.proto, func() { c.answer(q, reply) })
+	}
+	if !c.sock.sentinelOnly {
+		fields = append(fields, resp.BulkString("role"), resp.BulkString("master"))
+	}
+	reply := resp.Map(append(fields, resp.BulkString("modules"), resp.Array())...)
+	c.hub().SetProto(c.session.subscriber.Load(), h.proto, func() { c.answer(q, reply) })
 }
 
 // hello holds the words of a HELLO.

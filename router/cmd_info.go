@@ -42,6 +42,10 @@ func runTime(c *conn, q *request, _ [][]byte) { c.answer(q, timeNow()) }
 
 // ROLE: the role of this node, as the connection sees it.
 func runRole(c *conn, q *request, _ [][]byte) {
+	if c.sock.sentinelOnly {
+		c.answer(q, c.r.sentinelRole())
+		return
+	}
 	master, replicas := c.scope.seenRole()
 	if master.ID != "" {
 		c.answer(q, resp.Array(resp.BulkString("slave"), resp.BulkString(master.Host), resp.Int(int64(master.Port)),
@@ -90,6 +94,10 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 	}
 	if len(names) == 0 {
 		names = []string{"default"}
+	}
+	if c.sock.sentinelOnly {
+		c.answerSentinelInfo(q, names)
+		return
 	}
 	all := slices.Contains(names, "all") || slices.Contains(names, "everything")
 	byDefault := slices.Contains(names, "default")

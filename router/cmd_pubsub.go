@@ -1,6 +1,7 @@
 package router
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -59,7 +60,7 @@ func (r *Router) newHub(cfg *Config) *pubsub.Hub {
 	memory := r.budget.account
 	return pubsub.New(pubsub.Config{
 		Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants,
-		Patience: followPatience, Idle: r.calls.Idle, Log: r.log, Forged: r.forgesSwitch,
+		Patience: followPatience, Idle: r.calls.Idle, Log: r.log, Forged: r.forgesEvent,
 		// Subscriptions have as much memory again as the account. In it, they would keep it busy, and so hold up the large reads of all clients.
 		MemoryBytes: int(memory.Limit()),
 		Shards: func() (ids []uint32) {
@@ -82,8 +83,12 @@ func runPublish(c *conn, q *request, argv [][]byte) {
 		c.answer(q, *e)
 		return
 	}
-	if c.r.forgesSwitch(argv[1], argv[2]) {
-		c.refuse(q, textForgedSwitch)
+	switch {
+	case c.sock.sentinelOnly:
+		c.refuse(q, textOnlyHello)
+		return
+	case c.r.forgesEvent(argv[1]):
+		c.refuse(q, fmt.Sprintf(textForgedEvent, argv[1]))
 		return
 	}
 	shard, err := c.r.locateSlot(channelSlot(q.db, argv[1]))
@@ -136,7 +141,7 @@ func subscribe(kind pubsub.Kind) handler {
 			return
 		}
 		s := c.subscriber()
-		err := c.r.hub.Subscribe(s, kind, argv[1:], func(reply []byte, ready <-chan struct{}) {
+		err := c.hub().Subscribe(s, kind, argv[1:], func(reply []byte, ready <-chan struct{}) {
 			q.mute = false // a push, which CLIENT REPLY does not suppress
 			if isClosed(ready) {
 				c.finish(q, reply, nil)
@@ -176,7 +181,7 @@ func (c *conn) awaitFollowing(q *request, reply []byte, ready <-chan struct{}) (
 	if isClosed(ready) {
 		return reply, nil
 	}
-	c.r.hub.Leave(c.session.subscriber.Load())
+	c.hub().Leave(c.session.subscriber.Load())
 	c.pipe.endAfter(q)
 	return nil, fanout.Refusal(textNotFollowing)
 }
@@ -196,7 +201,7 @@ func unsubscribe(kind pubsub.Kind) handler {
 			return
 		}
 		q.mute = false
-		c.r.hub.Unsubscribe(c.subscriber(), kind, argv[1:], func(reply []byte) { c.finish(q, reply, nil) })
+		c.hub().Unsubscribe(c.subscriber(), kind, argv[1:], func(reply []byte) { c.finish(q, reply, nil) })
 		c.noteSubscriptions()
 	}
 }
@@ -219,7 +224,7 @@ func (c *conn) noteSubscriptions() {
 
 // dropSubscriptions ends all subscriptions without a reply.
 func (c *conn) dropSubscriptions() {
-	c.r.hub.Leave(c.session.subscriber.Swap(nil))
+	c.hub().Leave(c.session.subscriber.Swap(nil))
 	c.pipe.account(func(m *memUsage) { m.subscribedBytes = 0 })
 }
 

@@ -1,25 +1,22 @@
 package router
 
 import (
-	"bytes"
-	"cmp"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 
 	"millrace/command"
-	"millrace/internal/service/pubsub"
 	"millrace/internal/service/sentinel"
 	"millrace/resp"
 )
 
 const (
-	// switchChannel has the message "name old-host old-port new-host new-port" when a name goes to another node.
-	switchChannel = "+switch-master"
-
 	textNoSuchMaster = "ERR No such master with that name"
 	textNoMasterNow  = "ERR this node reaches no node that is ready; ask another one"
-	textForgedSwitch = "ERR only the node itself publishes " + switchChannel + " for its sentinel-names"
+	textQuorum       = "OK %d usable Sentinels. Quorum and failover authorization can be reached"
+	textNoQuorum     = "NOQUORUM %d usable Sentinels. Not enough available Sentinels to reach the specified quorum for this master. " +
+		"Not enough available Sentinels to reach the majority and authorize a failover"
 )
 
 // sentinelLines are the subcommands of SENTINEL with which clients find a server. Those that administer do not exist.
@@ -35,6 +32,8 @@ func sentinelLines() []line {
 		sub("replicas name", 3, "5.0.0", "Answers an empty list, so that clients read from the master.", withName(runReplicas)),
 		sub("slaves name", 3, "2.8.0", "The same as SENTINEL REPLICAS.", withName(runReplicas)),
 		sub("sentinels name", 3, "2.8.4", "Lists the other nodes, each of which answers as a Sentinel.", withName(runSentinels)),
+		sub("myid", 2, "6.2.0", "Tells the ID of this node.", runMyID).costs("O(1)"),
+		sub("ckquorum name", 3, "2.8.4", "Checks that a majority of the nodes answers.", withName(runCheckQuorum)),
 		helpLine("6.2.0", []string{
 			"SENTINEL <subcommand> [<name>]. The setting sentinel-names has the names. Subcommands are:",
 			"GET-MASTER-ADDR-BY-NAME <name>", "    The host and the port of the node to use.",
@@ -42,6 +41,8 @@ func sentinelLines() []line {
 			"MASTERS", "    The same for all names.",
 			"REPLICAS <name>", "    An empty list. SLAVES is the same.",
 			"SENTINELS <name>", "    The other nodes.",
+			"MYID", "    The ID of this node.",
+			"CKQUORUM <name>", "    Whether a majority of the nodes answers.",
 			"HELP", "    This text.",
 		}),
 	)}
@@ -61,23 +62,47 @@ func withName(run func(*conn, *request, sentinel.Name)) handler {
 // masterView is the cluster as one client sees it, with the masters.
 type masterView struct {
 	clusterView
-	masters sentinel.Choices
+	sentinel.View
+	sentinels []NodeInfo // the other nodes, with their ports of the kind to which the client has come
+}
+
+func (c *conn) masterView(seen sentinel.View) masterView {
+	v := masterView{clusterView: c.scope.clusterView(), View: seen}
+	for _, n := range v.nodes {
+		if c.sock.sentinelOnly {
+			host, port, err := net.SplitHostPort(seen.Addrs[n.ID])
+			if err != nil {
+				continue // it has no such port
+			}
+			n.Host = host
+			n.Port, _ = strconv.Atoi(port)
+		}
+		if n.ID != v.self {
+			v.sentinels = append(v.sentinels, n)
+		}
+	}
+	return v
 }
 
 // answerMasters answers q once the masters are known.
 func (c *conn) answerMasters(q *request, answer func(masterView) resp.Value) {
-	c.serially(q, func() ([]byte, error) {
-		masters := c.r.sentinel.Masters(c.r.ctx)
-		return encode(answer(masterView{c.scope.clusterView(), masters}), q.proto), nil
-	})
+	c.serially(q, func() ([]byte, error) { return encode(answer(c.masterView(c.r.sentinel.Look(c.r.ctx))), q.proto), nil })
+}
+
+// quorum returns the smallest majority of the nodes.
+func (v clusterView) quorum() int { return len(v.nodes)/2 + 1 }
+
+// master returns the node of a name, if it has one.
+func (v masterView) master(name sentinel.Name) (NodeInfo, bool) {
+	n, ok := v.byID[v.Masters[name.DB].Node]
+	return n, ok
 }
 
 // describe returns the fields of the master of a name, if it has one.
-func (v masterView) describe(name sentinel.Name) (resp.Value, bool) {
-	choice := v.masters[name.DB]
-	n, ok := v.byID[choice.Node]
-	return describeInstance(name.Text, n, "master", "role-reported", "master", "config-epoch", strconv.FormatUint(choice.Epoch, 10),
-		"num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(v.nodes)-1), "quorum", strconv.Itoa(len(v.nodes)/2+1)), ok
+func (v masterView) describe(name sentinel.Name, flags string) (resp.Value, bool) {
+	n, ok := v.master(name)
+	return describeInstance(name.Text, n, flags, "role-reported", "master", "config-epoch", strconv.FormatUint(v.Masters[name.DB].Epoch, 10),
+		"num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(v.sentinels)), "quorum", strconv.Itoa(v.quorum())), ok
 }
 
 // describeInstance returns the fields of a master or a Sentinel. Predis finds the first five by their positions.
@@ -89,41 +114,51 @@ func describeInstance(name string, n NodeInfo, flags string, more ...string) res
 	return resp.Map(fields...)
 }
 
-// SENTINEL GET-MASTER-ADDR-BY-NAME name. After a null, clients ask their next Sentinel; after an error, some give up.
+// SENTINEL GET-MASTER-ADDR-BY-NAME name. After a null or an error, some clients ask no other Sentinel. So a node that has
+// known a master and cannot even guess one now closes the connection.
 func runMasterAddr(c *conn, q *request, argv [][]byte) {
 	name, known := c.r.sentinel.Find(string(argv[2]))
 	if !known {
 		c.answer(q, resp.NullArray())
 		return
 	}
-	c.answerMasters(q, func(v masterView) resp.Value {
-		if n, ok := v.byID[v.masters[name.DB].Node]; ok {
-			return resp.Array(resp.BulkString(n.Host), resp.BulkString(strconv.Itoa(n.Port)))
+	c.serially(q, func() ([]byte, error) {
+		n, ok := c.masterView(c.r.sentinel.Look(c.r.ctx)).master(name)
+		switch {
+		case ok:
+			return encode(resp.Array(resp.BulkString(n.Host), resp.BulkString(strconv.Itoa(n.Port))), q.proto), nil
+		case c.r.sentinel.InUse():
+			c.pipe.endAfter(q)
+			return nil, nil
 		}
-		return resp.NullArray()
+		return encode(resp.NullArray(), q.proto), nil
 	})
 }
 
-// SENTINEL MASTER name
+// SENTINEL MASTER name does not mark a guess, because node-redis would then ask this node again and again.
 func runMaster(c *conn, q *request, name sentinel.Name) {
 	c.answerMasters(q, func(v masterView) resp.Value {
-		if fields, ok := v.describe(name); ok {
+		if fields, ok := v.describe(name, "master"); ok {
 			return fields
 		}
 		return resp.Err(textNoMasterNow)
 	})
 }
 
-// SENTINEL MASTERS leaves out a name that has no master now.
+// SENTINEL MASTERS marks a guess as down. Its clients, such as redis-py and redis-rs, then ask the next Sentinel, which may know.
 func runMasters(c *conn, q *request, argv [][]byte) {
-	if c.session.isStackExchange() {
+	if c.session.isStackExchange() && !c.sock.sentinelOnly {
 		c.refuse(q, unknownCommand(argv))
 		return
 	}
 	c.answerMasters(q, func(v masterView) resp.Value {
 		var all []resp.Value
 		for _, name := range c.r.sentinel.Names() {
-			if fields, ok := v.describe(name); ok {
+			flags := "master"
+			if v.Masters[name.DB].Guessed {
+				flags = "s_down,master,disconnected"
+			}
+			if fields, ok := v.describe(name, flags); ok {
 				all = append(all, fields)
 			}
 		}
@@ -142,52 +177,42 @@ func runReplicas(c *conn, q *request, _ sentinel.Name) { c.answer(q, resp.Array(
 
 // SENTINEL SENTINELS name
 func runSentinels(c *conn, q *request, _ sentinel.Name) {
-	var all []resp.Value
-	for _, n := range c.scope.clusterView().nodes {
-		switch {
-		case n.ID == c.r.self:
-		case n.Alive:
-			all = append(all, describeInstance(n.ID, n, "sentinel"))
-		default:
-			all = append(all, describeInstance(n.ID, n, "s_down,sentinel,disconnected"))
+	answer := func(v masterView) resp.Value {
+		var all []resp.Value
+		for _, n := range v.sentinels {
+			flags := "sentinel"
+			if !n.Alive {
+				flags = "s_down,sentinel,disconnected"
+			}
+			all = append(all, describeInstance(n.ID, n, flags))
 		}
+		return resp.Array(all...)
 	}
-	c.answer(q, resp.Array(all...))
+	if c.sock.sentinelOnly { // the map lacks these ports, so the nodes are asked
+		c.answerMasters(q, answer)
+		return
+	}
+	c.answer(q, answer(c.masterView(sentinel.View{})))
 }
 
-// SwitchMaster tells this node's subscribers of +switch-master that a name has gone from one node to another.
-// Each gets the ports that it can use.
-func (r *Router) SwitchMaster(name, from, to string) {
-	r.hub.Announce([]byte(switchChannel), func(sink pubsub.Sink) []byte {
-		v := (&scope{cluster: r, sock: sink.(messageSink).p.sock}).clusterView()
-		own := v.byID[v.self] // stands for a node that this node's map lacks
-		old, next := cmp.Or(v.byID[from], own), cmp.Or(v.byID[to], own)
-		return fmt.Appendf(nil, "%s %s %d %s %d", name, old.Host, old.Port, next.Host, next.Port)
+// SENTINEL MYID
+func runMyID(c *conn, q *request, _ [][]byte) { c.answer(q, resp.BulkString(c.r.self)) }
+
+// SENTINEL CKQUORUM name
+func runCheckQuorum(c *conn, q *request, _ sentinel.Name) {
+	c.answerMasters(q, func(v masterView) resp.Value {
+		if v.Answered < v.quorum() {
+			return resp.Err(fmt.Sprintf(textNoQuorum, v.Answered))
+		}
+		return resp.Simple(fmt.Sprintf(textQuorum, v.Answered))
 	})
 }
 
-// CloseStandalone ends the connections in the databases 1 to 15, after their replies. Their clients
-// look for another node only when a connection ends.
-func (r *Router) CloseStandalone() {
-	for _, c := range r.clients() {
-		c.session.mu.Lock()
-		numbered := c.session.db != 0 && c.session.guest == nil
-		c.session.mu.Unlock()
-		if numbered {
-			c.pipe.drain()
-		}
-	}
-}
-
-// forgesSwitch reports whether a client's message would send the clients of Sentinel to another address.
-// In a cluster without such clients, the channel is an ordinary one.
-func (r *Router) forgesSwitch(channel, payload []byte) bool {
-	if string(channel) != switchChannel {
-		return false
-	}
-	name, _, _ := bytes.Cut(payload, []byte(" "))
-	_, known := r.sentinel.Find(string(name))
-	return known && r.sentinel.InUse()
+// Full reports whether the next client would be refused because of maxclients.
+func (r *Router) Full() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return int64(len(r.conns)) >= r.settings.maxClients.Load()
 }
 
 // isSentinelMaster reports whether clients of Sentinel are sent to this node. They check its role.

@@ -98,6 +98,8 @@ type Config struct {
 	DefaultDB int
 	// Sentinel has the names and masters for SENTINEL. Default: there are no names.
 	Sentinel *sentinel.Directory
+	// SentinelListener accepts clients for which the node is only a Sentinel; nil: there are none. The Router closes it.
+	SentinelListener net.Listener
 	// DataDir is shown in CONFIG GET dir.
 	DataDir string
 	// Account counts the memory of clients and bounds it. Default: one of 128 MiB.

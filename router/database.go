@@ -189,7 +189,10 @@ func countsIn(r round) *keyspace.KeyCounts {
 
 // mode returns what HELLO and INFO call the server that the connection sees.
 func (sc *scope) mode() string {
-	if sc.standalone() {
+	switch {
+	case sc.sock.sentinelOnly:
+		return "sentinel"
+	case sc.standalone():
 		return "standalone"
 	}
 	return "cluster"

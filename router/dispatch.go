@@ -26,7 +26,7 @@ const (
 // dispatch starts the command argv and returns its request, which is in the list.
 // The order of the checks is Redis's: known, number of words, password, MULTI.
 func (c *conn) dispatch(argv [][]byte) *request {
-	cmd, refusal := c.r.table.Lookup(argv)
+	cmd, refusal := c.commands().Lookup(argv)
 	if refusal != nil && len(argv) == 1 && cmd.Arity == -1 {
 		refusal = nil // COMMAND is a container that runs without a subcommand, too
 	}

@@ -51,7 +51,7 @@ func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
 		return nil, errors.New("NOAUTH the user has changed since its log-in")
 	}
 	ours, theirs := net.Pipe()
-	c, refusal := r.register(guestConn{ours, net.TCPAddrFromAddrPort(from)}, func() bool { return g.User != "" })
+	c, refusal := r.register(guestConn{ours, net.TCPAddrFromAddrPort(from)}, false, func() bool { return g.User != "" })
 	if c == nil {
 		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
 	}

@@ -79,7 +79,7 @@ func (p *pausing) left() (actions string, d time.Duration) {
 // killed. The reader leaves the rerouter's gate meanwhile, because the writer needs it to
 // answer earlier commands that were redirected.
 func (c *conn) awaitPause(cmd *command.Command, argv [][]byte) {
-	for cmd.Name != "client|unpause" {
+	for cmd.Name != "client|unpause" && !c.sock.sentinelOnly {
 		d, ended := c.r.pausing.holds(c.session.writes(cmd))
 		if d == 0 {
 			return

@@ -76,7 +76,7 @@ func (p *pipeline) endAfter(q *request) {
 // endIfRevoked ends the connection if it has a subscription that the rules of u do not allow. u may be nil. A client that
 // has changed the rules itself gets its reply first.
 func (c *conn) endIfRevoked(u *acl.User) {
-	s, hub := c.session.subscriber.Load(), c.r.hub
+	s, hub := c.session.subscriber.Load(), c.hub()
 	if u == nil || u.Unlimited() || !hub.Holds(s, func(k pubsub.Kind, name []byte) bool { return !u.MayHear(name, k == pubsub.Pattern) }) {
 		return
 	}

@@ -104,6 +104,8 @@ type Router struct {
 	pubsubParts func(context.Context, []string) resp.Value // see Config; may be nil
 	clientParts func(context.Context, []string) resp.Value // Config.ClientListParts; may be nil
 
+	sentinelPort sentinelPort
+
 	reviewOthers func(context.Context, uint64, []string) // see Config; may be nil
 
 	stop context.CancelFunc
@@ -155,6 +157,7 @@ func New(cfg Config) (*Router, error) {
 	}
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
+	r.sentinelPort = r.newSentinelPort(cfg.SentinelListener)
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]pop.Confirmation)}
 	return r, nil
@@ -167,7 +170,7 @@ const defaultAccount = 128 << 20
 func (r *Router) Addr() net.Addr { return r.listeners()[0].Addr() }
 
 func (r *Router) listeners() []net.Listener {
-	return slices.DeleteFunc([]net.Listener{r.plain, r.tls}, func(l net.Listener) bool { return l == nil })
+	return slices.DeleteFunc([]net.Listener{r.plain, r.tls, r.sentinelPort.listener}, func(l net.Listener) bool { return l == nil })
 }
 
 // HasOutage reports whether a command has lately waited in vain for a shard, and no leader has answered since.
@@ -210,7 +213,7 @@ func (r *Router) accept(l net.Listener) error {
 		nc, err := l.Accept()
 		if err == nil {
 			pause = 0
-			r.admit(nc)
+			r.admit(nc, l == r.sentinelPort.listener)
 			continue
 		}
 		r.mu.Lock()
@@ -252,6 +255,7 @@ func (r *Router) Close() error {
 	r.stop() // after the clients, so that none is told that there is no leader
 	r.wg.Wait()
 	r.hub.Close()
+	r.sentinelPort.hub.Close()
 	r.confirms.wg.Wait()
 	r.calls.Close()
 	return nil
@@ -271,13 +275,13 @@ const textProtected = "DENIED Redis is running in protected mode because protect
 	"If you want to connect from external computers, set a password for Millrace: millrace server --requirepass."
 
 // admit starts a connection, or refuses it with a reason.
-func (r *Router) admit(nc net.Conn) {
+func (r *Router) admit(nc net.Conn, sentinelOnly bool) {
 	_, secure := nc.(TLSConn)
 	open, refusal := r.Open(), textProtected
 	r.stats.connections.Add(1)
 	if !open || secure || fromLoopback(nc) {
 		var c *conn
-		if c, refusal = r.register(nc, func() bool { return open && r.Open() }); c != nil {
+		if c, refusal = r.register(nc, sentinelOnly, func() bool { return open && r.Open() }); c != nil {
 			r.launch(c)
 			return
 		}
@@ -294,7 +298,7 @@ func (r *Router) admit(nc net.Conn) {
 
 // register returns a new connection, which the caller has to launch. It needs no password if isOpen returns true. If there is
 // no room, register returns a refusal, and if the router ends, nothing.
-func (r *Router) register(nc net.Conn, isOpen func() bool) (c *conn, refusal string) {
+func (r *Router) register(nc net.Conn, sentinelOnly bool, isOpen func() bool) (c *conn, refusal string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -309,6 +313,10 @@ func (r *Router) register(nc net.Conn, isOpen func() bool) (c *conn, refusal str
 	open := isOpen()
 	c = newConn(r, nc, r.nextID, open)
 	c.session.early = early
+	if sentinelOnly {
+		c.sock.sentinelOnly = true
+		c.use(0) // whatever the default is
+	}
 	r.conns[c.session.id] = c
 	if !open || c.session.unverified {
 		r.crowd()
@@ -329,7 +337,7 @@ func (r *Router) launch(c *conn) {
 // forget drops a connection that has ended.
 func (r *Router) forget(c *conn) {
 	r.monitors.remove(c.pipe)
-	r.hub.Leave(c.session.subscriber.Load())
+	c.hub().Leave(c.session.subscriber.Load())
 	r.access.seats.leave(&c.session.seat)
 	r.mu.Lock()
 	defer r.mu.Unlock()

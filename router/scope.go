@@ -44,6 +44,7 @@ type clusterSource interface {
 	clusterView() clusterView
 	findLeaders(v clusterView)
 	isSentinelMaster() bool
+	clientPort(encrypted bool) string
 }
 
 // A scope is the way in which one connection sees the cluster. It has the same owner as the session.
@@ -52,7 +53,7 @@ type scope struct {
 	sock      *socket
 	user      func() *acl.User // see session.clientUser
 	setting   *atomic.Int64    // keyspace-scope: an index in Scopes
-	asCluster bool             // the client has asked for the topology
+	asCluster atomic.Bool      // the client has asked for the topology; any goroutine may read it
 	guest     bool             // the console, which visits no other node, so keyspace-scope does not hold for it
 	db        database.Number  // of the session
 }
@@ -63,7 +64,7 @@ type scope struct {
 func (sc *scope) clusterView() clusterView {
 	v := sc.cluster.clusterView()
 	usable := func(n NodeInfo) int {
-		if sc.sock.tls != nil {
+		if sc.sock.encrypted() {
 			return n.TLSPort
 		}
 		return n.Port
@@ -72,6 +73,9 @@ func (sc *scope) clusterView() clusterView {
 	if usable(own) == 0 { // the map does not have this node's new settings yet
 		own.Host = host(sc.sock.laddr)
 		own.Port, _ = strconv.Atoi(sc.sock.laddr[strings.LastIndexByte(sc.sock.laddr, ':')+1:])
+		if sc.sock.sentinelOnly {
+			own.Port, _ = strconv.Atoi(sc.cluster.clientPort(sc.sock.encrypted()))
+		}
 		own.TLSPort = own.Port
 	}
 	nodes := make([]NodeInfo, len(v.nodes))
@@ -89,7 +93,7 @@ func (sc *scope) clusterView() clusterView {
 
 // seesNode reports whether the connection sees one node of a cluster.
 func (sc *scope) seesNode() bool {
-	return !sc.standalone() && (sc.asCluster || !sc.guest && sc.setting.Load() != 0)
+	return !sc.standalone() && (sc.asCluster.Load() || !sc.guest && sc.setting.Load() != 0)
 }
 
 // standalone reports whether the connection sees a Redis that is in no cluster.
@@ -104,8 +108,8 @@ func (sc *scope) standalone() bool {
 // asksTopology returns the handler of a command that asks for the topology.
 func asksTopology(run handler) handler {
 	return func(c *conn, q *request, argv [][]byte) {
-		c.scope.asCluster = true
 		c.session.update(func(s *session) { s.askedSlots = true })
+		c.scope.asCluster.Store(true)
 		run(c, q, argv)
 	}
 }
@@ -215,7 +219,7 @@ func (v clusterView) master(id string) string {
 // seenRole returns the role of this node as the connection sees it: its master, if it is a
 // replica, or else its replicas.
 func (sc *scope) seenRole() (master NodeInfo, replicas []NodeInfo) {
-	if !sc.seesNode() || !sc.asCluster && sc.cluster.isSentinelMaster() {
+	if !sc.seesNode() || !sc.asCluster.Load() && sc.cluster.isSentinelMaster() {
 		return NodeInfo{}, nil
 	}
 	v := sc.cluster.clusterView()

@@ -31,6 +31,8 @@ type socket struct {
 	from        netip.Prefix // see lobby.AddressOf
 	fd          int          // as CLIENT LIST shows it; -1 if there is none
 
+	sentinelOnly bool // it has come to the sentinelPort
+
 	stats             *stats
 	bytesIn, bytesOut atomic.Int64
 	writing           atomic.Bool // a write is under way
@@ -41,6 +43,14 @@ func newSocket(nc net.Conn, st *stats) *socket {
 	s.tls, _ = nc.(TLSConn)
 	withDescriptor(nc, func(fd uintptr) { s.fd = int(fd) })
 	return s
+}
+
+// encrypted reports whether the client uses TLS. It is valid after the first Read, because the sentinelPort may take both kinds.
+func (s *socket) encrypted() bool {
+	if either, ok := s.nc.(interface{ Encrypted() bool }); ok && s.sentinelOnly {
+		return either.Encrypted()
+	}
+	return s.tls != nil
 }
 
 func (s *socket) Read(p []byte) (int, error) {

@@ -73,11 +73,15 @@ func addDefaultPorts(c *node.Config) {
 	if on, err := input.Bool(c.HTTPAddr); err == nil && !on {
 		c.HTTPAddr = "" // "off" is not meant as a host
 	}
+	if on, err := input.Bool(c.SentinelAddr); err == nil && !on {
+		c.SentinelAddr = ""
+	}
 	d := node.DefaultConfig()
 	complete(&c.ClientAddr, d.ClientAddr)
 	complete(&c.PeerAddr, d.PeerAddr)
 	complete(&c.GossipAddr, d.GossipAddr)
 	complete(&c.HTTPAddr, d.HTTPAddr)
+	complete(&c.SentinelAddr, ":26379") // Redis's
 	for i := range c.Join {
 		complete(&c.Join[i], d.GossipAddr)
 	}

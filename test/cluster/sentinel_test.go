@@ -11,13 +11,13 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// TestSentinel follows one name through a change of leader, a forged message, a frozen node and a drain.
+// TestSentinel follows one name through a change of leader, a forged message, a frozen node, a drain and a stop.
 // With the scope "node", a node that leads nothing would call itself a replica.
 func TestSentinel(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	ctx := t.Context()
-	c := Start(t, Options{Shards: 1, Args: []string{"--sentinel-names=jobs=2", "--keyspace-scope=node"}})
+	c := Start(t, Options{Shards: 1, Args: []string{"--sentinel-names=jobs=2", "--keyspace-scope=node", "--sentinel-addr=127.0.0.1:0"}})
 	waitReplicas(t, c, 3)
 	ask := func(n *Node) *redis.SentinelClient {
 		s := redis.NewSentinelClient(&redis.Options{Addr: n.Addr.Client, ReadTimeout: HealthyTimeout})
@@ -76,8 +76,26 @@ func TestSentinel(t *testing.T) {
 	next := awaitSwitch(first)
 	c.Resume(first)
 	eventually(t, "the drain", func() bool { return strings.HasPrefix(operate(third, "NODE DRAIN "+next.ID()), "[") })
-	awaitSwitch(next)
+	last := awaitSwitch(next)
 	eventually(t, "a write", func() bool { return app.RPush(ctx, "q", "job").Err() == nil })
+
+	// The node that stops publishes its own switch before it closes the connection.
+	operate(third, "NODE UNDRAIN "+next.ID())
+	c.WaitHealthy()
+	port := redis.NewSentinelClient(&redis.Options{Addr: last.Addr.Sentinel, ReadTimeout: HealthyTimeout})
+	defer port.Close()
+	if listed := fmt.Sprint(port.Sentinels(ctx, "jobs").Val()); !strings.Contains(listed, strings.TrimPrefix(next.Addr.Sentinel, "127.0.0.1")) {
+		t.Errorf("%s is not among %s", next.Addr.Sentinel, listed)
+	}
+	farewell := port.Subscribe(ctx, "+switch-master")
+	defer farewell.Close()
+	if _, err := farewell.Receive(ctx); err != nil {
+		t.Fatal(err)
+	}
+	c.Terminate(last)
+	if _, err := farewell.ReceiveTimeout(ctx, HealthyTimeout); err != nil {
+		t.Errorf("no switch before the close: %v", err)
+	}
 }
 
 // A worker without a timeout waits on a node that loses the others. Only a closed connection sends it elsewhere.
@@ -103,7 +121,7 @@ func TestDeposedMasterClosesWorkers(t *testing.T) {
 	eventually(t, "the worker waits", func() bool { return strings.Contains(worker.Info(t.Context(), "clients").Val(), "blocked_clients:1") })
 	lab.cut([]*Node{master}, others(c, master))
 	eventually(t, "the pop ends", func() bool { return len(ended) > 0 })
-	if err := <-ended; !errors.Is(err, io.EOF) || masterAt(master) != "" {
+	if err := <-ended; !errors.Is(err, io.EOF) || !slices.Contains(c.Addrs(), masterAt(master)) || masterAt(master) == master.Addr.Client {
 		t.Errorf("the pop ends with %v, and the node names %q", err, masterAt(master))
 	}
 }

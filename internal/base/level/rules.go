@@ -107,6 +107,9 @@ const (
 	// CountsFromOutside lets ZCOUNT count the members outside its range, if those are few.
 	CountsFromOutside = Six
 
+	// MoreSentinelRules lets the rules of a user name the subcommands of SENTINEL that version 1.1 cannot read, such as MYID.
+	MoreSentinelRules = Six
+
 	// WrongWordsAreNamed ends a refusal that Redis does not have with the argument that is wrong.
 	WrongWordsAreNamed = Six
 

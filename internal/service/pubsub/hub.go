@@ -21,10 +21,11 @@ import (
 // Config is the environment of a Hub. Its functions may be called from any goroutine.
 type Config struct {
 	// Forged reports whether only Announce may send a message, so that it is dropped if it comes from a shard. It may be nil.
-	Forged  func(channel, payload []byte) bool
+	Forged  func(channel []byte) bool
 	Backend call.Nodes
 	Leaders call.Leaders
-	// Shards returns the IDs of the data shards on the cluster map.
+	// Shards returns the IDs of the data shards on the cluster map. If it is nil, the only messages are those of Announce,
+	// and only MemoryBytes and Log are needed.
 	Shards func() []uint32
 	// Informants returns the nodes that may know the leader of a shard, and none if the map lacks the shard.
 	Informants func(shard uint32) []string
@@ -368,6 +369,10 @@ func (h *Hub) startFollowing() {
 	f := &follower{ready: make(chan struct{})}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	h.follower = f
+	if h.cfg.Shards == nil {
+		close(f.ready)
+		return
+	}
 	for _, shard := range h.cfg.Shards() {
 		h.follow(f, shard, feed.Now)
 	}
@@ -432,7 +437,7 @@ func (h *Hub) take(f *follower, first bool, child uint32, messages []feed.Messag
 		return 0, false
 	}
 	if h.cfg.Forged != nil {
-		messages = slices.DeleteFunc(messages, func(m feed.Message) bool { return h.cfg.Forged(m.Channel, m.Payload) })
+		messages = slices.DeleteFunc(messages, func(m feed.Message) bool { return h.cfg.Forged(m.Channel) })
 	}
 	if woken = h.fanOut.deliver(messages); h.follower != f {
 		return 0, false

@@ -5,5 +5,6 @@
 // with that node for as long as the node is ready, wherever the leadership goes.
 //
 // Nodes agree by exchanging [Report]s, in which the [Choice] with the highest epoch wins. They store nothing, and
-// exchange nothing until the first client asks. The package knows neither connections nor addresses.
+// exchange nothing until the first client asks. A node in a minority can confirm no choice, so it guesses.
+// The package knows no connections.
 package sentinel

@@ -19,6 +19,7 @@ errors:
   "NOGROUP": "The stream or the group does not exist."
   "NOPERM": "The rules of the user forbid this command or this key, or the console is read-only."
   "NOPROTO": "HELLO: the protocol is neither 2 nor 3."
+  "NOQUORUM": "The answer of SENTINEL CKQUORUM on a node that reaches no majority of the nodes."
   "NOSCRIPT": "EVALSHA: the shard does not [keep the script](scripts.md#kept-scripts). Send it with EVAL or SCRIPT LOAD."
   "NOSPACE": "Not done: the disks of the shard are nearly full, or fuller than this user may fill them, or room is short and the uploads of the stream have stalled. DEL, FLUSHDB, the trims and XACK still work; [pops stop](../how-to/sizing.md#disk) on a fuller disk."
   "NOTBUSY": "There is no script to kill."
