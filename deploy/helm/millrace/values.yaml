@@ -159,7 +159,7 @@ monitoring:
       grafana_dashboard: "1"
     annotations: {}
 
-# A stop takes 52 s at most: 35 for the preStop hook and 17 after SIGTERM.
+# A stop takes 54 s at most: 35 for the preStop hook and 19 after SIGTERM.
 terminationGracePeriodSeconds: 60
 # The time that a node may take to open its data.
 startupTimeoutSeconds: 600
