@@ -337,7 +337,7 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	case j.done && j.res.Err == nil, errors.Is(j.res.Err, errOutput): // the shard has answered
 		return j.res.Reply, err
 	case b.takes() && j.MayHaveRun(): // entries may have been delivered
-		if b.stopped == endDrained { // a close says that too, and libraries go on after it
+		if b.stopped == endDrained { // after a close, too, the outcome is unknown, but libraries go on
 			p.drainLocked()
 			return nil, errGone
 		}

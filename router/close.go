@@ -48,9 +48,7 @@ func (q *request) closesFor(code string) bool {
 	switch code {
 	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
 		return q.closes || q.db != 0 && !q.scriptReplied() && q.c.session.guest == nil
-	case "NOSPACE":
-		return q.closes || q.c.undoesTake(q)
-	case "OVERLOADED", "FULL":
+	case "OVERLOADED", "NOSPACE", "FULL":
 		return q.closes
 	}
 	return false
@@ -94,7 +92,7 @@ func nextError(b []byte) (text, rest []byte) {
 
 // halt begins the close in place of the error that q has got: no more commands are read, and no more calls are sent.
 func (p *pipeline) halt(q *request, text []byte) {
-	if planned := q.c.undoesTake(q); !planned {
+	if !q.refusesTake() {
 		p.stats.closedOnError.Add(1)
 		p.log.Warn("client closed in place of an error reply", "client", p.sock.addr, "user", q.c.session.userName(), "error", string(cut(text, maxEcho)))
 	}

@@ -102,7 +102,7 @@ func (c *conn) scriptCall(q *request, cmd *command.Command, argv [][]byte) (_ []
 	if refusal != "" {
 		return nil, refusal
 	}
-	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: c.undoesTake(q)}
+	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: q.closes && c.taking == takesInScript}
 	u := c.session.user
 	context.LimitMS = u.Quota.ScriptMS()
 	if !u.Unlimited() {

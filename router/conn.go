@@ -29,6 +29,7 @@ type conn struct {
 	out     *writer
 	blocked *blockedRead   // the one that has yet to end; nil: none
 	arrival database.Reach // how it has come to its database; zero in database 0, and after its first write
+	taking  taking         // of the last command, while the connection is being closed; guarded by the gate of routes
 	stay    stay           // at one partition; only handlers use it
 }
 

@@ -24,7 +24,7 @@ import (
 // A connection closes right after a reply, or while it is silent, because then no command is likely to be on its way.
 // A waiting read ends without a reply, as when a Redis stops. Cluster-aware clients are redirected instead; see dismiss_redirect.go.
 
-// A stage says how far the planned closing of a connection has come. It only rises.
+// A stage says how far the planned closing of a connection has come. It falls only if a CloseSome is not followed up.
 type stage = uint32
 
 const (
@@ -42,6 +42,8 @@ const (
 	closingTime = time.Second
 	// silentTime is the time without a command or a reply after which any other client counts as silent.
 	silentTime = 100 * time.Millisecond
+	// abandonTime is the time without a CloseSome after which the connections that it has left take jobs again. It is longer than a call.
+	abandonTime = 10 * time.Second
 	// dismissTick is the time between two looks at the connections.
 	dismissTick = 5 * time.Millisecond
 )
@@ -74,14 +76,29 @@ func (r *Router) Drain(ctx context.Context) error {
 // CloseSome sends the oldest clients away as Drain does, at most most of them, and returns how many others are left.
 // Taking stops on all connections, because a worker may take its jobs on one and keep them on another. With zero, it only counts.
 func (r *Router) CloseSome(most int) (left int) {
-	if most > 0 {
-		all := r.clients()
+	r.lastClosing.Store(r.now())
+	all := stillRead(r.clients())
+	slices.SortFunc(all, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
+	oldest := all[:min(most, len(all))]
+	if slices.ContainsFunc(oldest, func(c *conn) bool { return c.pipe.stage.Load() == serving }) { // otherwise an earlier call has waited
 		r.stopTaking(r.ctx, all)
-		all = stillRead(all)
-		slices.SortFunc(all, func(a, b *conn) int { return cmp.Compare(a.session.id, b.session.id) })
-		r.closeInOrder(r.ctx, all[:min(most, len(all))])
 	}
+	r.closeInOrder(r.ctx, oldest)
+	r.lastClosing.Store(r.now())
 	return len(stillRead(r.clients()))
+}
+
+// resumeTaking undoes the stage stopsTaking if the operator has given up closing the clients.
+func (r *Router) resumeTaking() {
+	last := r.lastClosing.Load()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	abandoned := last != 0 && r.now()-last > int64(abandonTime) && !r.draining
+	if abandoned && r.lastClosing.CompareAndSwap(last, 0) {
+		for _, c := range r.conns {
+			c.pipe.stage.CompareAndSwap(stopsTaking, serving)
+		}
+	}
 }
 
 // stillRead returns the connections whose commands are still read. It changes the elements of conns.
@@ -149,33 +166,39 @@ func (c *conn) isSilent() bool {
 }
 
 // turnsAway answers a command that must not run on a connection that is being closed, and reports whether it did.
+// If only the run of a script can tell, the shard is told to refuse a take, and the connection closes in place of that refusal.
 func (c *conn) turnsAway(q *request) bool {
 	at := c.pipe.stage.Load()
-	if at == serving {
+	if c.taking = takesNothing; at == serving {
 		return false
 	}
-	takes := c.session.takesJob(q.cmd)
-	switch text, closes := c.redirection(q, takes || at == closing); {
+	c.taking = c.session.takingOf(q.cmd)
+	shardCanRefuse := c.r.level == nil || c.r.level() >= level.TakingStopsFirst
+	switch text, closes := c.redirection(q, c.taking == takesOnly || at == closing); {
 	case text != "":
 		q.last = closes
 		c.reject(q, []byte(text))
-	case takes:
+		return true
+	case c.taking == takesOnly:
 		q.last, q.cmd = true, nil
 		c.finish(q, nil, nil)
-	default:
-		return false
+		return true
+	case c.taking == takesInScript && shardCanRefuse:
+		q.closes = true
+	case c.taking == takesInScript:
+		c.taking = takesOrKeeps
 	}
-	return true
+	return false
 }
 
 // closeAfter ends a connection in the stage closing with the reply to q, unless the client is in the middle of a pipeline or
-// of a transaction.
+// of a transaction, or may have a job to keep.
 func (c *conn) closeAfter(q *request) {
 	if c.pipe.stage.Load() != closing || q.serial != nil { // the writer has the session during a serial request
 		return
 	}
 	inTransaction := c.session.tx != nil || len(c.session.watched.list) > 0
-	if !inTransaction && c.in.rd.Buffered() == 0 {
+	if !inTransaction && c.in.rd.Buffered() == 0 && c.taking != takesOrKeeps {
 		c.pipe.drain()
 	}
 }
@@ -195,14 +218,8 @@ func (c *conn) endWait(q *request) ([]byte, error) {
 	return errorReply(text), nil
 }
 
-// undoesTake reports whether the shard is to refuse the script of q if that takes a job, which only its run shows.
-// The connection is then closed in place of the refusal.
-func (c *conn) undoesTake(q *request) bool {
-	if c.pipe.stage.Load() == serving || q.cmd == nil || !runsScript(q.cmd) {
-		return false
-	}
-	return c.r.level == nil || c.r.level() >= level.TakingStopsFirst
-}
+// refusesTake reports whether an error in the reply to q is probably the refusal that turnsAway has asked for, and so no news.
+func (q *request) refusesTake() bool { return q.closes && q.c.pipe.stage.Load() != serving }
 
 // advance takes the connection to a stage, and lets a waiting read see it.
 func (p *pipeline) advance(to stage) {

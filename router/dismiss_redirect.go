@@ -16,7 +16,8 @@ type routing uint8
 
 const (
 	routesNothing routing = iota // it is plain, or nothing is known
-	routesBySlot                 // it follows MOVED
+	routesBySlot                 // it has asked for the slots
+	saidToRoute                  // keyspace-scope node says so, which may not be true of each client
 	// mayRoute is go-redis, whose plain and cluster clients look alike on all connections but the one that asks for the slots.
 	mayRoute
 )
@@ -29,15 +30,17 @@ const textReload = textStopping + " (-READONLY You can't write against a read on
 func (c *conn) routing() routing {
 	s := c.session
 	s.mu.Lock()
-	db, askedSlots, library := s.db, s.askedSlots, s.libName
+	db, askedSlots, library, isGuest := s.db, s.askedSlots, s.libName, s.guest != nil
 	s.mu.Unlock()
 	// keyspace-scope node says that the applications are cluster-aware. Tools name no library, and clients of Sentinel are plain.
 	declared := c.r.settings.scope.Load() != 0 && library != "" && !c.r.sentinel.InUse()
 	switch {
-	case db != 0, s.guest != nil, len(c.r.topology().Nodes()) < 2:
+	case db != 0, isGuest, len(c.r.topology().Nodes()) < 2:
 		return routesNothing
-	case askedSlots, declared:
+	case askedSlots:
 		return routesBySlot
+	case declared:
+		return saidToRoute
 	case strings.HasPrefix(library, "go-redis"):
 		return mayRoute
 	}
@@ -49,7 +52,7 @@ func (c *conn) routing() routing {
 func (c *conn) redirection(q *request, aboutToClose bool) (text string, closes bool) {
 	how := c.routing()
 	keys := q.cmd.KeyIndexes(q.argv)
-	watches := len(c.session.watched.list) > 0 // its libraries hand each error to the program
+	watches := len(c.session.watched.list) > 0 // libraries follow no redirection after a WATCH
 	if how == routesNothing || c.scope.standalone() || len(keys) == 0 || watches {
 		return "", false
 	}
@@ -57,10 +60,10 @@ func (c *conn) redirection(q *request, aboutToClose bool) (text string, closes b
 	leader, elsewhere := c.otherLeader(slot)
 	switch {
 	case !elsewhere:
-	case how == routesBySlot:
+	case how == routesBySlot, how == saidToRoute && aboutToClose:
 		// The connection stays, because the client may have sent further commands.
 		return fmt.Sprintf("MOVED %d %s:%d", slot, leader.Host, leader.Port), false
-	case aboutToClose && c.session.tx == nil:
+	case how == mayRoute && aboutToClose && c.session.tx == nil:
 		return textReload, true
 	}
 	return "", false

@@ -2,7 +2,6 @@ package router
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 
 	"millrace/command"
@@ -23,28 +22,62 @@ func repliesWithJobs(cmd *command.Command) bool {
 	return cmd != nil && (handsOutJobs(cmd) || runsScript(cmd))
 }
 
-// takesJob reports whether the session's next command may take a job, and is sure to keep none. The shard judges scripts.
-func (s *session) takesJob(cmd *command.Command) bool {
-	if s.tx == nil {
-		return handsOutJobs(cmd)
+// taking says whether a command or a transaction takes jobs.
+type taking uint8
+
+const (
+	takesNothing  taking = iota
+	takesOnly            // it keeps none, so it can be turned away
+	takesInScript        // only its scripts may take a job
+	takesOrKeeps         // it must run, and the client may have a job afterwards. ZREM claims a job for some clients, and ends one for others
+)
+
+// takingOf judges the session's next command.
+func (s *session) takingOf(cmd *command.Command) taking {
+	switch {
+	case s.tx != nil && cmd.Name == "exec":
+		return s.tx.taking()
+	case s.tx != nil:
+		return takesNothing // it is only queued
+	case handsOutJobs(cmd):
+		return takesOnly
+	case runsScript(cmd):
+		return takesInScript
+	case keyspace.Claims(cmd):
+		return takesOrKeeps
 	}
-	mayKeep := func(it queued) bool { return it.cmd.NeedsRoom() || runsScript(it.cmd) }
-	return cmd.Name == "exec" && s.tx.mayTake() && !slices.ContainsFunc(s.tx.queue, mayKeep)
+	return takesNothing
 }
 
-// mayTake reports whether a transaction may take a job: with a pop or a script, or as with LRANGE and LTRIM.
-func (tx *transaction) mayTake() bool {
-	reads := false
+// taking judges a transaction. It takes with a pop, or by reading and then removing, as with LRANGE and LTRIM.
+func (tx *transaction) taking() taking {
+	var reads, takes, keeps, claims, hasScript bool
 	for _, it := range tx.queue {
-		if repliesWithJobs(it.cmd) || reads && keyspace.Removes(it.cmd) {
-			return true
+		cmd := it.cmd
+		if runsScript(cmd) {
+			hasScript = true
+			continue
 		}
-		reads = reads || !it.cmd.Is(command.Write) && strings.Contains(it.cmd.Keys.Access, "access")
+		readsAndRemoves := reads && keyspace.Removes(cmd)
+		isRead := !cmd.Is(command.Write) && strings.Contains(cmd.Keys.Access, "access")
+		addsToQueue := cmd.NeedsRoom() && cmd.Group != "string" // a counter keeps no job
+		takes = takes || handsOutJobs(cmd) || readsAndRemoves
+		reads = reads || isRead
+		keeps = keeps || addsToQueue
+		claims = claims || keyspace.Claims(cmd)
 	}
-	return false
+	switch {
+	case takes && !keeps && !hasScript:
+		return takesOnly
+	case takes, claims:
+		return takesOrKeeps
+	case hasScript:
+		return takesInScript
+	}
+	return takesNothing
 }
 
-// noteTake notes the time if the reply to q may have a job. A reply that has yet to be joined counts.
+// noteTake notes the time if the reply to q may have a job. So may one that the writer has yet to join from several shards.
 func (p *pipeline) noteTake(q *request) {
 	if repliesWithJobs(q.cmd) && (q.join != nil || hasJob(q.cmd, q.reply)) {
 		p.lastTake.Store(q.end)

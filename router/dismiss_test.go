@@ -44,10 +44,17 @@ func TestTakingStopsBeforeKeeping(t *testing.T) {
 		"plain pop":    func(c *client) { c.send("LPOP jobs") },
 		"script":       func(c *client) { c.eval(popScript) },
 		"group":        func(c *client) { c.send("XREADGROUP GROUP g c COUNT 1 STREAMS s >") },
+		"script in a transaction": func(c *client) {
+			c.want("MULTI", "+OK")
+			c.eval(popScript)
+			c.recv()
+			c.send("EXEC")
+		},
 		"transaction": func(c *client) {
 			c.want("MULTI", "+OK")
 			c.want("LRANGE jobs 0 0", "+QUEUED")
 			c.want("LTRIM jobs 1 -1", "+QUEUED")
+			c.want("INCR {jobs}taken", "+QUEUED")
 			c.send("EXEC")
 		},
 	}
@@ -152,7 +159,7 @@ func TestNoWaitWithoutTakes(t *testing.T) {
 	}
 }
 
-// A busy client is closed with a reply, when it has no command on its way, but not within a transaction.
+// A busy client is closed with a reply, when it has no command on its way, but neither within a transaction nor after a claim.
 func TestBusyClientClosesWithReply(t *testing.T) { onFakeClock(t, testBusyClientClosesWithReply) }
 
 func testBusyClientClosesWithReply(t *testing.T) {
@@ -160,6 +167,7 @@ func testBusyClientClosesWithReply(t *testing.T) {
 	c := g.dial()
 	c.want("PING", "+PONG")
 	await := g.sendAway(plannedClosings["stop"])
+	c.want("ZREM due job", ":0")
 	c.want("MULTI", "+OK")
 	c.want("INCR n", "+QUEUED")
 	c.want("EXEC", "[:1]")
@@ -167,6 +175,29 @@ func testBusyClientClosesWithReply(t *testing.T) {
 	if took := await(); took >= silentTime {
 		t.Errorf("the closing took %v", took)
 	}
+}
+
+// Only the first round waits, and the clients that an operator has left take jobs again.
+func TestClosingInRounds(t *testing.T) { onFakeClock(t, testClosingInRounds) }
+
+func testClosingInRounds(t *testing.T) {
+	g := newRig(t, 1, nil)
+	var clients []*client
+	for range 3 {
+		c := g.dial()
+		c.do("RPUSH jobs a")
+		clients = append(clients, c)
+	}
+	closeOne := func(g *rig) { g.r.CloseSome(1) }
+	g.sendAway(closeOne)()
+	clients[0].ended()
+	g.dial().want("LPOP jobs", `"a"`) // a worker has come back
+	if took := g.sendAway(closeOne)(); took > silentTime {
+		t.Errorf("the second round took %v", took)
+	}
+	clients[1].ended()
+	time.Sleep(abandonTime + time.Second)
+	clients[2].want("LPOP jobs", `"a"`)
 }
 
 func TestRedirectsOfPlannedClosing(t *testing.T) {

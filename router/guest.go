@@ -55,7 +55,8 @@ func (r *Router) Connect(from netip.AddrPort, g Guest) (net.Conn, error) {
 	if c == nil {
 		return nil, errors.New(cmp.Or(refusal, "TRYAGAIN The node is stopping."))
 	}
-	c.session.guest, c.scope.guest = &g, true
+	c.session.update(func(s *session) { s.guest = &g })
+	c.scope.guest = true
 	c.use(c.firstDatabase())
 	defer r.launch(c)
 	if g.User != "" {

@@ -163,7 +163,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	if tx.mayTake() {
+	if tx.taking() != takesNothing {
 		c.r.lastTake.Store(q.start)
 	}
 	c.r.sealMessages(q.db, tx.queue)

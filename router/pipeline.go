@@ -22,7 +22,7 @@ type pipeline struct {
 	sock *socket
 
 	lastSeen atomic.Int64              // now() of the last command or reply
-	stage    atomic.Uint32             // of the planned closing; changed under mu
+	stage    atomic.Uint32             // of the planned closing; rises under mu
 	unblock  atomic.Pointer[unblocker] // of the blocking call that runs
 	gone     chan struct{}             // closed once the client has left, or the reader has ended
 	ending   chan struct{}             // closed once the connection is drained or dead

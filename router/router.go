@@ -108,6 +108,8 @@ type Router struct {
 
 	reviewOthers func(context.Context, uint64, []string) // see Config; may be nil
 
+	lastClosing atomic.Int64 // now() of the last CloseSome; zero: none, or it was undone
+
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper
 
@@ -393,6 +395,7 @@ func (r *Router) sweep() {
 				r.review()
 			}
 			r.access.logins.forget(time.Now())
+			r.resumeTaking()
 			for _, c := range r.clients() {
 				c.sweep()
 			}

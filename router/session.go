@@ -116,7 +116,7 @@ func (s *session) nextCommand() {
 func (s *session) reset() {
 	s.endTx()
 	s.readOnly, s.mute = false, muteNone
-	s.update(func(s *session) { s.proto, s.name, s.tracking = 2, "", tracking{} })
+	s.update(func(s *session) { s.proto, s.name, s.tracking, s.askedSlots = 2, "", tracking{}, false })
 	s.access.seats.leave(&s.seat)
 	s.become(s.access.users().Get(acl.Default), s.access.open())
 }

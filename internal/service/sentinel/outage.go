@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// releaseEvery is the time between two releases of clients, and releases is their number in one outage. A client may come
-	// back after the first, because the other nodes have yet to move the name. Later ones would disturb only other clients.
+	// back after the first, because the other nodes have yet to move the name. More than these would disturb only other clients.
 	releaseEvery = 3 * time.Second
 	releases     = 4
 )

@@ -46,7 +46,7 @@ type Report struct {
 	Faulty    bool     `json:"faulty"`    // it is not ready because of a fault, such as a bad link to a leader
 	Addr      string   `json:"addr"`      // of its port that is only a Sentinel; empty: none
 	Announced Choices  `json:"announced"` // the masters of which it has told its subscribers
-	Guessed   []string `json:"guessed"`   // the nodes to which it has sent clients without their knowledge
+	Guessed   []string `json:"guessed"`   // the nodes that it has named as masters, and that have yet to hear of it
 }
 
 // reports are those of one exchange, in the order of the nodes' IDs.
