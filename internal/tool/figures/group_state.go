@@ -103,7 +103,7 @@ func adviseUnread(g *admin.GroupInfo, group, names string) Advice {
 	if g.Pending > 0 && g.Retry.AckTimeoutMS == 0 {
 		remedy += " The pending entries of dead workers come again only with a timeout: millrace retry set " + names + timeoutFlag
 	}
-	read := "XREADGROUP GROUP " + group + " WORKER BLOCK 5000 STREAMS " + shellWord(admin.Text(db.Name(key))) + " '>'"
+	read := "XREADGROUP GROUP " + group + " WORKER COUNT 1 BLOCK 5000 STREAMS " + shellWord(admin.Text(db.Name(key))) + " '>'"
 	return Advice{"Entries are ready, and no consumer reads them.", remedy, read}
 }
 
@@ -136,7 +136,7 @@ func adviseStalled(g *admin.GroupInfo, names string) Advice {
 		return Advice{
 			strings.TrimSpace("An entry has been pending for over a minute, so its worker may be dead. " + holds[g.HeldBy]),
 			"Let pending entries time out, so that other workers get them. " + timeoutCaution +
-				" The dead worker's entries wait that long too, unless you then give them back with XNACK.",
+				" Afterwards, give the dead worker's entries back at once: millrace consumer delete " + names + " CONSUMER",
 			command + timeoutFlag,
 		}
 	}

@@ -23,10 +23,11 @@ func TestAdviceCanBePasted(t *testing.T) {
 
 func TestAdviceFitsTheCause(t *testing.T) {
 	for want, g := range map[string]admin.GroupInfo{
-		"group delete s g":                               {Group: admin.Group{State: "losing-entries"}},
-		"retention set s --refs acked":                   {Group: admin.Group{State: "losing-entries", Consumers: 1}, PolicyTrims: true},
-		"XADD s MAXLEN '~' LENGTH ACKED '*' FIELD VALUE": {Group: admin.Group{State: "losing-entries", Consumers: 1}},
-		"retry set s g --ack-timeout 1h":                 {Group: admin.Group{State: "stalled", Parked: 1}},
+		"group delete s g":                                           {Group: admin.Group{State: "losing-entries"}},
+		"retention set s --refs acked":                               {Group: admin.Group{State: "losing-entries", Consumers: 1}, PolicyTrims: true},
+		"XADD s MAXLEN '~' LENGTH ACKED '*' FIELD VALUE":             {Group: admin.Group{State: "losing-entries", Consumers: 1}},
+		"XREADGROUP GROUP g WORKER COUNT 1 BLOCK 5000 STREAMS s '>'": {Group: admin.Group{State: "no-consumers"}},
+		"retry set s g --ack-timeout 1h":                             {Group: admin.Group{State: "stalled", Parked: 1}},
 		"retry set s g --max-deliveries 5": {
 			Group: admin.Group{State: "stalled", OldestPendingMS: 30_000}, Retry: admin.Retry{DeadLetter: "d"},
 		},
