@@ -188,7 +188,7 @@ examples: ## Run the programs of examples/clients against three nodes and kill t
 
 # The runs mostly wait, so four go at once.
 frameworks frameworks-short: export TEST_SERVER = $(CURDIR)/bin/millrace
-frameworks: build ## Celery, RQ, Sidekiq, Laravel, Symfony Messenger, asynq, redsync, Centrifuge and rsyslog with killed leaders, large jobs and full disks; see docs/how-to/frameworks.md (ARGS="-run Jobs")
+frameworks: build ## Celery, RQ, Sidekiq, Laravel, Symfony Messenger, asynq, redsync, Centrifuge and rsyslog with killed leaders, planned stops, large jobs and full disks; see docs/how-to/frameworks.md (ARGS="-run Jobs")
 	$(GO) test ./test/frameworks -count=1 -v -parallel 4 -timeout 1h -skip TestShort -installed $(ARGS)
 
 frameworks-short: build ## Celery with one killed leader, which the gate runs; needs python3-celery and python3-redis

@@ -1,6 +1,6 @@
-// Package frameworks runs unmodified job frameworks against three server processes while leaders are killed or disks
-// fill up, and against a Redis with a replica for comparison. The tests need -installed, as in `make frameworks`.
-// With it, a missing package is a failure. On Debian 12, this installs them:
+// Package frameworks runs unmodified job frameworks against three server processes while leaders are killed, nodes are
+// restarted or disks fill up, and against a Redis with a replica for comparison.
+// The tests need -installed, as in `make frameworks`. With it, a missing package is a failure. On Debian 12, this installs them:
 //
 //	apt-get install python3-celery python3-redis python3-rq ruby-sidekiq php-cli php-redis php-laravel-framework \
 //		php-symfony-redis-messenger php-symfony-event-dispatcher redis-server rsyslog-hiredis

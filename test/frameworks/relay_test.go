@@ -14,7 +14,8 @@ type relay struct {
 	addr string
 
 	mu    sync.Mutex
-	to    string     // guarded by mu, as conns is
+	to    string     // guarded by mu, as spare and conns are
+	spare string     // gets the connections that to refuses; may be empty
 	conns []net.Conn // to the server
 }
 
@@ -61,6 +62,9 @@ func (r *relay) dial() net.Conn {
 		return nil
 	}
 	server, err := net.Dial("tcp", r.to)
+	if err != nil && r.spare != "" {
+		server, err = net.Dial("tcp", r.spare)
+	}
 	if err != nil {
 		return nil
 	}
@@ -75,7 +79,14 @@ func (r *relay) point(to string) {
 	for _, c := range r.conns {
 		c.Close()
 	}
-	r.to, r.conns = to, nil
+	r.to, r.spare, r.conns = to, "", nil
+}
+
+// steer leads new connections to a server, or to spare if that server refuses them. The open ones stay.
+func (r *relay) steer(to, spare string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.to, r.spare = to, spare
 }
 
 func (r *relay) target() string {

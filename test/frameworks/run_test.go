@@ -98,7 +98,7 @@ func (r *run) startWorkers() {
 				cmd.Cancel()
 				if ctx.Err() == nil {
 					r.exits.Add(1)
-					fmt.Fprintf(r.log, "a worker has exited: %v\n", err)
+					fmt.Fprintf(r.log, "%s a worker has exited: %v\n", time.Now().Format("15:04:05.000"), err)
 					time.Sleep(time.Second)
 				}
 			}
@@ -202,7 +202,7 @@ func (r *run) collect(n int, within time.Duration) int {
 				r.acked = append(r.acked, number)
 			} else if strings.HasPrefix(line, "refused ") {
 				r.refused++
-				r.t.Log(time.Now().Format("15:04:05.000"), line)
+				r.t.Log(time.Now().Format("15:04:05.000"), r.app.name, line)
 			} else {
 				r.t.Fatalf("the producer has ended, or said %q", line)
 			}
@@ -267,9 +267,9 @@ func (r *run) count() tally {
 func (r *run) mustFinish() tally {
 	r.t.Helper()
 	y := r.finish()
-	r.t.Log(y)
+	r.t.Logf("%s: %v", r.app.name, y)
 	if len(y.lost) > 0 || y.exits > 0 {
-		r.t.Errorf("%d workers have exited, and these jobs never ran: %v", y.exits, y.lost[:min(len(y.lost), 50)])
+		r.t.Errorf("%d workers of %s have exited, and these jobs never ran: %v", y.exits, r.app.name, y.lost[:min(len(y.lost), 50)])
 	}
 	return y
 }
