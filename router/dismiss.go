@@ -108,6 +108,7 @@ func stillRead(conns []*conn) []*conn {
 
 // stopTaking is the stage stopsTaking. It does not wait if no job was taken lately.
 func (r *Router) stopTaking(ctx context.Context, conns []*conn) {
+	r.prepareRedirects(ctx, conns)
 	began := r.now()
 	for _, c := range conns {
 		c.pipe.advance(stopsTaking)

@@ -1,7 +1,9 @@
 package router
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"millrace/kv"
@@ -45,6 +47,21 @@ func (c *conn) routing() routing {
 		return mayRoute
 	}
 	return routesNothing
+}
+
+// prepareRedirects waits until all leaders are known, at most for findTime, if a client may need a redirection.
+// A node that has just handed a leadership over does not know the winner of the election yet, and a waiting read gets only one answer.
+func (r *Router) prepareRedirects(ctx context.Context, conns []*conn) {
+	if !slices.ContainsFunc(conns, func(c *conn) bool { return c.routing() != routesNothing }) {
+		return
+	}
+	var missing []uint32
+	for _, s := range r.topology().Shards() {
+		if leader, _ := r.calls.Leader(s.ID); leader == "" {
+			missing = append(missing, s.ID)
+		}
+	}
+	r.calls.Resolve(ctx, findTime, missing)
 }
 
 // redirection returns the error that sends the client of q to another node, or "" if there is none. closes says that the

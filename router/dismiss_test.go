@@ -246,3 +246,27 @@ func TestRedirectsOfPlannedClosing(t *testing.T) {
 		})
 	}
 }
+
+// A transfer of leadership returns when the old leader steps down, which is before it hears of the new one.
+func TestRedirectAwaitsNewLeader(t *testing.T) {
+	for way, closing := range plannedClosings {
+		runInBubble(t, way, func(t *testing.T) {
+			g := newRig(t, 1, nil)
+			g.cl.move(0, 1)
+			consumer := g.dial()
+			consumer.do("CLUSTER SLOTS")
+			consumer.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
+			consumer.send("XREADGROUP GROUP g c BLOCK 0 STREAMS s >")
+			g.blocked(0, 1)
+			g.cl.hints.mu.Lock()
+			clear(g.cl.hints.known)
+			g.cl.hints.mu.Unlock()
+
+			await := g.sendAway(closing)
+			if got, want := consumer.recv(), fmt.Sprintf("-MOVED %d 127.0.0.1:7001", kv.Slot([]byte("s"))); got != want {
+				t.Errorf("the waiting read gets %s, want %s", got, want)
+			}
+			await()
+		})
+	}
+}
