@@ -180,8 +180,8 @@ sbom: build ## List the modules in bin/millrace for scanners, in bin/millrace.cd
 
 ##@ Compatibility
 
-clients: ## Every client of test/compat/clients against three nodes; needs the packages of .ci/run
-	$(GO) test ./test/compat/clients -count=1 -timeout 15m -installed
+clients: ## Every client of test/compat/clients against three nodes; needs the packages of .ci/run and network namespaces (ARGS="-v -run Outages")
+	$(GO) test ./test/compat/clients -count=1 -timeout 15m -installed $(ARGS)
 
 examples: ## Run the programs of examples/clients against three nodes and kill the leader (ARGS=-all: Java and Rust must run too)
 	$(GO) test ./test/examples -run 'TestExamples|TestApplications' -count=1 -v -timeout 15m -installed $(ARGS)

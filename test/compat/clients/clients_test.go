@@ -21,6 +21,9 @@ var installed = flag.Bool("installed", os.Getenv("TEST_INSTALLED") != "",
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if *inLab {
+		enterLab()
+	}
 	os.Exit(cluster.RunMain(m))
 }
 

@@ -27,6 +27,9 @@
 //
 // count_test.go counts keys with the cluster-aware ones while --keyspace-scope is node.
 //
+// TestOutages takes a producer and a waiting consumer of each library through a rolling restart, a kill
+// and a cut-off node, in network namespaces (outage_test.go). It needs -installed, and make test leaves it out.
+//
 // The Go libraries run with every `go test`. The others come from Debian's packages and run
 // only with -installed, as in `make clients`. With it, a missing package is a failure.
 // Watermill too needs -installed, because its modules must be downloaded.
