@@ -89,6 +89,9 @@ const (
 	// GroupsHaveStates lets a group store the failures of its filter, and a census in a record report the facts of a group's state.
 	GroupsHaveStates = Six
 
+	// BusyKeysNeedNoAllowance lets a partition whose waiting keys are all busy be held by them, and not by its part of a limit.
+	BusyKeysNeedNoAllowance = Six
+
 	// LastDeliveryAlone puts the last delivery of an entry into a reply of its own.
 	LastDeliveryAlone = Six
 

@@ -422,6 +422,17 @@ func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 		rateSpent, placesSpent = rateSpent && tx.wantsInVain(g, ofRate), placesSpent && tx.wantsInVain(g, ofMaxPending)
 	}
 	namesAll := tx.Level >= level.HeldByNamesAll
+	hasKeys := g.fair() || g.ordered() && namesAll
+	keysBusy := waiting && hasKeys && !unread && g.order.ready == 0
+	if keysBusy && tx.hasAllowances(h, g) && tx.Level >= level.BusyKeysNeedNoAllowance {
+		// The partition has used up its allowances, but it has no use for more, and the group may have plenty.
+		retries, err := tx.countReady(h, g)
+		if err != nil {
+			return "", err
+		}
+		rateSpent = rateSpent && retries > 0
+		placesSpent = placesSpent && retries > 0
+	}
 	switch {
 	case g.paused() && waiting && namesAll:
 		return "paused", nil
@@ -432,7 +443,7 @@ func (tx *Tx) heldBy(h *Head, g *group) (string, error) {
 		return "rate", nil
 	case waiting && placesSpent:
 		return "max-pending", nil
-	case waiting && (g.fair() || g.ordered() && namesAll) && !unread && g.order.ready == 0:
+	case keysBusy:
 		return "key-pending", nil
 	case rateSpent || placesSpent && tx.Level >= level.PlacesAreJobs:
 		switch retries, err := tx.countReady(h, g); {

@@ -530,18 +530,39 @@ func TestClaimsGetPlacesThatNobodyWants(t *testing.T) {
 	}
 }
 
+// heldBy returns the held-by of the whole group.
+func (c *crew) heldBy() (sum string) {
+	for p := range c.holders() {
+		row := c.at(p, "XINFO GROUPS @ POLICY").Elems[0].Elems
+		i := slices.IndexFunc(row, func(v resp.Value) bool { return string(v.Str) == "held-by" })
+		sum = streams.SumHeldBy(sum, string(row[i+1].Str))
+	}
+	return sum
+}
+
+// A partition that has just used up its allowance, and has yet to tell the root, is held by its busy key.
+func TestBusyKeyNeedsNoAllowance(t *testing.T) {
+	c := newCrew(t, 2, "ORDERED k RATE 3/1h")
+	c.put(keyIn(0, 2), 5)
+	c.put(keyIn(1, 2), 5)
+	for range 5 {
+		c.rest()
+		c.read(0)
+		c.read(1)
+		if got := c.heldBy(); len(c.held) == 2 && got != "key-pending" {
+			t.Errorf("it is held by %q", got)
+		}
+	}
+	if len(c.held) != 2 {
+		t.Errorf("%d entries were delivered", len(c.held))
+	}
+}
+
 func TestHeldByNeedsAReader(t *testing.T) {
 	c := newCrew(t, 2, "RATE 1/1s")
 	c.put(keyIn(0, 2), 5)
 	c.put(keyIn(1, 2), 5)
-	heldBy := func() (sum string) {
-		for p := range 2 {
-			row := c.at(p, "XINFO GROUPS @ POLICY").Elems[0].Elems
-			i := slices.IndexFunc(row, func(v resp.Value) bool { return string(v.Str) == "held-by" })
-			sum = streams.SumHeldBy(sum, string(row[i+1].Str))
-		}
-		return sum
-	}
+	heldBy := c.heldBy
 	if c.wantWork(1); heldBy() != "rate" {
 		t.Errorf("after a delivery it is held by %q", heldBy())
 	}
