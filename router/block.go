@@ -276,7 +276,7 @@ func (b *blockedRead) interrupted() ending {
 		return endGone
 	case b.r.now() >= b.until:
 		return endTime
-	case p.readerDone, p.stage.Load() == closing, p.stage.Load() == stopsTaking && b.takes():
+	case p.readerDone, b.isSentAway():
 		return endDrained
 	case len(b.unblock.mode) == 0:
 		return 0
@@ -284,6 +284,14 @@ func (b *blockedRead) interrupted() ending {
 		return endError
 	}
 	return endUnblocked
+}
+
+// isSentAway reports whether a planned closing ends the wait. One that is about to end by itself gets its null, because it
+// belongs to a worker that polls, and expects no close.
+func (b *blockedRead) isSentAway() bool {
+	at := b.q.c.pipe.stage.Load()
+	mustEnd := at == closing || at == stopsTaking && b.takes()
+	return mustEnd && b.end-b.r.now() > int64(silentTime)
 }
 
 // endReply returns the reply of a read that has ended without entries.

@@ -21,7 +21,8 @@ import (
 //	                                             closes                          and after closingTime at most
 //	drained      is not read                     is not read                     when the running commands are answered
 //
-// A connection closes right after a reply, or while it is silent, because then no command is likely to be on its way.
+// A connection closes together with a reply, or while it is silent, because then no command is likely to be on its way. Most
+// libraries notice that before they send, and connect again without an error. A polling worker gets the same; see poller.
 // A waiting read ends without a reply, as when a Redis stops. Cluster-aware clients are redirected instead; see dismiss_redirect.go.
 
 // A stage says how far the planned closing of a connection has come. It falls only if a CloseSome is not followed up.
@@ -38,9 +39,9 @@ const (
 	takeTime = 3 * time.Second
 	// keepTime is how long a client has to keep the last job that it took.
 	keepTime = 2 * time.Second
-	// closingTime bounds the stage closing. A client that may be cluster-aware counts as silent only after so long.
-	closingTime = time.Second
-	// silentTime is the time without a command or a reply after which any other client counts as silent.
+	// closingTime bounds the stage closing. It is above the second for which many workers and schedulers sleep.
+	closingTime = 1500 * time.Millisecond
+	// silentTime is the time without a command or a reply after which a client counts as silent; see conn.isSilent.
 	silentTime = 100 * time.Millisecond
 	// abandonTime is the time without a CloseSome after which the connections that it has left take jobs again. It is longer than a call.
 	abandonTime = 10 * time.Second
@@ -117,7 +118,10 @@ func (r *Router) stopTaking(ctx context.Context, conns []*conn) {
 	r.pollUntil(ctx, began+int64(takeTime), func() bool {
 		return !slices.ContainsFunc(conns, func(c *conn) bool { return c.pipe.awaitsTake(began) })
 	})
-	if last := r.lastTake.Load(); last != 0 {
+	last := r.lastTake.Load()
+	takenLately := last != 0 && r.now() < last+int64(keepTime)
+	r.hadWorkers.Store(takenLately)
+	if takenLately {
 		r.pollUntil(ctx, last+int64(keepTime), func() bool {
 			conns = stillRead(conns)
 			return len(conns) == 0
@@ -159,8 +163,9 @@ func (c *conn) isSilent() bool {
 	if c.session.subscriber.Load().Active() {
 		return true // its messages count as replies, so it may never look silent
 	}
+	// It is worth waiting for the next command of a client that may need a redirection, or may belong to a worker.
 	needed := silentTime
-	if c.routing() != routesNothing {
+	if c.r.hadWorkers.Load() || c.pipe.poller.polls() || c.routing() != routesNothing {
 		needed = closingTime
 	}
 	return c.r.now()-c.pipe.lastSeen.Load() >= int64(needed)
@@ -174,6 +179,9 @@ func (c *conn) turnsAway(q *request) bool {
 		return false
 	}
 	c.taking = c.session.takingOf(q.cmd)
+	if c.taking == takesOnly && c.pipe.poller.hasJustLooked(q.start) {
+		c.taking = takesOrKeeps
+	}
 	shardCanRefuse := c.r.level == nil || c.r.level() >= level.TakingStopsFirst
 	switch text, closes := c.redirection(q, c.taking == takesOnly || at == closing); {
 	case text != "":
@@ -192,16 +200,24 @@ func (c *conn) turnsAway(q *request) bool {
 	return false
 }
 
-// closeAfter ends a connection in the stage closing with the reply to q, unless the client is in the middle of a pipeline or
-// of a transaction, or may have a job to keep.
-func (c *conn) closeAfter(q *request) {
-	if c.pipe.stage.Load() != closing || q.serial != nil { // the writer has the session during a serial request
-		return
+// closesWithReply reports whether a connection that is being closed ends with the reply to q, which is about to run.
+// It does not while the client is in the middle of a pipeline or of a transaction, or may have a job to keep.
+func (c *conn) closesWithReply(q *request) bool {
+	at := c.pipe.stage.Load()
+	if at == serving {
+		return false
 	}
-	inTransaction := c.session.tx != nil || len(c.session.watched.list) > 0
-	if !inTransaction && c.in.rd.Buffered() == 0 && c.taking != takesOrKeeps {
-		c.pipe.drain()
+	var inTransaction bool
+	switch q.cmd.Name {
+	case "exec", "discard":
+	case "multi", "watch":
+		inTransaction = true
+	default:
+		inTransaction = c.session.tx != nil || len(c.session.watched.list) > 0
 	}
+	isLast := !inTransaction && c.in.rd.Buffered() == 0
+	isDue := at == closing || c.pipe.poller.beginsRound(q.cmd)
+	return isLast && isDue && c.taking != takesOrKeeps
 }
 
 // endWait returns the result of a waiting read that has ended with errDismissed.

@@ -81,6 +81,7 @@ func (tx *transaction) taking() taking {
 func (p *pipeline) noteTake(q *request) {
 	if repliesWithJobs(q.cmd) && (q.join != nil || hasJob(q.cmd, q.reply)) {
 		p.lastTake.Store(q.end)
+		p.poller.hasJob.Store(true)
 	}
 }
 

@@ -93,7 +93,7 @@ func TestTakingStopsBeforeKeeping(t *testing.T) {
 					if got := worker.do("XPENDING s g"); strings.Contains(got, "2-1") {
 						t.Errorf("the second entry was delivered: %s", got)
 					}
-					if took := await(); took > keepTime+2*silentTime {
+					if took := await(); took > keepTime+closingTime+silentTime {
 						t.Errorf("the closing took %v", took)
 					}
 					worker.ended()
@@ -177,6 +177,33 @@ func testBusyClientClosesWithReply(t *testing.T) {
 	}
 }
 
+// A worker that looks before it takes gets a reply to each command, and is closed when it has no job.
+func TestPollerFinishesItsRound(t *testing.T) { onFakeClock(t, testPollerFinishesItsRound) }
+
+func testPollerFinishesItsRound(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c, slow := g.dial(), g.dial()
+	c.want("RPUSH jobs a b c d", ":4")
+	slow.want("LLEN jobs", ":4")
+	slow.want("LPOP jobs", `"a"`)
+	time.Sleep(roundTime)
+	c.want("LLEN jobs", ":3")
+	c.want("LPOP jobs", `"b"`)
+	c.want("SADD kept b", ":1")
+	c.want("LLEN jobs", ":2")
+	await := g.sendAway(plannedClosings["stop"])
+	slow.send("LPOP jobs") // long after its look
+	slow.ended()
+	c.want("LPOP jobs", `"c"`)
+	c.want("LLEN jobs", ":1") // it has a job
+	c.want("SADD kept c", ":1")
+	c.want("LLEN jobs", ":1")
+	c.ended()
+	if took := await(); took > silentTime {
+		t.Errorf("the closing took %v", took)
+	}
+}
+
 // Only the first round waits, and the clients that an operator has left take jobs again.
 func TestClosingInRounds(t *testing.T) { onFakeClock(t, testClosingInRounds) }
 
@@ -192,7 +219,7 @@ func testClosingInRounds(t *testing.T) {
 	g.sendAway(closeOne)()
 	clients[0].ended()
 	g.dial().want("LPOP jobs", `"a"`) // a worker has come back
-	if took := g.sendAway(closeOne)(); took > silentTime {
+	if took := g.sendAway(closeOne)(); took >= keepTime {
 		t.Errorf("the second round took %v", took)
 	}
 	clients[1].ended()

@@ -71,7 +71,11 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case c.session.wasToBeCached(cmd):
 		c.refuseCached(q, argv)
 	default:
-		c.session.lastCmd.Store(cmd)
+		if c.closesWithReply(q) {
+			cork(c.sock.nc)
+			defer c.pipe.drain()
+		}
+		c.pipe.poller.note(c.session.lastCmd.Swap(cmd), cmd, q.start)
 		c.noteWrite(cmd)
 		c.awaitPause(cmd, argv)
 		if c.r.trace != nil {
@@ -81,7 +85,6 @@ func (c *conn) dispatch(argv [][]byte) *request {
 			c.r.monitors.show(c.session.db, c.sock.addr, argv)
 		}
 		c.route(q, argv)
-		c.closeAfter(q)
 	}
 	return q
 }

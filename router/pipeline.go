@@ -21,8 +21,9 @@ type pipeline struct {
 	*shared
 	sock *socket
 
-	lastSeen atomic.Int64              // now() of the last command or reply
-	stage    atomic.Uint32             // of the planned closing; rises under mu
+	lastSeen atomic.Int64  // now() of the last command or reply
+	stage    atomic.Uint32 // of the planned closing; rises under mu
+	poller   poller
 	unblock  atomic.Pointer[unblocker] // of the blocking call that runs
 	gone     chan struct{}             // closed once the client has left, or the reader has ended
 	ending   chan struct{}             // closed once the connection is drained or dead

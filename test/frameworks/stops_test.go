@@ -102,21 +102,7 @@ func rollUnderLoad(t *testing.T, times int, stop stopFunc) {
 		if n := r.unanswered(); r.collect(n, stepTimeout) < n {
 			t.Fatalf("the producer of %s hangs", r.app.name)
 		}
-		r.checkStops(times)
-	}
-}
-
-// checkStops waits for the remaining jobs, and fails the test if a job was lost or a worker has ended.
-func (r *run) checkStops(times int) {
-	if r.app.name != messenger.name {
 		r.mustFinish()
-		return
-	}
-	// Messenger ends its worker if the connection closes in place of a reply, and that is how a node refuses to hand out a job.
-	y := r.finish()
-	r.t.Logf("%s: %v", r.app.name, y)
-	if len(y.lost) > 0 || y.exits > times*r.app.workers {
-		r.t.Errorf("%d workers of %s have exited in %d stops, and these jobs never ran: %v", y.exits, r.app.name, times, y.lost)
 	}
 }
 
