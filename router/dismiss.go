@@ -129,24 +129,40 @@ func (r *Router) stopTaking(ctx context.Context, conns []*conn) {
 	}
 }
 
-// closeInOrder is the stage closing. It leaves all connections drained.
+// closeInOrder is the stage closing. Among workers, it first closes the connections that fall asleep. It leaves all drained.
 func (r *Router) closeInOrder(ctx context.Context, conns []*conn) {
+	conns = slices.Clone(conns)
+	if r.hadWorkers.Load() {
+		conns = r.drainWhen(ctx, conns, (*conn).hasFallenAsleep)
+	}
 	for _, c := range conns {
 		c.pipe.advance(closing)
 	}
-	conns = slices.Clone(conns)
+	for _, c := range r.drainWhen(ctx, conns, (*conn).isSilent) {
+		c.pipe.drain()
+	}
+}
+
+// drainWhen drains each connection when it is due, and returns those that are left after closingTime.
+func (r *Router) drainWhen(ctx context.Context, conns []*conn, isDue func(*conn) bool) []*conn {
 	r.pollUntil(ctx, r.now()+int64(closingTime), func() bool {
 		for _, c := range conns {
-			if c.isSilent() {
+			if isDue(c) {
 				c.pipe.drain()
 			}
 		}
 		conns = stillRead(conns)
 		return len(conns) == 0
 	})
-	for _, c := range conns {
-		c.pipe.drain()
-	}
+	return conns
+}
+
+// hasFallenAsleep reports whether a plain client has only just become silent, or has long been so. A scheduler that wakes each
+// second then has the most time to notice the close, even behind a proxy. Any goroutine may call it.
+func (c *conn) hasFallenAsleep() bool {
+	silence := time.Duration(c.r.now() - c.pipe.lastSeen.Load())
+	justNow := silence >= silentTime && silence < 3*silentTime
+	return silence >= closingTime || justNow && c.routing() == routesNothing
 }
 
 // pollUntil waits until done returns true, the router's time reaches end, or ctx ends.
@@ -163,9 +179,9 @@ func (c *conn) isSilent() bool {
 	if c.session.subscriber.Load().Active() {
 		return true // its messages count as replies, so it may never look silent
 	}
-	// It is worth waiting for the next command of a client that may need a redirection, or may belong to a worker.
+	// It is worth waiting for the next command of a client that may need a redirection, or that polls.
 	needed := silentTime
-	if c.r.hadWorkers.Load() || c.pipe.poller.polls() || c.routing() != routesNothing {
+	if c.pipe.poller.polls() || c.routing() != routesNothing {
 		needed = closingTime
 	}
 	return c.r.now()-c.pipe.lastSeen.Load() >= int64(needed)

@@ -204,6 +204,28 @@ func testPollerFinishesItsRound(t *testing.T) {
 	}
 }
 
+// Among workers, a scheduler is closed when it begins to sleep, and neither within its commands nor just before it wakes.
+func TestSchedulerClosesInItsSleep(t *testing.T) { onFakeClock(t, testSchedulerClosesInItsSleep) }
+
+func testSchedulerClosesInItsSleep(t *testing.T) {
+	g := newRig(t, 1, nil)
+	worker, scheduler := g.dial(), g.dial()
+	worker.want("RPUSH jobs a", ":1")
+	worker.want("LPOP jobs", `"a"`)
+	await := g.sendAway(plannedClosings["stop"])
+	for range 3 { // the last time just after keepTime
+		time.Sleep(keepTime/3 + 2*dismissTick)
+		scheduler.want("ZRANGEBYSCORE due 0 1", "[]")
+		scheduler.want("EXPIRE lock 60", ":0")
+	}
+	asleep := time.Now()
+	scheduler.ended()
+	if after := time.Since(asleep); after > 2*silentTime {
+		t.Errorf("it was closed after %v", after)
+	}
+	await()
+}
+
 // Only the first round waits, and the clients that an operator has left take jobs again.
 func TestClosingInRounds(t *testing.T) { onFakeClock(t, testClosingInRounds) }
 

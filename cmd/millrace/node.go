@@ -231,15 +231,16 @@ func (o *operator) closeClients(ctx context.Context, nodes []admin.NodeStatus, o
 		return nil
 	}
 	there := o.at(&nodes[i])
-	seconds := int(max(over/time.Second, 1))
-	all, most := -1, 0
+	end := time.Now().Add(over)
+	all, left := -1, 0
 	return o.wait(ctx, func() (string, error) {
-		left := 0
+		// A round takes a second, or longer if the node waits for workers. Later rounds make up for that.
+		rounds := int(max(time.Until(end).Round(time.Second)/time.Second, 0)) + 1
+		most := (left + rounds - 1) / rounds
 		err := there.do(ctx, &left, "NODE", "CLOSE", fmt.Sprint(most))
 		left-- // the connection that asks
 		if all < 0 {
 			all = max(left, 0)
-			most = (all + seconds - 1) / seconds
 			if all > 0 {
 				return fmt.Sprintf("%d clients are connected", all), err
 			}

@@ -120,7 +120,7 @@ func TestNodeDrainCloses(t *testing.T) {
 		return resp.BulkString(fmt.Sprintf(`[{"id":"abcdabcdabcd","drained":true,"client_addr":%q}]`, addr))
 	})
 	code, stdout, stderr := execute(t, "node", "drain", "abcd", "--close-clients", "2s", "--addr", addr)
-	if got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 3"; code != 0 || got != want {
+	if got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 2"; code != 0 || got != want {
 		t.Errorf("code %d after %s, want %s: %q %q", code, got, want, stdout, stderr)
 	}
 }

@@ -42,7 +42,7 @@ func startRelay(t *testing.T, to string) *relay {
 					time.Sleep(poll)
 				}
 				running.Go(func() { io.Copy(server, client); server.Close() })
-				io.Copy(client, server)
+				io.Copy(lastPacketKept{client, server}, server)
 			})
 		}
 	})
@@ -52,6 +52,15 @@ func startRelay(t *testing.T, to string) *relay {
 		running.Wait()
 	})
 	return r
+}
+
+// lastPacketKept writes to a client. If the server has closed with these bytes, the client gets both in one packet too, as it does
+// through a service of Kubernetes.
+type lastPacketKept struct{ client, server net.Conn }
+
+func (w lastPacketKept) Write(b []byte) (int, error) {
+	corkIfClosed(w.client, w.server)
+	return w.client.Write(b)
 }
 
 // dial returns a connection to the server, or nil.
