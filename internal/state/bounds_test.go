@@ -104,7 +104,7 @@ func TestLongWalks(t *testing.T) {
 		}
 		r.Apply(argv)
 	}
-	for _, line := range []string{"ZCOUNT z 1 (149999", "ZRANGE z 1 (149999 BYSCORE LIMIT 140000 1"} {
+	for _, line := range []string{"ZCOUNT z 20000 (149999", "ZRANGE z 1 (149999 BYSCORE LIMIT 140000 1"} {
 		for within, fits := range map[int]bool{512 << 10: false, 8 << 20: true} {
 			replies, _, taken, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{statetest.Argv(strings.Fields(line)...)}, within)
 			if err != nil || (taken < math.MaxInt) != fits || fits && replies[0].IsErr() {

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -301,7 +302,11 @@ func (m *Model) setSchedule(s *stream, words []string) resp.Value {
 		dueMS = int64(s.later[i].ticket.MS)
 	}
 	if dueMS > l.untilMS {
-		return resp.Err("ERR the schedule has no time that is still to come")
+		const text, yearMS = "ERR the schedule has no time that is still to come", 366 * 86_400_000
+		if l.untilMS < m.NowMS-yearMS {
+			return resp.Err(fmt.Sprintf("%s: UNTIL %d is long past; it counts milliseconds since 1970", text, l.untilMS))
+		}
+		return resp.Err(text)
 	}
 	m.cancel(s, words[:3])
 	l.ticket.MS = uint64(dueMS)

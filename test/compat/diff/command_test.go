@@ -42,7 +42,8 @@ func newTables(t *testing.T) *tables {
 }
 
 // newCommands are the commands that came after Redis 7.0.
-var newCommands = strings.Fields("client|no-touch client|setinfo cluster|myshardid waitaof xackdel xcfgset xdelex xidmprecord xnack delex digest msetex")
+var newCommands = strings.Fields("client|no-touch client|setinfo cluster|myshardid waitaof xackdel xcfgset xdelex xidmprecord xnack delex digest msetex " +
+	"httl hpttl hexpiretime hpexpiretime hpersist")
 
 // same compares one field of a command. A difference must be in list.
 func (x *tables) same(list []tableDifference, name, field string, ours, theirs resp.Value) {
