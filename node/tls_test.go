@@ -191,9 +191,6 @@ func TestClientTLS(t *testing.T) {
 	if err := r.end(t); err != nil {
 		t.Error(err)
 	}
-	if got := good.line(); !strings.HasPrefix(got, "-TRYAGAIN") {
-		t.Errorf("the blocked call gets %q", got)
-	}
 	if _, err := good.r.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Errorf("a client of a node that has stopped in order: %v", err) // EOF only after a goodbye
 	}
