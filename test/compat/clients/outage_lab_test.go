@@ -116,7 +116,7 @@ func (l *lab) tagLedBy(t *testing.T, n *cluster.Node) string {
 	defer c.Close()
 	led := map[string]redis.ClusterSlot{}
 	for deadline := time.Now().Add(cluster.HealthyTimeout); len(led) < len(l.Nodes); time.Sleep(pause) {
-		ranges, err := c.ClusterSlots(t.Context()).Result()
+		ranges, err := c.ClusterSlots(t.Context()).Result() //nolint:staticcheck // cluster clients route by it
 		if time.Now().After(deadline) {
 			t.Fatalf("not every node leads a shard: %v, %v", ranges, err)
 		}
