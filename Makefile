@@ -280,11 +280,10 @@ image-test: image image-check ## Run the image and each profile of deploy/compos
 
 COMPOSE ?= $(if $(shell command -v docker-compose),docker-compose,docker compose)
 
-compose: image ## Start three nodes in containers on this machine, with secrets of their own; pulls nothing
-	./deploy/compose/secrets.sh
-	$(COMPOSE) -f deploy/compose/docker-compose.yml up -d
+compose: image ## Start three nodes in containers on this machine, and print how to log in and stop; pulls nothing
+	@COMPOSE="$(COMPOSE)" ./deploy/compose/up.sh
 
-compose-test: image ## Three containers: write, kill the leader, check
+compose-test: image ## Three containers: log in as make compose says, write, kill the leader, check
 	./deploy/compose/secrets.sh
 	$(GO) test ./deploy/compose -count=1 -v -timeout 10m -compose
 

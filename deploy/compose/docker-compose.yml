@@ -1,11 +1,11 @@
 # Three nodes on one machine: a cluster for tests, not for production.
 #
-#   make compose
-#   redis-cli -c -p 7001 -a "$(cat deploy/compose/secrets/password)"
+#   make compose    prints the addresses, and the commands to log in and to stop
 #   curl -H "Authorization: Bearer $(cat deploy/compose/secrets/http-token)" http://127.0.0.1:9001/metrics
 #
-# `make compose` runs `make image`, which pulls nothing, then secrets.sh, which makes the secrets once, and then
-# `docker-compose up -d`. Without Go, `docker-compose up -d --build` builds the image from the Dockerfile.
+# `make compose` runs `make image`, which pulls nothing, and then up.sh.
+# Without Go, run secrets.sh and then `docker-compose up -d --build`, which builds the image from the Dockerfile.
+# For TLS, monitoring or clients on other machines, see ../compose-user.
 # `make compose-test` starts this cluster, kills the leader and checks the data.
 version: "3.7"
 
