@@ -1,8 +1,10 @@
 package acl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"millrace/command"
@@ -44,6 +46,15 @@ func parseLine(t command.Table, line string) (*User, error) {
 		return nil, fmt.Errorf("it has more than %d bytes", maxLineBytes)
 	}
 	words := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' })
+	u, err := parseWords(t, words)
+	swallowed := slices.ContainsFunc(words, func(word string) bool { return swallowsRule(t, word) })
+	if err != nil || swallowed {
+		return nil, cmp.Or(falseSpaceError(words), err)
+	}
+	return u, nil
+}
+
+func parseWords(t command.Table, words []string) (*User, error) {
 	if len(words) < 2 || !strings.EqualFold(words[0], "user") || hasBlank(words[1]) || words[1][0] == '>' {
 		return nil, errors.New("it must begin with the word user and a name, as in: user ann on >PASSWORD ~orders:* +@stream")
 	}

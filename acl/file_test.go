@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,6 +54,35 @@ func TestBadFiles(t *testing.T) {
 		if _, err := ParseFile(fileCommands, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%.40q: %v; want %s", text, err, want)
 		}
+	}
+}
+
+// TestFalseSpaces has lines as they are copied from a web page.
+func TestFalseSpaces(t *testing.T) {
+	for text, want := range map[string]string{
+		"user\u00a0a on >hunter2":                "line 1: word 1 has a no-break space (U+00A0)",
+		"user a\n\u00a0\u00a0user b":             "line 2: word 1 has a no-break space",
+		"user a\u00a0on >hunter2":                "word 2 has a no-break space",
+		"user a on\u00a0>hunter2":                "word 3 has a no-break space",
+		"user a on >hunter2\u00a0~*":             "word 4 has a no-break space",
+		"user a on >hunter2\u00a0(+xadd ~log)":   "word 4 has a no-break space",
+		"user a on >hunter2\u00a0 ~*":            "word 4 has a no-break space",
+		"user a on >hunter2 ~a:*\u00a0+xadd":     "word 5 has a no-break space",
+		"user a on >hunter2 ~a:*\u202f+xadd":     "word 5 has a no-break space (U+202F)",
+		"user a on\u3000>hunter2":                "word 3 has an unusual space (U+3000)",
+		"user a on \u200b>hunter2":               "word 4 has an invisible character (U+200B)",
+		"user a\n\ufeffuser b":                   "line 2: word 1 has an invisible character (U+FEFF)",
+		"user a on >hunter2\u00a0x\u00a0allkeys": "word 4 has a no-break space",
+	} {
+		if _, err := ParseFile(fileCommands, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%+q: %v; want %s", text, err, want)
+		}
+	}
+	// A comment and a selector may have such a space, and so may a password in which it separates no rule.
+	const password = "mot\u00a0de\u00a0passe"
+	users, err := ParseFile(fileCommands, "# nos\u00a0clients\nuser a on >"+password+" (+xadd\u00a0~log)")
+	if err != nil || !slices.Equal(users[0].Passwords, []string{Hash(password)}) {
+		t.Errorf("%v, %v", users, err)
 	}
 }
 
