@@ -22,6 +22,9 @@ import (
 	"millrace/internal/tool/figures"
 )
 
+// streamQueues points to the verbs for the other kind of queue.
+const streamQueues = "for a stream with a consumer group, see millrace group list and millrace group info STREAM GROUP"
+
 func queueCommand() *cobra.Command {
 	var o operator
 	var q admin.Query
@@ -37,13 +40,14 @@ func queueCommand() *cobra.Command {
 		}
 		if err = printListing(&o, in, q, queues, columns.Queues.ForAll); empty {
 			in.cmd.PrintErrln("found no queue that this user may read; outside the default database, that also takes the right to SELECT")
+			in.cmd.PrintErrln(streamQueues)
 		}
 		return err
 	}), &q, "depth, in, out, waiting, leases or age")
 	list.Flags().String("db", "", "`number` of a database; without it, the one in --addr, or else all")
 	info := o.watchFlag(o.verb("info QUEUE", "Show the figures of a queue, and the elements at both of its ends", o.showQueue))
 	info.Flags().String("db", "", "`number` of its database; without it, the one in --addr, or else the node's default")
-	return group("queue", "Look at job queues: the lists and sorted sets of Celery, Sidekiq and the like", list, info)
+	return group("queue", "Look at the lists and sorted sets of Celery, Sidekiq and the like; for streams, see group", list, info)
 }
 
 // namedDatabase returns the number that --db or else --addr names, or "".
@@ -142,7 +146,10 @@ func (o *operator) showQueue(in *invocation) error {
 func noQueue(name admin.Text, db int, kind string, namesakes *admin.Listing[admin.Queue]) error {
 	text := fmt.Sprintf("there is no queue %v in database %d", name, db)
 	if kind != "none" {
-		text = fmt.Sprintf("%v in database %d is a %v, and a queue is a list or a sorted set", name, db, admin.Text(kind))
+		text = fmt.Sprintf("%v in database %d is a %v, and a framework's queue is a list or a sorted set", name, db, admin.Text(kind))
+	}
+	if kind == "stream" {
+		text += "; " + streamQueues
 	}
 	var elsewhere []string
 	for _, q := range namesakes.Rows {
@@ -153,8 +160,6 @@ func noQueue(name admin.Text, db int, kind string, namesakes *admin.Listing[admi
 	switch {
 	case len(elsewhere) > 0:
 		return fmt.Errorf("%s; another database has a queue of this name: add %s", text, strings.Join(elsewhere, " or "))
-	case kind == "stream":
-		return fmt.Errorf("%s; see millrace stream info", text)
 	case kind != "none":
 		return errors.New(text)
 	case len(namesakes.Missing) > 0:
