@@ -136,9 +136,17 @@ func (js *jetStream) home(ctx context.Context, stream string) (string, error) {
 	if addr, ok := js.homes[stream]; ok {
 		return addr, nil
 	}
+	return js.create(ctx, stream, uncapped)
+}
+
+// uncapped is JetStream's max_msgs for a stream without a cap.
+const uncapped = -1
+
+// create makes a stream that keeps its newest maxMessages, and returns the address of its leader.
+func (js *jetStream) create(ctx context.Context, stream string, maxMessages int) (string, error) {
 	var info streamInfo
 	err := js.ask(ctx, "STREAM.CREATE."+stream, map[string]any{
-		"name": stream, "subjects": []string{stream}, "storage": "file", "num_replicas": natsNodes, "retention": "limits",
+		"name": stream, "subjects": []string{stream}, "storage": "file", "num_replicas": natsNodes, "retention": "limits", "max_msgs": maxMessages,
 	}, &info)
 	if err != nil {
 		return "", err

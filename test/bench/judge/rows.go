@@ -244,6 +244,10 @@ var rows = []row{
 		key: "tier-size", title: "ten times the cold data: the greatest growth of a node's memory, its start and the move of a replica", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: coldSizeTurn}, millrace),
 	}, {
+		key: "capped-50x1", title: "XADD MAXLEN ~ 10000 to 16 full streams, 50 clients that wait for each reply", unit: "/s", slow: true,
+		load: everywhere(load{peerCapped.fill, pipeline(peerCapped.key, 50, peerCapped.streams, peerCapped.adds(1))},
+			load{peerCapped.fillNATS, natsWrites(peerCapped.key, 50, 1)}),
+	}, {
 		key: "capped-1k", title: "XADD MAXLEN ~ 10000 of 1 KiB to 16 full streams: processor time for an entry", unit: " µs", less: true, slow: true,
 		load: on(load{largeCapped.fill, costOf(largeCapped.addTurn)}, millrace, redis),
 	}, {

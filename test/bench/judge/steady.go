@@ -21,6 +21,7 @@ type cappedStreams struct {
 var (
 	largeCapped = cappedStreams{key: "capped-1k", streams: 16, maxLen: 10_000, size: 1 << 10}
 	manyCapped  = cappedStreams{key: "capped-many", streams: 1000, maxLen: 1000, size: valueBytes}
+	peerCapped  = cappedStreams{key: "capped-50x1", streams: 16, maxLen: 10_000, size: valueBytes}
 )
 
 // fill brings each stream to its cap, and up to half a cap further, so that the streams do not trim in step.
@@ -50,6 +51,16 @@ func (cs cappedStreams) fill(ctx context.Context, _ *bench, s *system) error {
 		}
 		return nil
 	})
+}
+
+// fillNATS is the counterpart of fill, for 16 streams of small values. JetStream trims at every message, so nothing needs to be put out of step.
+func (cs cappedStreams) fillNATS(ctx context.Context, b *bench, s *system) error {
+	for _, name := range names(cs.key, cs.streams) {
+		if _, err := s.js.create(ctx, name, cs.maxLen); err != nil {
+			return err
+		}
+	}
+	return natsFilled(cs.key, constant(cs.maxLen))(ctx, b, s)
 }
 
 // fillOrder returns the stream of each XADD of fill. The streams join one after another during the first half of a cap.
