@@ -1,5 +1,6 @@
-// Package compose tests the docker-compose cluster in containers. The test writes and
-// consumes entries, kills the container of the leader, and checks that nothing is missing.
+// Package compose tests the docker-compose cluster in containers. The test starts it as `make compose`
+// does, logs in with the printed command, writes and consumes entries, kills the container of the
+// leader, and checks that nothing is missing.
 package compose
 
 import (
@@ -24,7 +25,7 @@ import (
 	"millrace/admin"
 )
 
-var withCompose = flag.Bool("compose", false, "run against containers; needs a Docker Engine, docker-compose and the image of `make image`")
+var withCompose = flag.Bool("compose", false, "run against containers; needs a Docker Engine, docker-compose, redis-cli and the image of `make image`")
 
 const (
 	project  = "millrace-compose-test"
@@ -43,10 +44,26 @@ var services = []service{
 	{"node3", "127.0.0.1:17003", "127.0.0.1:19003"},
 }
 
-// compose runs docker-compose on the project of this test, which has its own ports.
+// compose runs docker-compose on the project of this test.
 func compose(args ...string) (string, error) {
-	cmd := exec.Command("docker-compose", append([]string{"-p", project}, args...)...)
-	cmd.Env = cmd.Environ()
+	return run(exec.Command("docker-compose", append([]string{"-p", project}, args...)...))
+}
+
+// shell runs a command line in the root of the repository, and returns its output.
+func shell(t *testing.T, line, input string) string {
+	t.Helper()
+	cmd := exec.Command("sh", "-c", line)
+	cmd.Dir, cmd.Stdin = "../..", strings.NewReader(input)
+	out, err := run(cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// run runs cmd with the project and the ports of this test in its environment.
+func run(cmd *exec.Cmd) (string, error) {
+	cmd.Env = append(cmd.Environ(), "COMPOSE=docker-compose -p "+project)
 	for i, s := range services {
 		cmd.Env = append(cmd.Env, fmt.Sprintf("MILLRACE_PORT%d=%s", i+1, s.client[len("127.0.0.1:"):]),
 			fmt.Sprintf("MILLRACE_HTTP%d=%s", i+1, s.http[len("127.0.0.1:"):]))
@@ -55,7 +72,7 @@ func compose(args ...string) (string, error) {
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Run()
 	if err != nil {
-		err = fmt.Errorf("docker-compose %s: %w\n%s", strings.Join(args, " "), err, out.String())
+		err = fmt.Errorf("%v: %w\n%s", cmd, err, out.String())
 	}
 	return out.String(), err
 }
@@ -165,10 +182,7 @@ func TestCompose(t *testing.T) {
 	}
 	compose("down", "-v", "--remove-orphans") // remove the remains of an interrupted run
 	t.Cleanup(func() { must(t, "down", "-v", "--remove-orphans") })
-	must(t, "up", "-d")
-	for _, s := range services {
-		waitHealthy(t, s)
-	}
+	checkInstructions(t, shell(t, "deploy/compose/up.sh", ""))
 	ctx := context.Background()
 	rdb := connect(services[0])
 	defer rdb.Close()
@@ -216,6 +230,29 @@ func TestCompose(t *testing.T) {
 		if !consumed[id] {
 			t.Errorf("%s was never delivered to a consumer", id)
 		}
+	}
+}
+
+// checkInstructions checks the output of up.sh. It does not wait, because up.sh must have waited.
+func checkInstructions(t *testing.T, printed string) {
+	t.Helper()
+	if strings.Contains(printed, secret("password")) {
+		t.Fatal("up.sh prints the password")
+	}
+	for _, s := range services {
+		for _, want := range []string{s.client, "http://" + s.http + "/ui/"} {
+			if !strings.Contains(printed, want) {
+				t.Errorf("up.sh does not print %s:\n%s", want, printed)
+			}
+		}
+	}
+	_, rest, found := strings.Cut(printed, "Log in:\n")
+	if !found {
+		t.Fatalf("up.sh does not say how to log in:\n%s", printed)
+	}
+	login, _, _ := strings.Cut(rest, "\n")
+	if out := shell(t, login, "XADD greetings 1-1 text hello\n"); !strings.HasSuffix(out, "1-1\n") {
+		t.Errorf("XADD after %s: %s", login, out)
 	}
 }
 
