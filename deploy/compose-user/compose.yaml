@@ -1,4 +1,5 @@
-# Three nodes on one machine. docs/how-to/containers.md explains them.
+# Three nodes on one machine, with optional TLS and monitoring. docs/how-to/containers.md explains them.
+# `make compose` starts another cluster, ../compose, on the same ports.
 #
 #   ./setup.sh                  makes passwords and certificates, once
 #   docker compose up -d
