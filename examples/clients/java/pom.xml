@@ -14,7 +14,7 @@
     <dependency>
       <groupId>redis.clients</groupId>
       <artifactId>jedis</artifactId>
-      <version>8.0.2</version>
+      <version>7.5.3</version>
     </dependency>
   </dependencies>
 </project>
