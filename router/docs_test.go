@@ -136,98 +136,114 @@ func TestEachCommandOfRedisIsListed(t *testing.T) {
 	}
 }
 
+// commandsIntro is the beginning of the page.
+const commandsIntro = "# Commands\n\n<!-- Made by `make docs` from the command table, router/testdata/commands.txt and router/testdata/examples.md. -->\n\n" +
+	"This page lists every command with its differences from Redis " + RedisVersion + ", or for newer commands from the documentation of Redis.\n" +
+	"A command without a note has the replies and error texts of Redis, except that HELP has other sentences. [The general limits](limits.md)\n" +
+	"of names, values, arguments and replies apply too. Millrace also has [commands of its own](#commands-that-redis-lacks).\n"
+
 func commandsMarkdown(t *testing.T) string {
 	t.Helper()
 	r := &Router{}
 	r.table, r.handlers = buildTable()
 	texts := commandNotes(t)
 	var b strings.Builder
-	b.WriteString("# Commands\n\n<!-- Made by `make docs` from the command table, router/testdata/commands.txt and router/testdata/examples.md. -->\n\n" +
-		"Every command that a client may send, with its differences from Redis " + RedisVersion + " (for newer commands, from the\n" +
-		"documentation of Redis). Where the last column is empty, replies and error texts are the same as in Redis; `test/compat`\n" +
-		"compares them with live servers. *Since* is the version of Redis that introduced the command, or that of Millrace for its own.\n\n" +
-		"A limit of 128 MiB for the memory of a reply is lower on a node with little memory: an eighth of `--memory`, which is\n" +
-		"64 MiB by default.\n")
+	b.WriteString(commandsIntro)
 	for _, cmd := range r.sorted() {
 		if !slices.ContainsFunc(pageGroups, func(g struct{ group, title string }) bool { return g.group == cmd.Group }) {
 			t.Errorf("%s is missing from the page, because pageGroups has no row for its group %q", cmd.Name, cmd.Group)
 		}
 	}
-	seen := make(map[string]bool)
+	var refused []absentCommands
+	var own strings.Builder
 	for _, g := range pageGroups {
-		fmt.Fprintf(&b, "\n## %s\n\n| Command | Since | Status | Notes |\n|---|---|---|---|\n", g.title)
-		for _, cmd := range r.sorted() {
-			if cmd.Group != g.group {
-				continue
-			}
-			list := cmd.Subcommands
-			if len(list) == 0 || r.handlers[cmd] != nil {
-				list = append([]*command.Command{cmd}, list...)
-			}
-			for _, one := range list {
-				name := one.Name
-				notes := texts[name]
-				seen[name] = true
-				row := usageOf(t, one)
-				fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", strings.ReplaceAll(row, "|", `\|`), one.Since, statusOf(one, notes), notesOf(one, notes))
+		fmt.Fprintf(&b, "\n## %s\n\n| Command | Notes |\n|---|---|\n", g.title)
+		for _, cmd := range r.commandsOf(g.group) {
+			syntax, notes := usageOf(t, cmd), notesOf(cmd, texts[cmd.Name])
+			delete(texts, cmd.Name)
+			row := fmt.Sprintf("| `%s` | %s |\n", strings.ReplaceAll(syntax, "|", `\|`), notes)
+			switch why, isRefused := strings.CutPrefix(notes, "Refused: "); {
+			case isRefused:
+				refused = withCommand(refused, strings.ToUpper(cmd.Name), strings.TrimSuffix(why, "."))
+			case isOwn(cmd):
+				own.WriteString(row)
+			default:
+				b.WriteString(row)
 			}
 		}
 	}
+	b.WriteString("\n## Commands that Redis lacks\n\n| Command | Meaning |\n|---|---|\n" + own.String())
 	for name := range texts {
-		if !seen[name] {
-			t.Errorf("testdata/commands.txt names %s, which is not in the command table", name)
-		}
+		t.Errorf("testdata/commands.txt names %s, which is not in the command table", name)
 	}
 	examples, err := os.ReadFile("testdata/examples.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.Write(examples)
-	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command` or `ERR unknown subcommand`; the connection lives on.\n\n" +
-		"| Commands | Why |\n|---|---|\n")
-	for _, a := range slices.Concat(absentData, absent) {
-		names := strings.Fields(a.names)
-		for _, n := range names {
+	b.WriteString("\n## Refused\n\nMillrace knows these commands, and answers them with an error.\n")
+	writeReasons(&b, refused)
+	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command` or `ERR unknown subcommand`; the connection lives on.\n")
+	missing := slices.Concat(absentData, absent)
+	for _, a := range missing {
+		for n := range strings.FieldsSeq(a.names) {
 			if r.named([]byte(n)) != nil {
 				t.Errorf("%s is both in the command table and in the list of absent commands", n)
 			}
 		}
-		fmt.Fprintf(&b, "| `%s` | %s |\n", strings.ReplaceAll(strings.Join(names, "` `"), "|", " "), a.why)
 	}
+	writeReasons(&b, missing)
 	b.WriteString(absentFeatures)
 	return b.String()
+}
+
+// commandsOf returns the commands and subcommands of a group, without the containers that do nothing by themselves.
+func (r *Router) commandsOf(group string) []*command.Command {
+	var list []*command.Command
+	for _, cmd := range r.sorted() {
+		if cmd.Group != group {
+			continue
+		}
+		if len(cmd.Subcommands) == 0 || r.handlers[cmd] != nil {
+			list = append(list, cmd)
+		}
+		list = append(list, cmd.Subcommands...)
+	}
+	return list
+}
+
+// withCommand adds a command to the row that has its reason, or else to a new row.
+func withCommand(rows []absentCommands, name, why string) []absentCommands {
+	i := slices.IndexFunc(rows, func(a absentCommands) bool { return a.why == why })
+	if i < 0 {
+		return append(rows, absentCommands{name, why})
+	}
+	rows[i].names += " " + name
+	return rows
+}
+
+// writeReasons writes a table of commands that Millrace does not serve.
+func writeReasons(b *strings.Builder, rows []absentCommands) {
+	b.WriteString("\n| Commands | Why |\n|---|---|\n")
+	for _, a := range rows {
+		fmt.Fprintf(b, "| `%s` | %s |\n", strings.ReplaceAll(strings.Join(strings.Fields(a.names), "` `"), "|", " "), a.why)
+	}
 }
 
 // statusWords are the first words in the summaries of commands that do less than in Redis.
 var statusWords = []string{"Refused", "Accepted", "Answered"}
 
-// statusOf returns the Status of a command: how it compares with the command of Redis.
-func statusOf(cmd *command.Command, notes string) string {
-	word, _, _ := strings.Cut(cmd.Summary, " ")
-	word = strings.TrimRight(word, ":;,")
+// isOwn reports whether Redis lacks the command.
+func isOwn(cmd *command.Command) bool {
 	container, _, _ := strings.Cut(cmd.Name, "|")
-	switch {
-	case cmd.Since == command.OwnSince, container == "millrace", container == "xpart":
-		return "Millrace's own"
-	case slices.Contains(statusWords, word):
-		return strings.ToLower(word)
-	case notes != "":
-		return "differs"
-	}
-	return "as in Redis"
+	return cmd.Since == command.OwnSince || container == "millrace" || container == "xpart"
 }
 
-// notesOf returns the Notes on a command. If its summary begins with one of statusWords, the
-// rest of the summary gives the reason and comes first.
+// notesOf returns the Notes on a command. Its summary comes first if Redis lacks the command, or if the summary
+// begins with one of statusWords.
 func notesOf(cmd *command.Command, notes string) string {
-	for _, word := range statusWords {
-		if rest, ok := strings.CutPrefix(cmd.Summary, word); ok {
-			rest = strings.TrimLeft(rest, ":;, ")
-			if rest != "" {
-				rest = strings.ToUpper(rest[:1]) + rest[1:]
-			}
-			notes = strings.TrimSpace(rest + " " + notes)
-		}
+	if isOwn(cmd) || slices.ContainsFunc(statusWords, func(word string) bool { return strings.HasPrefix(cmd.Summary, word) }) {
+		notes = strings.TrimSpace(cmd.Summary + " " + notes)
 	}
 	return strings.ReplaceAll(notes, "|", `\|`)
 }
