@@ -19,8 +19,9 @@ func TestProblemsPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var page strings.Builder
-	page.WriteString("# Problems\n\n`millrace status`, `doctor`, the console and the [alerts](../how-to/monitoring.md#alerts-and-dashboards) name a problem by its code. A *critical* one makes commands fail.\n" +
-		"After a *warning*, one more failure may do so. With a *notice* the cluster is healthy. This page is made from a table: run `make docs`.\n")
+	page.WriteString("# Problems\n\n<!-- Made by `make docs` from admin/problem.go. -->\n\n" +
+		"`millrace status`, `doctor`, the console and the [alerts](../how-to/monitoring.md#alerts-and-dashboards) name a problem by its code. A *critical* one makes commands fail.\n" +
+		"After a *warning*, one more failure may do so. With a *notice* the cluster is healthy.\n")
 	matched := 0
 	for _, k := range Kinds {
 		remedy := regexp.MustCompile(`docs/(\S+\.md)`).ReplaceAllString(k.Remedy, "[$0](../$1)")

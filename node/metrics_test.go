@@ -94,8 +94,11 @@ func testMetricsPage(t *testing.T, families []*dto.MetricFamily) {
 	var b strings.Builder
 	b.WriteString(`# Metrics
 
+<!-- Made by ` + "`make docs`" + ` from the metrics of a node. -->
+
 Each node serves these metrics for Prometheus on the page ` + "`/metrics`" + ` of its HTTP address, beside those of every program in Go
-(` + "`go_…` and `process_…`" + `). [monitoring.md](../how-to/monitoring.md#alerts-and-dashboards) says which ones to watch. This page is made from the metrics of a node: run ` + "`make docs`" + `.
+(` + "`go_…` and `process_…`" + `). [monitoring.md](../how-to/monitoring.md#alerts-and-dashboards) says which ones to watch.
+A *queue* here is a list or a sorted set, as job frameworks use them.
 
 A histogram ` + "`x_seconds` is served as `x_seconds_bucket`, `x_seconds_sum` and `x_seconds_count`" + `. For example, this is the time
 within which 99 % of the XADDs of the last five minutes were answered, over all nodes:
@@ -105,6 +108,8 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 | metric | labels | type | meaning |
 |---|---|---|---|
 `)
+	var aliases strings.Builder
+	aliases.WriteString("\n## Older names\n\nA node also serves some metrics under older names.\n\n| metric | labels | the same as |\n|---|---|---|\n")
 	for _, f := range families {
 		if !strings.HasPrefix(f.GetName(), "millrace_") {
 			continue
@@ -113,8 +118,13 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			labels = append(labels, "`"+l.GetName()+"`")
 		}
+		if parts := strings.Split(f.GetHelp(), "`"); len(parts) == 3 && f.GetHelp() == sameAs(parts[1]) {
+			fmt.Fprintf(&aliases, "| `%s` | %s | `%s` |\n", f.GetName(), strings.Join(labels, ", "), parts[1])
+			continue
+		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.GetName(), strings.Join(labels, ", "), strings.ToLower(f.GetType().String()), f.GetHelp())
 	}
+	b.WriteString(aliases.String())
 	if *rewrite {
 		if err := os.WriteFile(page, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ errors:
   "NOTBUSY": "There is no script to kill."
   "NOTPENDING": "XACKADD: an entry is not pending for this consumer, so nothing was added or acknowledged."
   "OVERBUDGET": "Not done: a script has spent [its budget](scripts.md#budget), and the whole call was undone."
-  "OVERLOADED": "Not done: a queue of the node is full, a shard has too many unfinished transactions, or the user has reached one of [its limits](../how-to/users.md#limit-a-user)."
+  "OVERLOADED": "Not done: the node has too many waiting commands, a shard has too many unfinished transactions, or the user has reached one of [its limits](../how-to/users.md#limit-a-user)."
   "TIERLOST": "Not done: the bucket lacks a segment with cold entries, or it is damaged or cannot be decrypted. The error names the object and the IDs. `millrace tier drop` [gives them up](../how-to/tiering.md#give-up-a-lost-segment)."
   "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, the bucket did not give cold entries in time, or the node stops. A large XGROUP DELCONSUMER [may be partly done](limits.md#commands-that-stop-early), and is safe to repeat."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
@@ -67,18 +67,18 @@ tools:
 
 # Messages of the levels ERROR and WARN.
 log:
-  "the bucket of tiered storage cannot be used, so uploads and deletions wait": "The node cannot read its cluster's marker: the bucket is away or not mounted, or `--tier` names another one. Entries stay on the disks until it is back."
-  "an upload to the bucket has failed, and will be repeated": "The entries stay on the disks. If it goes on, check that the node may write to the bucket, and that the bucket has room."
+  "the bucket of tiered storage cannot be used, so uploads and deletions wait": "The bucket is away or not mounted, or `--tier` names another one. See [tier-unreachable](problems.md#tier-unreachable)."
+  "an upload to the bucket has failed, and will be repeated": "The entries stay on the disks. If it repeats, see [tier-uploads-failing](problems.md#tier-uploads-failing)."
   the restore could not release its hold: "The restore has failed or needs no cold entries, and its hold is still in the bucket. Drop it with `millrace tier release`."
-  a lifecycle rule endangers the only copy of cold entries: "The rule deletes or archives objects of tiered storage. Remove it, or limit it to another prefix."
+  a lifecycle rule endangers the only copy of cold entries: "See [tier-lifecycle-rule](problems.md#tier-lifecycle-rule)."
   garbage stays in the bucket for now: "A deletion has failed, or a hold cannot be read, which stops all deletions. The leader tries again within a minute."
-  a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on. The line has the key and the reason."
+  a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on."
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
   entries are not in the partitions of their keys: "The partition field of these entries was probably edited in the file. They stay where they are, so an ordered group may deliver them beside other entries of their keys. To place them anew, add them to a new stream with XADD."
   the file has lost or gained lines since the export: "The end mark counts other lines than the file has. Unless you have edited or filtered the file, copy or export it again."
-  probably the wrong unit: "A duration or a time came as a bare number. The command was done, with the value in `read_as`. Correct the program, and set the option again. See [Numbers in the wrong unit](values.md#numbers-in-the-wrong-unit)."
+  probably the wrong unit: "The command was done, with the value in `read_as`. Correct the program, and set the option again. See [Numbers in the wrong unit](values.md#numbers-in-the-wrong-unit)."
   the file has no keys: "The JSON lines that `millrace import` was given are empty. Check the `--match` of the export."
-  a group was loaded without its DEAD-LETTER: "The error of `millrace import` gives the cause. Set the option with XGROUP CFGSET, or repeat the import with `--replace`."
+  a group was loaded without its DEAD-LETTER: "Set the option with XGROUP CFGSET, or repeat the import with `--replace`."
   "the file may be cut off: it ends with a stream that lacks its last entry": "An export of release 0.1 or 0.2 has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the cut-over has failed at its end, and the source stays paused: "With `import_ended=true`, point the clients to Millrace, and run the cut-over again, which deletes the import's positions. Otherwise run it again, or send CLIENT UNPAUSE if nobody else needs the pause."
@@ -94,15 +94,15 @@ log:
   "a read panicked":
     "The client gets an error, and the shard goes on. This is a bug: keep the log for a report."
   "a replica has other data than the leader":
-    "A bug or a broken disk: see [A replica differs](../how-to/recovery.md#a-replica-differs)."
+    "See [A replica differs](../how-to/recovery.md#a-replica-differs)."
   "a snapshot was not installed":
-    "A replica could not take the copy that its leader sent. `error` says why; look at the disk."
+    "A replica could not take its leader's copy. Look at the disk."
   "cannot accept a peer connection":
-    "The node tries again. Look at its limit of open files."
+    "Look at the node's limit of open files."
   "cannot go on":
     "A shard has met a failure that ends the node, such as a read error. The [exit code](exit-codes.md) names its kind."
   "cannot start again":
-    "The Raft instance of a shard could not be replaced, so the node ends. `error` says why."
+    "The Raft instance of a shard could not be replaced, so the node ends."
   "panic":
     "Applying a record has panicked, so [the shard halts](../how-to/recovery.md#a-shard-has-halted) on this node. This is a bug: keep the log for a report."
   "peer connection closed":
@@ -130,7 +130,7 @@ log:
   "a client asked this node to stop":
     "A client has sent SHUTDOWN, which `--enable-shutdown` allows."
   "a client could not be accepted":
-    "The node pauses and tries again. Look at its limit of open files."
+    "Look at the node's limit of open files."
   "a leadership transfer failed":
     "The node could not hand a shard over. If it stops, the others elect a leader, which takes longer."
   "a mirror cannot copy, and tries again":
@@ -164,7 +164,7 @@ log:
   "subscribers closed: they would miss messages":
     "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
   "a command was refused that Redis would run":
-    "Look up [the refusal](refusals.md), and check that the application has noticed it. One line stands for all refusals of its kind in a minute."
+    "Look up [the refusal](refusals.md), and check that the application has noticed it."
   "client closed in place of an error reply":
     "The client is in [a numbered database](databases.md), or its user has [the rule `errors:close`](../how-to/pipelines.md#close-the-connection-in-place-of-an-error). Look up [the error](errors.md)."
   "client closed: it does not read what MONITOR sends":
@@ -174,39 +174,39 @@ log:
   "client closed: it sent an HTTP request, as a web page can make a browser do":
     "A browser or a health check has used the client port instead of the HTTP port, or somebody attacks the node."
   "clients with different URLs share a database: give --default-db a number that no application selects":
-    "One client has selected the database, and another has written to it without selecting one, as those with the URL `/0` do. See [The default database](databases.md#the-default-database)."
+    "See [database-shared](problems.md#database-shared)."
   "close the transport":
-    "A shard could not close its connections while it stopped. This needs no action."
+    "This needs no action."
   "connections were closed before every command was answered":
     "The node stops, and some commands took too long. Their outcome is unknown to their clients."
   "DEBUG changed the offset of the clock":
     "A client has sent DEBUG CLOCK-OFFSET, which is for tests."
   "disk space is low":
-    "The database has noticed that the disk fills. See [disk-filling](problems.md#disk-filling)."
+    "See [disk-filling](problems.md#disk-filling)."
   "enable-debug is set: clients can disturb this node with DEBUG":
     "Remove the setting in production."
   "ending the raft instance":
     "The node replaces or ends the Raft instance of a shard, for the reason in `cause`. If it repeats, look at the disk and the network."
   "hello not answered":
-    "The first exchange with a node that looks for a cluster has failed. That node tries again."
+    "A node that looks for a cluster got no answer, and tries again."
   "log-in over HTTP refused: wrong user or password":
     "Look for the address in `client` if this repeats."
   "log-in refused: wrong user or password":
     "Look for the address in `client` if this repeats. `ACL LOG` names the user."
   "no ballast file was made":
-    "The node runs without its reserve for a full disk. `error` says why."
+    "The node runs without its reserve for a full disk."
   "no ballast file was made: the disk has little room":
-    "The node runs without its reserve for a full disk. Make room."
+    "Make room."
   "the ballast file has no blocks, so that removing it frees no room":
     "The file system reserves no room for the file, as is common where it compresses or copies on write. Reserve room with its own tools, such as a reservation in ZFS, and set `--ballast 0`."
   "the disk is too full for a flush, so the ballast file is given up":
-    "The node goes on in that room. It makes the file again once there is enough room, at the latest at a start. If `error` is set, the file is still there, and you have to make room."
+    "The node makes the file again once there is enough room. If `error` is set, the file is still there, and you have to make room."
   "the ballast file had no blocks, and was made again":
-    "A copy of the directory has lost the reserved room. Nothing needs to be done."
+    "This needs no action."
   "gossip advertises a loopback address, at which nodes on other machines cannot reach this one":
     "Debian and Ubuntu resolve the name of a machine to 127.0.1.1. Set [`--advertise`](../how-to/cluster.md#run-behind-other-addresses) to an address in the network, or correct `/etc/hosts`."
   "a part of OTEL_RESOURCE_ATTRIBUTES is ignored":
-    "The variable is a list of `key=value`, separated by commas. `error` names the part that is not."
+    "The variable must be a list of `key=value`, separated by commas."
   "no other voter can take over a leadership":
     "No other replica of the shard is ready to lead. If this node stops, the shard may have no leader."
   "no snapshot was taken":
@@ -216,7 +216,7 @@ log:
   "peer disconnected":
     "Another node has died, or the network to it has failed. The nodes connect again by themselves."
   "placement step failed":
-    "A move of a replica or a leadership did not work, and is tried again each second. `millrace status` names nodes that are down."
+    "A move of a replica or a leadership is tried again each second. Look at `millrace status`."
   "snapshot connection closed":
     "The copy of a shard from another node broke off. The leader sends it again."
   "snapshot from peer answered":
@@ -224,7 +224,7 @@ log:
   "spans were dropped, because the collector at --otlp-endpoint did not take them":
     "Traces are missing, and commands are not affected. Look at the collector."
   "systemd did not get a message of this node":
-    "systemd may take the node for one that has not started, or that hangs. `error` says why."
+    "systemd may take the node for one that has not started, or that hangs."
   "a segment of the archive failed, and is tried again":
     "From `millrace backup archive`: mend the cause in `error`. No moment is lost while the logs of the shards still have their records."
   "the archive has a gap until the next backup":
@@ -232,11 +232,11 @@ log:
   "the cluster secrets in the file cannot be used, so those before stay in use":
     "Mend the file of `--cluster-secret-file` before the next restart."
   "the disk is slow":
-    "One operation has taken the time in `for`. See [sync-slow](problems.md#sync-slow)."
+    "See [sync-slow](problems.md#sync-slow)."
   "the first election waits for its time-out":
-    "A new shard gets its first leader a little later. This needs no action."
+    "This needs no action."
   "the free space of the disk cannot be read":
-    "The node cannot notice that its disk fills. `error` says why."
+    "The node cannot notice that its disk fills."
   "the cluster takes no writes, and the import waits for it":
     "From `millrace import --follow`: Millrace has been away for another minute. The spool grows meanwhile. Look at `millrace status`."
   "the database has got other keys in the cluster, so the import leaves it out":
@@ -248,7 +248,7 @@ log:
   "the shard has halted on this node with writes that the others lack; keep its directory":
     "See [A replica conflicts with its leader](../how-to/recovery.md#a-replica-conflicts-with-its-leader)."
   "this node has lost the end of its log":
-    "Its disk has forgotten synced writes, or its directory is an earlier copy. See [log-lost](problems.md#log-lost)."
+    "See [log-lost](problems.md#log-lost)."
   "a replica does not lead, because another node has a later state of its shard":
     "This node was rolled back, and waits for a leader. If the shard gets none, [recover it](../how-to/recovery.md#a-replica-conflicts-with-its-leader)."
   "acknowledged writes may be lost":
@@ -258,7 +258,7 @@ log:
   "the marks of this node and its peers were not saved":
     "`starts.json` cannot be written, mostly because the disk is full. The node tries again every five seconds."
   "the log conflicts with the snapshot":
-    "The replica drops records that were never committed, and goes on from its leader's snapshot. This needs no action."
+    "The replica drops records that were never committed. This needs no action."
   "the segments of the old cluster are never deleted unless you adopt it":
     "From `millrace recover apply`, in a cluster with a bucket. Run `command` [once the lost nodes cannot come back](../how-to/recovery.md#cold-entries-after-a-recovery)."
   "the old cluster has a setting that an import does not copy: use millrace config set":
@@ -283,16 +283,16 @@ log:
   "the upgrade is not finalized yet":
     "With `upgrade auto on`, the node tries again. `millrace cluster upgrade status` shows all versions."
   "the watchdog of systemd gets no signs of life":
-    "The settings of the watchdog in the environment cannot be read. Look at `WatchdogSec=` in the unit."
+    "Look at `WatchdogSec=` in the unit."
   "this node does not reach itself at the address that it advertises, so other nodes may not either":
     "Correct [`--advertise`](../how-to/cluster.md#run-behind-other-addresses), or open the firewall."
   "this node replaces the one that had its address":
-    "It has started on an empty directory with `--auto-replace`, or its own directory is back after such a start. `millrace status` shows the progress of the copies."
+    "It has started on an empty directory with `--auto-replace`, or its own directory is back after such a start."
   "this node cannot replace the one that had its address yet":
     "Start the other nodes, or bring the old directory back. If a majority is lost for good, see [recovery](../how-to/recovery.md)."
   "this node is unfit to lead":
-    "Its disk is much slower than the others, or a link is bad. [Better voters take over](../design/fitness.md), and `millrace status` has the details."
+    "See [node-unfit](problems.md#node-unfit)."
   "too many peer connections are in their handshake":
     "The node closes the oldest of them. Keep other programs away from the port of `--peer-addr`."
   "writes are held up":
-    "The database cannot keep up with the writes. See [compaction-behind](problems.md#compaction-behind)."
+    "See [compaction-behind](problems.md#compaction-behind)."
