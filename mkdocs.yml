@@ -65,6 +65,7 @@ nav:
       - how-to/prove.md
       - how-to/release.md
   - Reference:
+      - reference/glossary.md
       - reference/commands.md
       - reference/databases.md
       - reference/sentinel.md
