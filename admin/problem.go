@@ -108,7 +108,7 @@ var (
 	NodeUnreachable = kind("node-unreachable", Warning, "A node is down, or the network to it is.",
 		"start it. If it is lost for good, millrace status names the command that takes it out")
 	IntentOld = kind("intent-old", Warning, "A transaction over several shards, or a change of a partitioned stream, was committed half a minute ago and is not complete.",
-		"it is finished by itself when all its shards have leaders; below feature level 4, also look for clocks that are more than four seconds apart")
+		"it is finished by itself when all its shards have leaders")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
 		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
 	FiguresOld = kind("figures-old", Warning, "The lags and depths of a shard are more than ten seconds old, or missing. Lists, metrics and the alerts on them may be wrong meanwhile.",

@@ -139,7 +139,7 @@ func tierDropCommand() *cobra.Command {
 	cmd.Long = "Finds lost segments as tier verify does, and asks before it drops those of STREAM, in all its partitions. The node then\n" +
 		"reads each of them again, and deletes only the entries of blocks that it cannot read. The reply is their number.\n" +
 		"Putting the object back later does not return them. A node's cache or a mirror may still have them, and loses them too,\n" +
-		"so try millrace stream export first. It needs feature level 4."
+		"so try millrace stream export first."
 	cmd.Flags().BoolVar(&deep, "deep", false, "read all blocks to find the lost segments")
 	cmd.Flags().BoolVar(&force, "force", false, "also give up segments that are archived or fit no identity, and so may be sound")
 	return cmd
