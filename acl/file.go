@@ -1,10 +1,8 @@
 package acl
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"millrace/command"
@@ -47,11 +45,12 @@ func parseLine(t command.Table, line string) (*User, error) {
 	}
 	words := strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' })
 	u, err := parseWords(t, words)
-	swallowed := slices.ContainsFunc(words, func(word string) bool { return swallowsRule(t, word) })
-	if err != nil || swallowed {
-		return nil, cmp.Or(falseSpaceError(words), err)
+	for i, word := range words {
+		if hasHarmfulSpace(t, word, err == nil) {
+			return nil, fmt.Errorf("word %d has %s: type the line again with plain spaces", i+1, describeFalseSpace(word))
+		}
 	}
-	return u, nil
+	return u, err
 }
 
 func parseWords(t command.Table, words []string) (*User, error) {

@@ -71,6 +71,9 @@ func TestFalseSpaces(t *testing.T) {
 		"user a on >hunter2 ~a:*\u202f+xadd":     "word 5 has a no-break space (U+202F)",
 		"user a on\u3000>hunter2":                "word 3 has an unusual space (U+3000)",
 		"user a on \u200b>hunter2":               "word 4 has an invisible character (U+200B)",
+		"user a\u200b on":                        "word 2 has an invisible character",
+		"user a on ~orders:*\u2060":              "word 4 has an invisible character",
+		"user a >hunter2\u00a0x +xad":            `"+xad": Unknown command`,
 		"user a\n\ufeffuser b":                   "line 2: word 1 has an invisible character (U+FEFF)",
 		"user a on >hunter2\u00a0x\u00a0allkeys": "word 4 has a no-break space",
 	} {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"millrace/command"
 )
@@ -17,36 +18,37 @@ func isFalseSpace(r rune) bool {
 
 func isInvisible(r rune) bool { return r == '\u200b' || r == '\u2060' || r == '\ufeff' }
 
-// falseSpaceError names the first false space of a line, or returns nil if there is none. It does not quote
-// the word, which may have a password.
-func falseSpaceError(words []string) error {
-	for i, word := range words {
-		for _, r := range word {
-			if isFalseSpace(r) {
-				return fmt.Errorf("word %d has %s (%U): type the line again with plain spaces", i+1, nameOfSpace(r), r)
-			}
-		}
+// hasHarmfulSpace reports whether a false space in word has broken its line, or would silently change its meaning.
+func hasHarmfulSpace(t command.Table, word string, lineIsValid bool) bool {
+	switch {
+	case !strings.ContainsFunc(word, isFalseSpace):
+		return false
+	case strings.HasPrefix(word, ">"):
+		return swallowsRule(t, word)
+	case lineIsValid: // a selector takes any visible space as a separator
+		return strings.ContainsFunc(word, isInvisible)
 	}
-	return nil
+	return true
 }
 
-func nameOfSpace(r rune) string {
+// swallowsRule reports whether a password ends with a false space, or has a rule behind one, so that its user
+// could not log in. Any other false space is taken as part of the password.
+func swallowsRule(t command.Table, password string) bool {
+	isRule := func(part string) bool { return New("").apply(t, strings.TrimPrefix(part, "(")) == "" }
+	endsWithSpace := strings.TrimRightFunc(password, isFalseSpace) != password
+	return endsWithSpace || slices.ContainsFunc(strings.FieldsFunc(password, isFalseSpace)[1:], isRule)
+}
+
+// describeFalseSpace names the first false space in word, which must have one. It does not quote the word,
+// because that may have a password.
+func describeFalseSpace(word string) string {
+	r, _ := utf8.DecodeRuneInString(word[strings.IndexFunc(word, isFalseSpace):])
+	name := "an unusual space"
 	switch {
 	case r == '\u00a0' || r == '\u2007' || r == '\u202f':
-		return "a no-break space"
+		name = "a no-break space"
 	case isInvisible(r):
-		return "an invisible character"
+		name = "an invisible character"
 	}
-	return "an unusual space"
-}
-
-// swallowsRule reports whether word is a password that ends with a false space, or has a rule behind one.
-// Such a line is valid, but its user could not log in. Any other false space is taken as part of the password.
-func swallowsRule(t command.Table, word string) bool {
-	if !strings.HasPrefix(word, ">") {
-		return false
-	}
-	isRule := func(part string) bool { return New("").apply(t, strings.TrimPrefix(part, "(")) == "" }
-	endsWithSpace := strings.TrimRightFunc(word, isFalseSpace) != word
-	return endsWithSpace || slices.ContainsFunc(strings.FieldsFunc(word, isFalseSpace)[1:], isRule)
+	return fmt.Sprintf("%s (%U)", name, r)
 }
