@@ -34,6 +34,8 @@ MILLRACE_PORT1 to MILLRACE_PORT3 are for clients, and MILLRACE_HTTP1 to MILLRACE
 
 echo "Waiting for the cluster to be healthy"
 nodes=$($compose ps -q)
+[ "$(echo "$nodes" | grep -c .)" = 3 ] || fail "A node has ended. The logs say why:
+  $compose logs --tail 20"
 for node in $nodes; do
   # shellcheck disable=SC2086 # status is a command with its arguments
   report=$(docker exec "$node" $status --wait --timeout 1m 2>&1) || fail "$(echo "$report" | grep -v '^waiting')
