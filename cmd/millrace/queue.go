@@ -39,7 +39,7 @@ func queueCommand() *cobra.Command {
 			return l, err
 		}
 		if err = printListing(&o, in, q, queues, columns.Queues.ForAll); empty {
-			in.cmd.PrintErrln("found no queue that this user may read; outside the default database, that also takes the right to SELECT")
+			in.cmd.PrintErrln("found no list or sorted set that this user may read; outside the default database, that also takes the right to SELECT")
 			in.cmd.PrintErrln(streamQueues)
 		}
 		return err

@@ -131,3 +131,19 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestUserLinesNamesFalseSpaces(t *testing.T) {
+	for text, want := range map[string]string{
+		"port 6379\nuser\u00a0ann on":               "line 2 has a no-break space",
+		"# le\u00a0port\nport\u00a06379\nuser a on": "line 2 has a no-break space",
+		"port 6379\n\n\ufeffuser ann on":            "line 3 has a no-break space or an invisible character",
+	} {
+		if _, err := UserLines(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+q: %v; want %s", text, err, want)
+		}
+	}
+	const aclFile = "user\u00a0ann on" // the parser of ACL files names this one
+	if got, err := UserLines(aclFile); got != aclFile || err != nil {
+		t.Errorf("%+q, %v", got, err)
+	}
+}

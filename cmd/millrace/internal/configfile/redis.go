@@ -55,10 +55,8 @@ func redisDirectives(text string) []directive {
 // unchanged, so that a mistyped line of an ACL file is not skipped.
 func UserLines(text string) (string, error) {
 	directives := redisDirectives(text)
-	if !slices.ContainsFunc(directives, func(d directive) bool {
-		return d.name != "user" && (slices.Contains(translated, d.name) || remarkOn(d.name) != nil)
-	}) {
-		return text, nil
+	if !configuresServer(directives) {
+		return text, checkFalseSpaces(text)
 	}
 	lines := make([]string, directives[len(directives)-1].line)
 	for _, d := range directives {
@@ -73,6 +71,31 @@ func UserLines(text string) (string, error) {
 		lines[d.line-1] = "user " + strings.Join(d.args, " ")
 	}
 	return strings.Join(lines, "\n"), nil
+}
+
+// configuresServer reports whether directives has one of Redis's that an ACL file cannot have.
+func configuresServer(directives []directive) bool {
+	return slices.ContainsFunc(directives, func(d directive) bool {
+		return d.name != "user" && (slices.Contains(translated, d.name) || remarkOn(d.name) != nil)
+	})
+}
+
+// plainSpaces undoes what a web page or a concatenation of files has done to the spaces of a text.
+var plainSpaces = strings.NewReplacer("\u00a0", " ", "\u2007", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
+
+// checkFalseSpaces returns an error if only such characters keep text from being a redis.conf.
+func checkFalseSpaces(text string) error {
+	if !configuresServer(redisDirectives(plainSpaces.Replace(text))) {
+		return nil
+	}
+	for i, line := range strings.Split(text, "\n") {
+		line = strings.TrimSpace(line)
+		isBroken := !strings.HasPrefix(line, "#") && !directiveForm.MatchString(line)
+		if isBroken && plainSpaces.Replace(line) != line {
+			return fmt.Errorf("line %d has a no-break space or an invisible character: type it again with plain spaces", i+1)
+		}
+	}
+	return nil
 }
 
 // The directives that become settings. Those in sameInRedis keep their names and values.
