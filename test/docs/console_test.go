@@ -34,7 +34,15 @@ var (
 	portPattern = regexp.MustCompile(`\b(63[78]\d|7[34]\d\d|794[67]|9646)\b`)
 )
 
-// TestConsoleBlocks follows each tutorial and how-to page as a reader would: it types the commands of
+const readme = "README.md"
+
+// startOfReadme starts the node that the README's example needs. There, make run shares a block with make test.
+var startOfReadme = []step{
+	{command: "make run", keepsRunning: true, output: []string{"..."}},
+	{command: "millrace status --wait > /dev/null"},
+}
+
+// TestConsoleBlocks follows the README, and each tutorial and how-to page, as a reader would: it types the commands of
 // the console blocks into a shell, and compares their output with the page.
 func TestConsoleBlocks(t *testing.T) {
 	if testing.Short() {
@@ -51,12 +59,16 @@ func TestConsoleBlocks(t *testing.T) {
 	defer pages.Wait()
 	turns := make(chan struct{}, pagesAtOnce)
 	for _, doc := range readTree(t).documents {
-		if !strings.HasPrefix(doc, "docs/tutorials/") && !strings.HasPrefix(doc, "docs/how-to/") {
+		isGuide := strings.HasPrefix(doc, "docs/tutorials/") || strings.HasPrefix(doc, "docs/how-to/")
+		if !isGuide && doc != readme {
 			continue
 		}
 		steps, err := parseSteps(read(t, doc))
 		if err != nil {
 			t.Errorf("%s: %v", doc, err)
+		}
+		if doc == readme {
+			steps = slices.Concat(startOfReadme, steps)
 		}
 		if len(steps) > 0 {
 			turns <- struct{}{}
