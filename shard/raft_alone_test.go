@@ -281,7 +281,8 @@ func testAppliedRecordIsNotCut(t *testing.T) {
 	c.startAll()
 	n := c.leader()
 	n.mustDo(t, call.Write, "APPEND", "k", "acked")
-	log, applied := n.shard.current.Load().log, n.shard.Applied()
+	// The reply comes before Applied rises, and the record must be safe from then on.
+	log, applied := n.shard.current.Load().log, n.shard.Probe().LastIndex
 	err := log.DeleteRange(applied, applied)
 	if last, _ := log.LastIndex(); err == nil || last != applied || conflictOf(n.shard) == "" {
 		t.Errorf("the log ends at %d of %d: %v", last, applied, err)
