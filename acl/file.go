@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/base/textfile"
 )
 
 // maxLineBytes limits a line of an ACL file, as the cluster map limits the rules of a user.
@@ -47,7 +48,7 @@ func parseLine(t command.Table, line string) (*User, error) {
 	u, err := parseWords(t, words)
 	for i, word := range words {
 		if hasHarmfulSpace(t, word, err == nil) {
-			return nil, fmt.Errorf("word %d has %s: type the line again with plain spaces", i+1, describeFalseSpace(word))
+			return nil, fmt.Errorf("word %d has %s: type the line again with plain spaces", i+1, textfile.FirstFalseSpace(word))
 		}
 	}
 	return u, err

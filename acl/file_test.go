@@ -66,6 +66,8 @@ func TestFalseSpaces(t *testing.T) {
 		"user a on\u00a0>hunter2":                "word 3 has a no-break space",
 		"user a on >hunter2\u00a0~*":             "word 4 has a no-break space",
 		"user a on >hunter2\u00a0(+xadd ~log)":   "word 4 has a no-break space",
+		"user a on >\u00a0hunter2":               "word 4 has a no-break space",
+		"user a on >\u200b":                      "word 4 has an invisible character",
 		"user a on >hunter2\u00a0 ~*":            "word 4 has a no-break space",
 		"user a on >hunter2 ~a:*\u00a0+xadd":     "word 5 has a no-break space",
 		"user a on >hunter2 ~a:*\u202f+xadd":     "word 5 has a no-break space (U+202F)",

@@ -136,7 +136,9 @@ func TestUserLinesNamesFalseSpaces(t *testing.T) {
 	for text, want := range map[string]string{
 		"port 6379\nuser\u00a0ann on":               "line 2 has a no-break space",
 		"# le\u00a0port\nport\u00a06379\nuser a on": "line 2 has a no-break space",
-		"port 6379\n\n\ufeffuser ann on":            "line 3 has a no-break space or an invisible character",
+		"port 6379\n\n\ufeffuser ann on":            "line 3 has an invisible character (U+FEFF)",
+		"port 6379\nuser\u3000ann on":               "line 2 has an unusual space (U+3000)",
+		"port 6379\n\u2060user ann on":              "line 2 has an invisible character (U+2060)",
 	} {
 		if _, err := UserLines(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+q: %v; want %s", text, err, want)

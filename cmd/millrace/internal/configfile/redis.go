@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/internal/base/textfile"
 	"millrace/resp"
 )
 
@@ -80,19 +81,16 @@ func configuresServer(directives []directive) bool {
 	})
 }
 
-// plainSpaces undoes what a web page or a concatenation of files has done to the spaces of a text.
-var plainSpaces = strings.NewReplacer("\u00a0", " ", "\u2007", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
-
-// checkFalseSpaces returns an error if only such characters keep text from being a redis.conf.
+// checkFalseSpaces returns an error if only false spaces keep text from being a redis.conf.
 func checkFalseSpaces(text string) error {
-	if !configuresServer(redisDirectives(plainSpaces.Replace(text))) {
+	if !configuresServer(redisDirectives(textfile.PlainSpaces(text))) {
 		return nil
 	}
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		isBroken := !strings.HasPrefix(line, "#") && !directiveForm.MatchString(line)
-		if isBroken && plainSpaces.Replace(line) != line {
-			return fmt.Errorf("line %d has a no-break space or an invisible character: type it again with plain spaces", i+1)
+		if space := textfile.FirstFalseSpace(line); isBroken && space != "" {
+			return fmt.Errorf("line %d has %s: type it again with plain spaces", i+1, space)
 		}
 	}
 	return nil
