@@ -10,7 +10,8 @@
 // The one exception is a disk that is full during a flush or a compaction. Pebble
 // retries, nothing is lost, and [Events].BackgroundError lets the node refuse writes
 // until there is room again. If the WAL cannot be written because the disk is full, that
-// is fatal, and so is a failed sync of a blob file.
+// is fatal. So is a failed sync of a blob file, and so are retries that hold up all writes
+// for ten seconds.
 //
 // After [DB.SeparateValues], large values are kept in blob files. A failed read of one
 // ends in Fatal too, so that no caller sees a value that could not be fetched.

@@ -136,7 +136,7 @@ func (o *Options) setDefaults() {
 // are not called.
 type Events struct {
 	// BackgroundError reports that the disk was too full for a flush or a compaction.
-	// Pebble retries. Writes stall if it keeps failing.
+	// Pebble retries. Writes stall if it keeps failing, and ten seconds of that end in Fatal.
 	BackgroundError func(err error)
 	// LowSpace reports that the disk's free space fell below percent of its size.
 	LowSpace func(availBytes uint64, percent int)
@@ -187,6 +187,7 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 
 func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.EventListener {
 	var repeats repeatLimit
+	var stall writeStall
 	l := &pebble.EventListener{
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			fail(fmt.Errorf("%w: %s: %w", ErrCorrupt, i.Path, i.Details))
@@ -203,6 +204,9 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 			// anything meanwhile.
 			if class != Full && class != Starved || !opened() || o.NoRetry {
 				fail(fmt.Errorf("in the background: %w", err))
+			}
+			if took := stall.noteFailure(time.Now()); took > maxFailingStall {
+				fail(fmt.Errorf("writes have been held up for %v: %w", took.Round(time.Second), err))
 			}
 			// Pebble retries a hundred times a second.
 			if skipped, ok := repeats.allow(time.Now()); ok {
@@ -225,12 +229,14 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 		},
 		CompactionEnd: func(i pebble.CompactionInfo) { o.Logger.Debug(i.String()) },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
+			stall.set(true)
 			o.Logger.Warn("writes are held up", "reason", i.Reason)
 			if o.Events.Stall != nil {
 				o.Events.Stall(true, i.Reason)
 			}
 		},
 		WriteStallEnd: func() {
+			stall.set(false)
 			if o.Events.Stall != nil {
 				o.Events.Stall(false, "")
 			}
