@@ -107,3 +107,11 @@ func TestRoomForFlush(t *testing.T) {
 		}
 	}
 }
+
+// A start writes the unflushed state again, so the advice for a full disk must include its room.
+func TestHintCountsUnflushedState(t *testing.T) {
+	s := space{dir: t.TempDir(), flusher: &countedFlusher{bytes: 200 << 20}}
+	if got, want := s.hint(), "make 264 MiB of room on the disk of "+s.dir; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

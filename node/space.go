@@ -321,13 +321,16 @@ func (ms *members) watchSpace(ctx context.Context) error {
 	}
 }
 
-// startRoom is the room that a start needs beside the bytes of the WALs, which it writes
-// to tables.
+// startRoom is the room that a start needs beside the bytes of the WALs and of the unflushed
+// state, which it writes to tables.
 const startRoom = 64 << 20
 
 // hint returns advice for the operator of a node whose disk is full.
 func (s *space) hint() string {
 	need := int64(startRoom)
+	if s.flusher != nil {
+		need += int64(s.flusher.Unflushed())
+	}
 	for _, db := range []string{datadir.RaftlogDir, datadir.StateDir} {
 		logs, _ := filepath.Glob(filepath.Join(s.dir, db, "*.log")) // fails for a bad pattern only
 		for _, path := range logs {

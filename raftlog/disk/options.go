@@ -82,7 +82,7 @@ type Options struct {
 	// Nil panics with the error.
 	Fatal func(class Class, err error)
 	// NoRetry makes every failed flush or compaction fatal. Otherwise Pebble retries on a full disk,
-	// and writes wait meanwhile. A subcommand sets it, because it would wait for ever.
+	// and whoever needs the flush waits. A subcommand sets it, because it could wait for ever.
 	NoRetry bool
 	// Cache holds uncompressed blocks. Databases may share it; see NewCache. Nil gives
 	// the database a cache of its own, with DefaultCacheBytes of blocks.
@@ -206,7 +206,7 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 				fail(fmt.Errorf("in the background: %w", err))
 			}
 			if took := stall.noteFailure(time.Now()); took > maxFailingStall {
-				fail(fmt.Errorf("writes have been held up for %v: %w", took.Round(time.Second), err))
+				fail(fmt.Errorf("writes have been held up for at least %v: %w", took.Round(time.Second), err))
 			}
 			// Pebble retries a hundred times a second.
 			if skipped, ok := repeats.allow(time.Now()); ok {

@@ -6,7 +6,7 @@ import (
 )
 
 // maxFailingStall bounds how long Pebble may hold writes up while its flushes or compactions fail. Not even a deletion can be
-// written then, and reads wait behind the write, so the process cannot get out of that by itself.
+// written then, and reads wait behind the write, so no client can make room.
 const maxFailingStall = 10 * time.Second
 
 // writeStall follows the times in which Pebble holds the writes of one database up. Any goroutine may use it.
