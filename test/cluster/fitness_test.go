@@ -187,8 +187,11 @@ func TestMoveToUnfitNode(t *testing.T) {
 	from := c.Leader(c.Nodes[0], 1)
 	slow := others(c, from)[0]
 	fault(t, slow, "delay 200ms ops=sync files=log")
-	mustOperate(t, from, "CLUSTER SET auto-split off") // a write to the map, so that the node notices its disk
-	eventually(t, "the slow node is unfit", func() bool { return showsUnfit(c, from, admin.NodeUnfit, "slow-disk", slow) })
+	eventually(t, "the slow node is unfit", func() bool {
+		// Only the fastest sync of an interval counts, so a single write to the map could hide behind one from before the fault.
+		mustOperate(t, from, "CLUSTER SET auto-split off")
+		return showsUnfit(c, from, admin.NodeUnfit, "slow-disk", slow)
+	})
 	mustOperate(t, from, "SHARD MOVE 1 "+from.ID()+" "+slow.ID())
 	eventually(t, "the move ends", func() bool { return onlyReplica() == slow.ID() })
 }
