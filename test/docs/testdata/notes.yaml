@@ -295,4 +295,4 @@ log:
   "too many peer connections are in their handshake":
     "The node closes the oldest of them. Keep other programs away from the port of `--peer-addr`."
   "writes are held up":
-    "See [compaction-behind](problems.md#compaction-behind), unless the log also says that the disk is full."
+    "If the log also has `Pebble will retry`, follow that line. Otherwise see [compaction-behind](problems.md#compaction-behind)."
