@@ -295,4 +295,4 @@ log:
   "too many peer connections are in their handshake":
     "The node closes the oldest of them. Keep other programs away from the port of `--peer-addr`."
   "writes are held up":
-    "If the log also has `Pebble will retry`, follow that line. Otherwise see [compaction-behind](problems.md#compaction-behind)."
+    "If the log also has `Pebble will retry`, follow the advice for that message. Otherwise see [compaction-behind](problems.md#compaction-behind)."
