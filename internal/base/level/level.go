@@ -20,8 +20,8 @@ import (
 )
 
 // newest is the newest level of this version. Tests of upgrades raise it with the linker
-// (-X millrace/internal/base/level.newest=7), which makes a build of the next release.
-var newest = "6"
+// (-X millrace/internal/base/level.newest=8), which makes a build of the next release.
+var newest = "7"
 
 // Operations is the level from which nodes know the settings of a cluster that can change, and the
 // state that a command of the controller is based on.
@@ -50,7 +50,7 @@ func served(newest string) Range {
 }
 
 // releases holds the first release with each level.
-var releases = map[uint8]string{first: "0.1", Three: "0.2", Four: "1.0", Five: "1.1", Six: "1.2"}
+var releases = map[uint8]string{first: "0.1", Three: "0.2", Four: "1.0", Five: "1.1", Six: "1.2", Seven: "1.3"}
 
 // Release names the first release with a level, to be read after "install".
 func Release(level uint8) string {
