@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/service/witness"
 	"millrace/placement"
 	"millrace/shard"
 )
@@ -42,6 +43,13 @@ func TestMayRetire(t *testing.T) {
 	}
 }
 
+// echoLog answers for a leader that does not exist, with the log of n's own replica.
+func echoLog(n *Node) func(context.Context, string, uint32) (witness.View, error) {
+	return func(_ context.Context, _ string, id uint32) (witness.View, error) {
+		return n.replicas.get(id).LogView(), nil
+	}
+}
+
 // TestRetireThinksAgain hands a shard back while its replica is closed for removal. The
 // first retire therefore keeps the replica, and only the second one removes it.
 func TestRetireThinksAgain(t *testing.T) {
@@ -55,7 +63,7 @@ func TestRetireThinksAgain(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	n.hosting.common.AskLog = nil // the leader exists only in the answers below
+	n.hosting.common.AskLog = echoLog(n)
 	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.id}}
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)
@@ -147,7 +155,7 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
 		t.Fatal(err)
 	}
-	n.hosting.disks, n.hosting.common.AskLog = n.disks, nil // the leader exists only in the answers below
+	n.hosting.disks, n.hosting.common.AskLog = n.disks, echoLog(n)
 	t.Cleanup(func() {
 		fs.full.Store(false)
 		if err := n.close(); err != nil {

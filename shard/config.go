@@ -143,8 +143,8 @@ type Config struct {
 	// shard refuses it with ErrStaleSnapshot, and the leader sends it again and again.
 	Transport func() raft.Transport
 	Prober    Prober
-	// AskLog returns Shard.LogView of another node's replica, made after the call. If it is nil, the replica
-	// sees a conflict with its leader only in Raft's messages.
+	// AskLog returns Shard.LogView of another node's replica, made after the call. If it is nil, no node
+	// answers, so the replica follows no leader.
 	AskLog func(ctx context.Context, node string, shard uint32) (witness.View, error)
 	// Witness says whether this node may have lost the end of its log; see raft_doubt.go. If it is nil, the log is
 	// trusted. Started is the moment from which Timing.absent counts.
@@ -374,7 +374,7 @@ func (c Config) check() (Config, error) {
 		c.Level = func() uint8 { return 1 }
 	}
 	if c.AskLog == nil {
-		c.AskLog = func(context.Context, string, uint32) (witness.View, error) { return witness.View{Old: true}, nil }
+		c.AskLog = func(context.Context, string, uint32) (witness.View, error) { return witness.View{}, call.ErrNotSent }
 	}
 	if c.LargeReads == nil {
 		c.LargeReads = NewLargeReads(account.New(4*maxLargeReply), account.New(maxLargeReply), new(atomic.Int64))

@@ -190,7 +190,7 @@ var groups = []struct {
 func TestConflictHalts(t *testing.T) {
 	for name, tc := range map[string]struct {
 		theirElections, ourElections, writes int
-		five, old, unflushed                 bool
+		five, unflushed                      bool
 	}{
 		"in the log":        {theirElections: 3, writes: 2 * acked},
 		"shorter log":       {theirElections: 3, writes: 1},
@@ -198,7 +198,6 @@ func TestConflictHalts(t *testing.T) {
 		"lower term":        {ourElections: 4, writes: 2 * acked},
 		"behind a snapshot": {theirElections: 3, writes: 300},
 		"not flushed":       {theirElections: 3, writes: 2 * acked, unflushed: true},
-		"older leader":      {theirElections: 3, writes: 2 * acked, old: true},
 		"five voters":       {theirElections: 3, writes: 2 * acked, five: true},
 	} {
 		runOnFakeClock(t, name, func(t *testing.T) {
@@ -212,9 +211,6 @@ func TestConflictHalts(t *testing.T) {
 			f.forget(g.wrote...)
 			if forget(); tc.unflushed {
 				crash()
-			}
-			if tc.old {
-				f.net.old = map[string]bool{"b": true, "c": true}
 			}
 			f.elect(tc.theirElections, others...)
 			f.startAs(witness.Stopped, others...)
@@ -366,16 +362,6 @@ func TestCrashedVoterWaitsForAll(t *testing.T) {
 			f.whole(g.ids...)
 		})
 	}
-	runOnFakeClock(t, "beside older nodes", func(t *testing.T) {
-		f := newForgetful(t, "a", "b", "c")
-		f.forget("a", "b")
-		f.net.old = map[string]bool{"a": true, "c": true}
-		f.startAs(witness.Crashed, "b")
-		f.startAs(witness.Stopped, "c") // it votes for anybody
-		f.noLeader("b", "c")
-		f.startAs(witness.Stopped, "a")
-		f.whole("a", "b", "c")
-	})
 }
 
 // After the wait, the replicas go on without a voter, but still prefer the newest log among those that answer.

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
-	"millrace/internal/format/epoch"
 	"millrace/internal/service/witness"
 )
 
@@ -29,7 +28,6 @@ type testNet struct {
 	cut       map[[2]string]bool // raft messages from, to
 	cutProbe  map[[2]string]bool
 	draining  map[string]bool   // nodes that take no leadership
-	old       map[string]bool   // nodes that answer like a version before level 4
 	starts    map[string]uint64 // how often each node was started or stopped
 	installs  int
 	// onInstall, if set, may change or refuse a snapshot on its way.
@@ -136,16 +134,12 @@ func (p prober) askLog(ctx context.Context, node string, _ uint32) (witness.View
 	}
 	defer p.net.travel(ctx.Done())
 	p.net.mu.Lock()
-	s, old := p.net.shards[node], p.net.old[node]
+	s := p.net.shards[node]
 	p.net.mu.Unlock()
 	if s == nil || p.net.isCut(node, p.self) {
 		return witness.View{}, errCut
 	}
-	v := s.LogView()
-	if old {
-		v = witness.View{Old: true, Hosted: v.Hosted, Halted: v.Halted, Term: v.Term, Applied: v.Applied, End: epoch.Position{Index: v.End.Index}}
-	}
-	return v, nil
+	return s.LogView(), nil
 }
 
 type testEndpoint struct {

@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-
-	"github.com/hashicorp/raft"
 
 	"millrace/call"
 	"millrace/internal/base/mutant"
-	"millrace/internal/format/epoch"
 	"millrace/internal/service/votes"
 	"millrace/internal/service/witness"
 	"millrace/raftlog"
@@ -60,18 +56,6 @@ func (o ownLog) against(leader string, v witness.View) error {
 	return nil
 }
 
-// againstMessage returns the conflict that one message shows, or nil. It serves for a leader of an older version, which does
-// not describe its log. While such a leader searches for the fork, it shows its records one after the other.
-func (o ownLog) againstMessage(leader string, m *raft.AppendEntriesRequest) error {
-	halts := func(index, term uint64) bool {
-		return rules.CompareRecord(o.Log, m.Term, epoch.Position{Index: index, Term: term}).Halt
-	}
-	if halts(m.PrevLogEntry, m.PrevLogTerm) || slices.ContainsFunc(m.Entries, func(l *raft.Log) bool { return halts(l.Index, l.Term) }) {
-		return o.conflict(0, lackedByLeader, leader, m.Term)
-	}
-	return nil
-}
-
 // mayCut returns a conflict, and halts the replica, if Raft must not delete the end of the log from first on.
 func (sh *shared) mayCut(first uint64) error {
 	own := ownLog{Log: votes.Log{Committed: sh.epochs.lastCommitted(0), List: sh.epochs.all()}}
@@ -101,7 +85,7 @@ func (s *Shard) Dispensable(ctx context.Context, leader string) bool {
 	}
 	own := s.guard.ownLog(inst.raft)
 	v := s.guard.ask(ctx, leader, s.cfg.Timing.Probe)
-	return v.Old || v.Log != nil && v.Term >= own.Term && s.refuse(own.against(leader, v)) == nil
+	return v.Log != nil && v.Term >= own.Term && s.refuse(own.against(leader, v)) == nil
 }
 
 // keepOut halts the replica because of a conflict, also for later starts. It serves no read from then on.

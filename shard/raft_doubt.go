@@ -34,13 +34,12 @@ type guard struct {
 	leaderApplied atomic.Uint64                 // how far the leader had come when this replica began to follow it
 
 	mu        sync.Mutex
-	confirmed *witness.Doubt            // guarded by mu, as all below; the last doubt that ended for this replica
-	following admission                 // the leader that may confirm the log
-	floor     votes.Floor               // of the terms in which the replica may have voted
-	floorOf   *witness.Doubt            // for which floor was set
-	deferNS   int64                     // on the stopwatch: since when candidates are refused for a newer log; 0: not yet
-	gaveUp    bool                      // the replica has logged that it votes without a voter
-	claimed   map[string]epoch.Position // where the logs of candidates ended, by node
+	confirmed *witness.Doubt // guarded by mu, as all below; the last doubt that ended for this replica
+	following admission      // the leader that may confirm the log
+	floor     votes.Floor    // of the terms in which the replica may have voted
+	floorOf   *witness.Doubt // for which floor was set
+	deferNS   int64          // on the stopwatch: since when candidates are refused for a newer log; 0: not yet
+	gaveUp    bool           // the replica has logged that it votes without a voter
 }
 
 // admission says that a leader was found fit while the node had a doubt, and how far that leader was.
@@ -50,7 +49,7 @@ type admission struct {
 	applied uint64
 }
 
-func newGuard(sh *shared) *guard { return &guard{shared: sh, claimed: map[string]epoch.Position{}} }
+func newGuard(sh *shared) *guard { return &guard{shared: sh} }
 
 // doubt returns the node's doubt, or nil if it has none or a leader has confirmed this replica's log since.
 func (g *guard) doubt() *witness.Doubt {
@@ -276,12 +275,12 @@ func (g *guard) supports(ctx context.Context, b votes.Ballot) (ok bool, ahead in
 // poll asks the other nodes about a ballot. It reports false if the replica has ended, or has a new doubt by then.
 func (g *guard) poll(ctx context.Context, d *witness.Doubt, b votes.Ballot) (me votes.Voter, p votes.Poll, ok bool) {
 	p.Candidate = g.ask(ctx, b.Candidate, g.cfg.Timing.Heartbeat/2)
-	if p.Candidate.Old || !p.Candidate.Hosted {
+	if !p.Candidate.Hosted {
 		p.Candidate = g.view()
 	}
 	p.Voters = g.survey(ctx, p.Candidate.Voters)
 	me = g.voter(d)
-	me.Floor = g.remember(d, b, p.Voters)
+	me.Floor = g.remember(d, p.Voters)
 	if me.Consults(p.Voters) {
 		inst := g.current.Load()
 		if inst == nil {
@@ -292,27 +291,13 @@ func (g *guard) poll(ctx context.Context, d *witness.Doubt, b votes.Ballot) (me 
 	return me, p, g.doubt() == d // an answer may have brought a witness
 }
 
-// remember keeps and returns the floor that s shows, and keeps the end of the candidate's log. It also completes the answers of an older version,
-// which tells its last term only when it stands. Until then that term is taken to be the candidate's, so that the longer log is the newer one.
-func (g *guard) remember(d *witness.Doubt, b votes.Ballot, s votes.Survey) votes.Floor {
+// remember keeps and returns the floor that s shows.
+func (g *guard) remember(d *witness.Doubt, s votes.Survey) votes.Floor {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	floor := g.floorLocked(d).After(s)
 	if g.cfg.Witness.Doubt() == d { // otherwise it would replace the floor of a newer doubt
 		g.floor, g.floorOf = floor, d
-	}
-	if slices.Contains(s.Voters, b.Candidate) {
-		g.claimed[b.Candidate] = b.End
-	}
-	for i := range s.Answers {
-		a := &s.Answers[i]
-		if !a.Old {
-			continue
-		}
-		a.End.Term = min(b.End.Term, a.Term)
-		if claimed := g.claimed[a.Node]; claimed.Index == a.End.Index {
-			a.End = claimed
-		}
 	}
 	return floor
 }
@@ -354,9 +339,6 @@ func (g *guard) resumes(ctx context.Context) bool {
 
 // follows reports whether this replica, while the node has the doubt d, may follow the leader with the view v.
 func (g *guard) follows(ctx context.Context, d *witness.Doubt, v witness.View) bool {
-	if v.Old {
-		v.Voters = g.view().Voters
-	}
 	if me := g.voter(d); me.Wary() && rules.Follow(me, v.Term, g.survey(ctx, v.Voters)) != votes.None {
 		return false
 	}

@@ -38,7 +38,6 @@ type inbox struct {
 	connection uint64
 	checked    *witness.Doubt
 	voted      uint64 // the highest term of a request for a vote that Raft has got
-	old        bool   // that leader does not describe its log
 }
 
 // run hands the requests that may pass from one channel to the other, until the instance ends.
@@ -172,10 +171,7 @@ func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
 			return err
 		}
 	}
-	if !in.old || m.Term != in.term || isHeartbeat(m) {
-		return nil
-	}
-	return in.refuse(in.ownLog(in.raft).againstMessage(in.leader, m))
+	return nil
 }
 
 // checkSnapshot also stores the epochs of the leader, because the snapshot takes the place of their records.
@@ -202,14 +198,14 @@ func (in *inbox) checkLeader(leader string, term uint64) (witness.View, error) {
 	switch {
 	case term < own.Term:
 		return v, nil // Raft refuses the message, and so deposes its sender
-	case !v.Old && (v.Log == nil || v.Term != term):
+	case v.Log == nil || v.Term != term:
 		return v, errNoLeaderLog
 	}
-	if v.Term = term; d != nil && !in.follows(in.ctx, d, v) {
+	if d != nil && !in.follows(in.ctx, d, v) {
 		return v, errInDoubt
 	}
 	in.leaderApplied.Store(v.Applied)
-	in.leader, in.term, in.connection, in.checked, in.old = leader, term, connection, d, v.Old
+	in.leader, in.term, in.connection, in.checked = leader, term, connection, d
 	return v, nil
 }
 

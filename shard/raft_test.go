@@ -2,6 +2,7 @@ package shard
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/service/witness"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
@@ -494,7 +496,17 @@ func TestCommitIsNotBeyondWhatWasShown(t *testing.T) {
 
 func testCommitIsNotBeyondWhatWasShown(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = func(_ string, cfg *Config) { cfg.AskLog = nil } // the message below has no way back
+	c.tune = func(_ string, cfg *Config) { // the question that follows the message below bypasses the network too
+		cfg.AskLog = func(_ context.Context, node string, _ uint32) (witness.View, error) {
+			c.net.mu.Lock()
+			s := c.net.shards[node]
+			c.net.mu.Unlock()
+			if s == nil {
+				return witness.View{}, errCut
+			}
+			return s.LogView(), nil
+		}
+	}
 	c.startAll()
 	c.leader().mustDo(t, call.Write, "APPEND", "k", "1")
 	old, last, alone := c.writeAlone("alone")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"millrace/call"
-	"millrace/internal/base/level"
 )
 
 // blocks reports whether a call of kind k may stay open for as long as its BLOCK time.
@@ -56,7 +55,7 @@ func callFrame(cl *call.Call) outFrame {
 // queueCall queues one call, or returns why it cannot be queued. encoded is its frame, or nil. The caller holds mu.
 func (c *conn) queueCall(cl *call.Call, encoded []byte) error {
 	f := callFrame(cl)
-	if f.size > maxCallPayload || f.size > oldCallPayload && c.peer.levels.Max < level.Four {
+	if f.size > maxCallPayload {
 		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
 	}
 	lim := &c.p.cfg.Limits
@@ -168,7 +167,7 @@ func (c *conn) onCall(f frame) error {
 	if err := decodeCall(cl, payload, words); err != nil {
 		return err
 	}
-	if !stays && c.peer.levels.Max >= level.Four {
+	if !stays {
 		in.times.watch(cl)
 	}
 	request := f.request

@@ -69,7 +69,6 @@ const (
 	// maxAppendPayload has room for the largest record, limit.CallBytes.
 	maxAppendPayload = 64 << 20
 	maxCallPayload   = 64 << 20
-	oldCallPayload   = 32 << 20 // of a node that does not serve level 4
 	maxReplyPayload  = 128 << 20
 	maxRPCPayload    = 4 << 10
 	maxProbePayload  = 128 << 10

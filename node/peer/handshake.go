@@ -184,7 +184,7 @@ func parseGreeting(b []byte, hello bool) (greeting, error) {
 		g.target = r.str8()
 	}
 	g.address = r.str8()
-	if len(r.Rest) > 0 && r.Rest[0] == 1 && g.levels.Max >= level.Meetings {
+	if len(r.Rest) > 0 && r.Rest[0] == 1 {
 		g.meets = r.U8() == 1
 	}
 	if g.levels.Max > level.Served.Max {

@@ -12,7 +12,7 @@ import (
 )
 
 // The handshake proves that a process has the secret and a node ID, but a copy of a directory has both. So a meeting follows,
-// if both greetings offer one. Each side writes a message and then reads the other's, twice. The messages are JSON, and are
+// unless the dialler only asks who is at an address. Each side writes a message and then reads the other's, twice. The messages are JSON, and are
 // framed like those of the handshake:
 //
 //	membership.Claim       who I am, and what I know of you
@@ -54,8 +54,8 @@ func (p *Peers) Meet(ctx context.Context, addr, node string) error {
 	return err
 }
 
-// meet holds the meeting with who, and notes the result in it. dialled is the address that this node has dialled, if any.
-func (p *Peers) meet(ctx context.Context, nc net.Conn, who *identity, dialled string) error {
+// meet holds the meeting with who, and notes the result in it.
+func (p *Peers) meet(ctx context.Context, nc net.Conn, who *identity) error {
 	gate := p.cfg.Gate
 	if gate == nil {
 		return nil
@@ -64,19 +64,11 @@ func (p *Peers) meet(ctx context.Context, nc net.Conn, who *identity, dialled st
 		return err
 	}
 	m := membership.Meeting{Node: who.node, Own: membership.Side{Claim: gate.Claim(who.node)}}
-	if !who.meets {
-		// Version 1.1 says nothing of itself, so only a rival can show that it is a copy.
-		m.Theirs.Address = m.Own.YouAt
-		if dialled != "" {
-			m.Theirs.Address = dialled
-		}
-	} else if err := exchange(nc, m.Own.Claim, &m.Theirs.Claim); err != nil {
+	if err := exchange(nc, m.Own.Claim, &m.Theirs.Claim); err != nil {
 		return err
 	}
 	m.Own.Findings = gate.Examine(ctx, p.caller(who), m.Own.Claim, m.Theirs.Claim)
-	if !who.meets {
-		m.Own.Removed = false // it learns of its removal only from the map, which it must be able to read
-	} else if err := exchange(nc, m.Own.Findings, &m.Theirs.Findings); err != nil {
+	if err := exchange(nc, m.Own.Findings, &m.Theirs.Findings); err != nil {
 		return err
 	}
 	who.claimed, who.holds = m.Theirs.Address, gate.Met(m)

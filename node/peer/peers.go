@@ -241,7 +241,7 @@ func (p *Peers) serveConn(nc net.Conn, proved func()) {
 	kind, who, err := p.shaker.accept(nc, p.admit)
 	proved()
 	if err == nil && (kind != purposeHello || who.meets) {
-		err = p.meet(p.ctx, nc, &who, "")
+		err = p.meet(p.ctx, nc, &who)
 	}
 	if p.cfg.Gate != nil && errors.Is(err, ErrWrongNode) && otherCluster(p.cfg.ClusterID(), who.cluster) != nil {
 		host, _, _ := net.SplitHostPort(nc.RemoteAddr().String())
@@ -317,7 +317,7 @@ func (p *Peers) dial(ctx context.Context, addr string, kind purpose, target stri
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	who, err := p.shaker.dial(nc, kind, target)
 	if err == nil && target != "" {
-		err = p.meet(ctx, nc, &who, addr)
+		err = p.meet(ctx, nc, &who)
 	}
 	if !stop() && err == nil {
 		err = context.Cause(ctx)

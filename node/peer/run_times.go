@@ -9,11 +9,9 @@ import (
 	"millrace/internal/base/timing"
 )
 
-// From level 4 on, a reply may begin with the microseconds that the shard has worked for each reply of the call:
+// A reply may begin with the microseconds that the shard has worked for each reply of the call:
 //
 //	| 254 | n u32 | n × micros u32 | the reply, with its own code |
-//
-// A node of an earlier release sends none, so the commands that it runs count as fast.
 
 // runTimes is the timing.Recorder of a call from another node.
 type runTimes struct {

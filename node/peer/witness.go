@@ -3,25 +3,17 @@ package peer
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
-	"millrace/internal/base/level"
 	"millrace/internal/service/witness"
 )
 
-// Nodes of level 4 send a witness.Message as the first frame of a connection, and one with each ping. So a node knows
+// Nodes send a witness.Message as the first frame of a connection, and one with each ping. So a node knows
 // what its peer remembers of it before it acts on any request or answer of that peer.
-
-// errOldPeer says that the other node knows no frames of level 4.
-var errOldPeer = errors.New("peer: the node runs an older version")
-
-// witnessed reports whether both ends of c take part in the exchange.
-func (c *conn) witnessed() bool { return c.p.cfg.Witness != nil && c.peer.levels.Max >= level.Four }
 
 // tell sends a witness.Message. It has this node's own mark only once the other node's first message was heard. c.mu is held.
 func (c *conn) tell() {
-	if !c.witnessed() {
+	if c.p.cfg.Witness == nil {
 		return
 	}
 	m := c.p.cfg.Witness.Tell(c.peer.node)
@@ -37,7 +29,7 @@ func (c *conn) onWitness(f frame) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	if !c.witnessed() {
+	if c.p.cfg.Witness == nil {
 		return nil
 	}
 	c.p.cfg.Witness.Hear(c.peer.node, m)
@@ -78,9 +70,6 @@ func question[T witness.View | witness.Report](ctx context.Context, l *link, f o
 	if c == nil {
 		return out, ErrNotConnected
 	}
-	if c.peer.levels.Max < level.Four {
-		return out, errOldPeer
-	}
 	w := pendingRPCs.Get().(*pendingRPC)
 	defer pendingRPCs.Put(w)
 	request, err := c.sendRPC(f, w)
@@ -99,19 +88,12 @@ func question[T witness.View | witness.Report](ctx context.Context, l *link, f o
 	return out, json.Unmarshal(a.payload, &out)
 }
 
-// LogView asks another node where the log of its replica ends. An older version tells only what a probe has.
+// LogView asks another node where the log of its replica ends.
 func (p *Peers) LogView(ctx context.Context, node string, shard uint32) (witness.View, error) {
-	v, err := question[witness.View](ctx, p.link(node), outFrame{typ: typeLogView, shard: shard})
-	if !errors.Is(err, errOldPeer) {
-		return v, err
-	}
-	probe, err := p.Probe(ctx, node, shard)
-	v = witness.View{Old: true, Hosted: probe.Hosted && (probe.Term > 0 || probe.Halted), Halted: probe.Halted, Term: probe.Term, Applied: probe.Applied}
-	v.End.Index = probe.LastIndex
-	return v, err
+	return question[witness.View](ctx, p.link(node), outFrame{typ: typeLogView, shard: shard})
 }
 
-// Report asks another node about its logs. It fails for an older version.
+// Report asks another node about its logs.
 func (p *Peers) Report(ctx context.Context, node string) (witness.Report, error) {
 	return question[witness.Report](ctx, p.link(node), outFrame{typ: typeReport})
 }

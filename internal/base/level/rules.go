@@ -80,9 +80,6 @@ const Six = 6
 
 // The rules that level 6 brings.
 const (
-	// Meetings lets two nodes compare their maps and memories when they connect, so that they refuse copies. Both must serve it; it need not be active.
-	Meetings = Six
-
 	// FormerAddresses lets the map keep the peer address that a node had before its last move.
 	FormerAddresses = Six
 

@@ -32,11 +32,6 @@ func (p Position) Compare(o Position) int {
 	return cmp.Or(cmp.Compare(p.Term, o.Term), cmp.Compare(p.Index, o.Index))
 }
 
-// Excludes reports whether no log can have both records, because terms never fall along a log.
-func (p Position) Excludes(o Position) bool {
-	return p.Index <= o.Index && p.Term > o.Term || p.Index >= o.Index && p.Term < o.Term
-}
-
 // Epoch is the part of a log that one leader has written.
 type Epoch struct {
 	Term  uint64 `json:"term"`

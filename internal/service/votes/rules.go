@@ -164,10 +164,8 @@ func (r Rules) Rivals(b Ballot, s Survey, shard uint32) (newer bool, ahead int) 
 		lacksOwnChange := len(a.Voters) == 1 && a.Config != 0 && a.Config < s.configOf(b.Candidate)
 		// Without any of these clauses, all would wait for a rival that never wins.
 		cannotWin := r.some(
-			// It takes part in nothing, although version 0.2 still tells where its log ends.
-			when("rival-halted", a.Halted),
-			// Its own log gives it no vote, so it does not stand.
-			when("rival-is-no-voter", !a.Old && !slices.Contains(a.Voters, a.Node)),
+			// Its own log gives it no vote, so it does not stand. A halted replica names no voters.
+			when("rival-is-no-voter", !slices.Contains(a.Voters, a.Node)),
 			// It does not support itself while a voter is silent.
 			when("rival-waits", a.Forgot && !s.Complete()),
 			// It takes itself for the only voter, but the candidate has a later configuration. Only this rival can have
@@ -264,12 +262,9 @@ func (r Rules) successor(q Inquiry, candidate *witness.View) (found *Answer) {
 	for i := range q.Answers {
 		a := &q.Answers[i]
 		newer := a.End.Compare(candidate.End) > 0
-		later := newer
-		if a.Config != 0 && candidate.Config != 0 { // version 1.0 does not tell
-			// A copy that has served alone may have the newer log, but the other's configuration is committed.
-			committed := r.some(when("committed-voters-count", a.Config <= a.Applied))
-			later = a.Config > candidate.Config && (newer || committed)
-		}
+		// A copy that has served alone may have the newer log, but the other's configuration is committed.
+		committed := r.some(when("committed-voters-count", a.Config <= a.Applied))
+		later := a.Config > candidate.Config && (newer || committed)
 		// What a forgetful node has written since its loss would stop an intact candidate.
 		untrusted := r.some(when("forgetful-successor", a.Forgot && !candidate.Forgot))
 		// Most voters have forgotten the change, and the later ones cannot elect without them. The shard would never go on.
@@ -340,7 +335,7 @@ func (r Rules) Follow(me Voter, term uint64, s Survey) Clause {
 // Goal returns the position at which the log of a node is confirmed by a leader that it follows.
 // A replica without a vote is confirmed at once, because it gets none before a leader has found it up to date.
 func Goal(node string, leader witness.View) epoch.Position {
-	if !leader.Old && !slices.Contains(leader.Voters, node) {
+	if !slices.Contains(leader.Voters, node) {
 		return epoch.Position{}
 	}
 	return epoch.Position{Index: leader.End.Index, Term: leader.Term}
@@ -421,29 +416,12 @@ func (r Rules) Compare(own Log, leader witness.View) Finding {
 // outranks reports whether the voters of a log count against those of a leader whose log differs from fork on. The side
 // that has changed its configuration since the fork is the shard. If both have, it is the side with more voters.
 func (own Log) outranks(leader witness.View, fork uint64) bool {
-	moreVoters := len(own.Voters) > len(leader.Voters)
-	var later bool
-	switch {
-	case leader.Config == 0 && fork == 0: // version 1.0 does not tell the index of its configuration
-		later = moreVoters
-	case leader.Config == 0:
-		later = own.Config >= fork
-	case fork != 0 && min(own.Config, leader.Config) >= fork:
-		later = moreVoters
-	default:
-		later = own.Config > leader.Config
+	later := own.Config > leader.Config
+	if bothChanged := fork != 0 && min(own.Config, leader.Config) >= fork; bothChanged {
+		later = len(own.Voters) > len(leader.Voters)
 	}
 	// If the leader's voters are a majority of these too, the shard goes on with them, and only this replica is left out.
 	return later && differ(own.Voters, leader.Voters) && !dependsOn(own.Voters, own.Node, leader.Voters)
-}
-
-// CompareRecord takes the place of Compare for a leader of version 0.2, which does not describe its log.
-// shown is a record in a message of that leader, who leads in term.
-func (r Rules) CompareRecord(own Log, term uint64, shown epoch.Position) Finding {
-	excluded := shown.Index > 0 && own.Committed.Index > 0 && own.Committed.Excludes(shown)
-	// As "lacks-committed".
-	c := r.first(when("shows-other-record", excluded && term >= own.Term))
-	return Finding{Clause: c, Halt: c != None}
 }
 
 // Cut decides whether Raft may delete the end of a log from the index first on.
@@ -461,7 +439,7 @@ func (own Log) behind(q Inquiry) *Answer {
 		fork := own.forkFrom(a)
 		appliedMore := a.Applied > own.List.Last
 		appliedOthers := fork != 0 && fork <= a.Applied
-		sameShard := a.Old || sameVoters(a.Voters, own.Voters)
+		sameShard := sameVoters(a.Voters, own.Voters)
 		if sameShard && (appliedMore || appliedOthers) {
 			return a
 		}

@@ -70,9 +70,6 @@ var kept = map[Clause]struct {
 		q.Empty = []string{"B", "C"}
 		return r.HeardEnough(witness.Forgot, q) != None
 	}},
-	"rival-halted": {"the model has no version 0.2", func(r Rules) bool {
-		return !waitsFor(r, answer("B", "", at(2, 9), func(a *Answer) { a.Old, a.Halted = true, true }))
-	}},
 	"rival-is-no-voter": {"the model removes no voter", func(r Rules) bool { return !waitsFor(r, answer("B", "AC", at(2, 9))) }},
 	"rival-waits": {"it spares a wait of 30 s when one of five voters is silent and another has forgotten", func(r Rules) bool {
 		return !waitsFor(r, answer("B", "ABC", at(2, 9), forgetful))
@@ -102,9 +99,6 @@ var kept = map[Clause]struct {
 	"earlier-leader-serves": {"it spares an election beyond the limit", func(r Rules) bool {
 		theirs := logOf(1, 2, 2)
 		return r.Compare(Log{Term: 3, List: logOf(1, 3), Committed: at(3, 2)}, witness.View{Term: 2, Applied: 3, Log: &theirs}).Halt
-	}},
-	"shows-other-record": {"the model has no version 0.2", func(r Rules) bool {
-		return r.CompareRecord(Log{Term: 2, Committed: at(2, 9)}, 3, at(3, 5)).Halt
 	}},
 	"cuts-committed": {"the model compares logs before each message, and a real replica only once for each leader", func(r Rules) bool {
 		return r.Cut(Log{List: logOf(1, 2, 2), Committed: at(2, 2)}, 2).Halt
@@ -141,10 +135,8 @@ func TestOutranks(t *testing.T) {
 	}{
 		{"same voters", "a b c", "c b a", 12, 5, false},
 		{"growth", "a b c", "a", 12, 5, true},
-		{"growth, leader of 1.0", "a b c", "a", 12, 0, true},
 		{"move", "b", "a", 12, 5, true},
 		{"the replica is outdated", "b", "a b c", 5, 12, false},
-		{"the replica is outdated, leader of 1.0", "b", "a b c", 5, 0, false},
 		{"both have changed, more voters", "a b c", "a", 12, 30, true},
 		{"both have changed, fewer voters", "b", "a b c", 30, 12, false},
 		{"two of five have forgotten", "a b c d e", "a b c", 12, 5, true},

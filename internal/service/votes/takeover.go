@@ -1,7 +1,6 @@
 package votes
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -38,19 +37,9 @@ type Canvassed struct {
 
 // counts reports whether the voter can be expected to vote and to stand.
 func (v Canvassed) counts() bool {
-	answered := v.Log.Hosted || v.Log.Old
 	tellsTerm := v.Term != 0 // otherwise it may have forgotten a later one
 	mayWait := v.Log.Doubts  // for the answer of the lost leader
-	return answered && tellsTerm && !mayWait && !v.Log.Halted
-}
-
-// compareLog is positive if the log of v is newer than that of w, by Raft's rule. An older version does not tell the term of its
-// last record, so its log is compared by length.
-func (v Canvassed) compareLog(w Canvassed) int {
-	if v.Log.Old || w.Log.Old {
-		return cmp.Compare(v.LastIndex, w.LastIndex)
-	}
-	return v.Log.End.Compare(w.Log.End)
+	return v.Log.Hosted && tellsTerm && !mayWait && !v.Log.Halted
 }
 
 // Outlook reports whether a majority has given up the leader of term and would vote for self. turn is the number of voters that
@@ -63,7 +52,7 @@ func (c Canvass) Outlook(self string, term uint64, shard uint32) (turn int, wins
 	rank := func(node string) uint64 { return xxh3.HashString(strconv.FormatUint(uint64(shard), 10) + node) }
 	votes := 0
 	for _, v := range c {
-		order := v.compareLog(c[i])
+		order := v.Log.End.Compare(c[i].Log.End)
 		switch {
 		case v.Term > term:
 			return 0, false // an election has begun

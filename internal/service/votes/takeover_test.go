@@ -15,8 +15,6 @@ func TestOutlook(t *testing.T) {
 		"a 5 5:8 -, b 5 5:9 -, l":                               "waits", // b would not vote for it
 		"a 5 4:9 -, b 5 5:8 -, l":                               "waits", // nor here, although the log of a is longer
 		"a 5 5:8 -, b 5 4:9 -, l":                               "stands in turn 0",
-		"a 5 5:9 -, b 5 0:8 - old, l":                           "stands in turn 0",
-		"a 5 5:8 -, b 5 0:9 - old, l":                           "waits",
 		"a 5 5:9 -, b 5 5:8 - crashed, l":                       "waits",
 		"a 5 5:9 - crashed, b 5 5:8 -, l":                       "waits",
 		"a 5 5:8 -, b 5 5:7 -, c 5 5:7 -, d 5 5:9 - crashed, l": "stands in turn 0",
@@ -53,7 +51,7 @@ func parseVoter(t *testing.T, line string) (v Canvassed) {
 		t.Fatal(err)
 	}
 	is := func(condition string) bool { return strings.HasSuffix(line, condition) }
-	v.Leader, v.LastIndex = strings.Trim(v.Leader, "-"), v.Log.End.Index
-	v.Log.Hosted, v.Log.Old, v.Log.Halted, v.Log.Doubts = !is("probed"), is("old"), is("halted"), is("crashed")
+	v.Leader = strings.Trim(v.Leader, "-")
+	v.Log.Hosted, v.Log.Halted, v.Log.Doubts = !is("probed"), is("halted"), is("crashed")
 	return v
 }

@@ -12,14 +12,12 @@ type View struct {
 	Forgot bool `json:"forgot,omitempty"`
 	// Doubts says that the replica does not vouch for its log, after a crash or because it has forgotten. It may refuse its vote.
 	Doubts bool `json:"doubts,omitempty"`
-	// Old says that the node's version does not know the question. Only Term, Applied and the index of End are set.
-	Old bool `json:"-"`
 
 	Term    uint64         `json:"term"`
 	End     epoch.Position `json:"end"`
 	Applied uint64         `json:"applied"`
 	Voters  []string       `json:"voters"` // of the newest configuration in the log
-	// Config is the index of that configuration. Version 1.0 sends neither this nor History.
+	// Config is the index of that configuration.
 	Config uint64 `json:"config,omitempty"`
 	// Log is nil unless the replica leads in Term.
 	Log *epoch.List `json:"log,omitempty"`
