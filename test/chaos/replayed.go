@@ -130,7 +130,8 @@ func (c *chaos) keepWhole() error {
 // unreplayed lists the faults that are left out of the replayed era, because they remove
 // logs, wait for snapshots, or would fill the disks with logs. The long faults are left out too, and so is
 // the reset of the time, because the log does not tell at which record its walk comes to a stream.
-var unreplayed = []string{fault.ClocksAhead, "split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot", "overload", "intact copy away"}
+var unreplayed = []string{fault.ClocksAhead, "split", "replace", "replicas", "wiped", "rotten file", "divergent snapshot", "late snapshot",
+	fault.KillSender, fault.KillReceiver, "overload", "intact copy away"}
 
 // replayKinds returns the kinds of faults that are dealt in the replayed era.
 func (c *chaos) replayKinds() []string {

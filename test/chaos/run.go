@@ -8,6 +8,7 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -147,6 +148,10 @@ func (c *chaos) conclude(err error) error {
 		err = fmt.Errorf("the run proves too little, because it saw no %q", unseen)
 		c.ended = err.Error()
 	}
+	if unhit := c.unhitCopies(c.world.Counts()); err == nil && len(unhit) > 0 {
+		err = fmt.Errorf("the run proves too little, because it counted no %q", unhit)
+		c.ended = err.Error()
+	}
 	if werr := c.write(); werr != nil {
 		return errors.Join(err, werr)
 	}
@@ -168,6 +173,18 @@ const longRun = 10 * time.Minute
 
 // mustSeeAll reports whether the run is long, and has all kinds of faults and backups.
 func (c *chaos) mustSeeAll() bool { return c.duration >= longRun && len(c.only) == 0 && c.replay > 0 }
+
+// copiesRun is the duration from which on kills must have hit the sender and the receiver of a copy.
+const copiesRun = 30 * time.Minute
+
+// unhitCopies returns the counters of kills in copies that are zero, although the run had the time and the nodes for them.
+func (o *options) unhitCopies(counts map[string]int) []string {
+	canMove := o.nodes >= fault.MoveNodes
+	if o.duration < copiesRun || len(o.only) > 0 || !canMove {
+		return nil
+	}
+	return slices.DeleteFunc([]string{fault.SendersKilled, fault.ReceiversKilled}, func(counter string) bool { return counts[counter] > 0 })
+}
 
 // stop ends the cluster and then its network.
 func (c *chaos) stop() {

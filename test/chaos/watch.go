@@ -51,13 +51,13 @@ func (c *chaos) summary() {
 		t.Acked, t.Unknown, t.Refused, n["faults"], n["kills"], n["pauses"], n["partitions"], w.Linearizable, w.NotChecked, c.replayed.Replies, c.replayed.Reads, violations)
 }
 
-// logSights logs how much the checks of package keyed, of L7 and L8, and of blocking pops have seen.
+// logSights logs how much the checks of package keyed, of L7 and L8, and of blocking pops have seen, and how many kills hit a copy.
 func (c *chaos) logSights() {
 	counts := c.verdicts.Keyed.Counts()
 	for _, s := range slices.Sorted(maps.Keys(counts)) {
 		c.logf("%8d %s", counts[s], s)
 	}
-	for _, counter := range []string{fault.ServiceChecked, fault.StatusChecked} {
+	for _, counter := range []string{fault.ServiceChecked, fault.StatusChecked, fault.SendersKilled, fault.ReceiversKilled} {
 		c.logf("%8d %s", c.world.Counts()[counter], counter)
 	}
 	q := c.verdicts.Queues

@@ -107,6 +107,8 @@ var cards = []card{
 	{name: "wiped", copies: 2, inject: wiped, member: true, nodes: 4},
 	{name: "divergent snapshot", copies: 1, inject: divergent, network: true},
 	{name: "late snapshot", copies: 2, inject: late, network: true},
+	{name: KillSender, copies: 2, inject: midCopy(true), alone: true, early: true, nodes: MoveNodes},
+	{name: KillReceiver, copies: 2, inject: midCopy(false), alone: true, early: true, nodes: MoveNodes},
 	{name: "without one", copies: 1, inject: withoutOne, alone: true},
 	{name: "rotten file", copies: 1, inject: rotten, member: true, alone: true, nodes: 4},
 	{name: "lost tail", copies: 2, plan: lostTail(false), member: true},

@@ -82,6 +82,8 @@ var yields = map[string]yield{
 	"earlier copy":           {took: 70 * tenth, kills: 2},
 	"divergent snapshot":     {took: 140 * tenth, shape: "one node"},
 	"late snapshot":          {took: 140 * tenth, shape: "one node"},
+	"kill sender":            {took: 70 * tenth, kills: 1},
+	"kill receiver":          {took: 70 * tenth, kills: 1},
 	"without one":            {took: 195 * tenth},
 	"copy of a lone voter":   {took: 200 * tenth, kills: 2},
 	"copy with other voters": {took: 200 * tenth, kills: 2},

@@ -24,9 +24,9 @@ func returningVolume(w *World, rng *rand.Rand) (*injury, error) {
 	i := candidates[0]
 	n := w.Cluster.Nodes[i]
 	old, aside := n.ID(), n.Dir+".aside"
-	usualRate := fmt.Sprint(placement.Settings{}.SnapshotRate()>>20, "MiB")
-	rate := []string{usualRate, "1MiB"}[rng.IntN(2)]
-	if err := w.Operate("MILLRACE", "CLUSTER", "SET", "snapshot-rate", rate); err != nil {
+	usualRate := placement.Settings{}.SnapshotRate()
+	rate := []int64{usualRate, slowCopyRate}[rng.IntN(2)]
+	if err := w.setSnapshotRate(-1, rate); err != nil {
 		return nil, err
 	}
 	w.stopNode(i)
@@ -47,9 +47,9 @@ func returningVolume(w *World, rng *rand.Rand) (*injury, error) {
 	}
 	away := between(rng, 50*time.Millisecond, 10*time.Second)
 	time.Sleep(away)
-	what := fmt.Sprintf("the volume of node %d returns %v into an auto-replace at %s a second", i+1, away, rate)
+	what := fmt.Sprintf("the volume of node %d returns %v into an auto-replace at %d MiB a second", i+1, away, rate>>20)
 	w.stopInOrder(i)
-	if err := errors.Join(swap(n.Dir, aside), w.operate(i, "MILLRACE", "CLUSTER", "SET", "snapshot-rate", usualRate)); err != nil {
+	if err := errors.Join(swap(n.Dir, aside), w.setSnapshotRate(i, usualRate)); err != nil {
 		return nil, err
 	}
 	removed, err := w.startReturned(i, what, old, newer)
