@@ -24,8 +24,8 @@ const (
 	installPoll   = 200 * time.Millisecond
 	pushFor       = 500 * time.Millisecond // how long push writes
 	pushDepth     = 8                      // commands in its pipeline
-	pushBytes     = 600                    // of a value
-	pushLength    = 1500                   // entries that its stream keeps
+	pushBytes     = 8 << 10                // of a value
+	pushLength    = 110                    // entries that its stream keeps
 	// slowRate is the rate of the link to a follower, in bytes a second, so that a snapshot
 	// takes seconds.
 	slowRate = 96 << 10
@@ -38,6 +38,7 @@ type ledShard struct {
 	leader      int // index of the node
 	followers   []int
 	commit      uint64 // commit index
+	bytes       uint64 // about its size on disk
 }
 
 // shard returns a random shard with a leader, or the one with the given id unless that is
@@ -58,7 +59,7 @@ func (w *World) shard(rng *rand.Rand, id uint32, except int) (s ledShard, ok boo
 		if v.ID != id {
 			continue
 		}
-		s = ledShard{id: id, first: v.FirstSlot, last: v.LastSlot, commit: v.Commit}
+		s = ledShard{id: id, first: v.FirstSlot, last: v.LastSlot, commit: v.Commit, bytes: v.Bytes}
 		if s.leader, ok = index[v.Leader]; !ok {
 			return s, false
 		}
@@ -94,30 +95,39 @@ func (w *World) isolate(n int) {
 }
 
 // outrun writes to a shard through nodes other than away, until the shard has more new
-// records than its log keeps. Then the log no longer has the records that away misses, and
-// away needs a snapshot. It returns false when outrunWithin is not enough.
+// records than its log keeps, and they are larger than the shard. Then a copy is cheaper than
+// the records that away misses, and away gets a snapshot. It returns false when outrunWithin is not enough.
 func (w *World) outrun(rng *rand.Rand, s ledShard, away int) bool {
 	// The margin of an eighth is for the moment in which a full log is truncated.
 	target := s.commit + uint64(w.LogRecords) + uint64(w.LogRecords)/8
+	var pushed uint64 // bytes
 	for deadline := time.Now().Add(outrunWithin); time.Now().Before(deadline); {
 		for i, n := range w.Cluster.Nodes {
-			if i != away && n.Running() && w.push(rng, i, s.key()) == nil {
+			if i == away || !n.Running() {
+				continue
+			}
+			bytes, err := w.push(rng, i, s.key())
+			pushed += bytes
+			if err == nil {
 				break
 			}
 		}
-		if now, ok := w.shard(rng, s.id, away); ok && now.commit > target && now.leader != away {
+		now, ok := w.shard(rng, s.id, away)
+		// The size of a shard lacks its newest writes, so it is doubled.
+		copyIsCheaper := pushed > 2*(now.bytes+pushLength*pushBytes)
+		if ok && now.commit > target && copyIsCheaper && now.leader != away {
 			return true
 		}
 	}
 	return false
 }
 
-// push adds entries of random bytes through a node for pushFor. It does not look at the
-// replies.
-func (w *World) push(rng *rand.Rand, node int, key string) error {
+// push adds entries of random bytes through a node for pushFor. It returns the bytes of those
+// that were acknowledged.
+func (w *World) push(rng *rand.Rand, node int, key string) (bytes uint64, err error) {
 	c, err := client.Dial(node, w.Cluster.Nodes[node].Addr.Client, client.Options{Password: w.Password, Dial: commandTimeout, Reply: commandTimeout})
 	if err != nil {
-		return err
+		return bytes, err
 	}
 	defer c.Close()
 	value := make([]byte, pushBytes)
@@ -130,15 +140,16 @@ func (w *World) push(rng *rand.Rand, node int, key string) error {
 			batch = append(batch, []string{"XADD", key, "MAXLEN", strconv.Itoa(pushLength), "*", "v", string(value)})
 		}
 		if err := c.Send(batch...); err != nil {
-			return err
+			return bytes, err
 		}
 		for range batch {
 			if _, _, err := c.Receive(); err != nil {
-				return err
+				return bytes, err
 			}
+			bytes += pushBytes
 		}
 	}
-	return nil
+	return bytes, nil
 }
 
 // metric returns a node's metric of a shard. It also works while the node is cut off.
@@ -232,7 +243,7 @@ func divergent(w *World, rng *rand.Rand) (*injury, error) {
 	done := w.watchInstalls(n, s.id)
 	w.isolate(n)
 	for range 3 {
-		_ = w.push(rng, n, s.key()) // no reply comes, because the records cannot be committed
+		_, _ = w.push(rng, n, s.key()) // no reply comes, because the records cannot be committed
 	}
 	outran := w.outrun(rng, s, n)
 	last, err := w.metric(n, "shard_last_index", s.id)
