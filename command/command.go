@@ -113,9 +113,6 @@ type Command struct {
 	// IDs finds the entry IDs in argv, for a command that may name thousands. Nil for other
 	// commands.
 	IDs func(argv [][]byte) IDs
-	// GoesOn reports whether a command that has answered n may have stopped at the bound of one step.
-	// Then it is sent again, and the reply is the sum. Nil for commands that never do.
-	GoesOn func(argv [][]byte, n int64) bool
 	// Step is an internal command that does a bounded part of this one, with the same arguments. Outside MULTI it is sent
 	// instead. It answers an array: a number, and the words after the key for the next step unless it was the last.
 	// The reply is the sum of the numbers. Nil for most commands.

@@ -182,14 +182,20 @@ func (c *copier) copyTail(ctx context.Context) error {
 
 func minID(a, b streams.ID) streams.ID { return slices.MinFunc([]streams.ID{a, b}, streams.ID.Compare) }
 
-// trim deletes the entries before the first one of the source.
+// trim deletes the entries before the first one of the source. A write has only one step of a large trim, so it is repeated.
 func (c *copier) trim(ctx context.Context) error {
 	switch {
 	case c.here.Length == 0:
 	case c.there.Length == 0:
 		return c.write(ctx, 0, []string{"XTRIM", c.name, "MAXLEN", "0"})
 	case c.here.First.Less(c.there.First):
-		return c.write(ctx, 0, []string{"XTRIM", c.name, "MINID", c.there.First.String()})
+		for {
+			before := c.here.Length
+			err := c.write(ctx, 0, []string{"XTRIM", c.name, "MINID", c.there.First.String()})
+			if err != nil || before < c.here.Length+streams.LeastTrimStep {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ type conn struct {
 	pipe    *pipeline     // the requests between reader and writer, and their memory
 	large   *largeLimiter // makes large commands and replies wait for the large-rate
 	routes  *rerouter     // keeps the order while the layouts of partitioned streams change
+	pacer   pacer         // holds back commands that must not be sent beside earlier ones
 	in      *reader
 	out     *writer
 	blocked *blockedRead   // the one that has yet to end; nil: none
@@ -39,6 +40,7 @@ func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
 	c.session = newSession(r.access, c, c.sock, id, open)
 	c.scope = &scope{cluster: r, sock: c.sock, user: c.session.clientUser, setting: &r.settings.scope}
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
+	c.pacer.pipe = c.pipe
 	c.large = &largeLimiter{budget: r.budget, pipe: c.pipe}
 	input := newSpool(c.pipe)
 	c.in = newReader(c.pipe, input, c.large, open)
@@ -97,6 +99,7 @@ func (c *conn) handle(argv [][]byte) *request {
 	c.large.command(argv)
 	c.in.keeps(c.session.kept())
 	if argv != nil {
+		c.pace(argv)
 		c.routes.enter(argv)
 		defer c.routes.gate.Unlock() // not before complete, because the rerouter may replace q
 	}
@@ -108,7 +111,7 @@ func (c *conn) handle(argv [][]byte) *request {
 }
 
 // queues reports whether a MULTI is open after q. While a serial request runs, none is, and the writer has the session.
-func (c *conn) queues(q *request) bool { return q.serial == nil && c.session.tx != nil }
+func (c *conn) queues(q *request) bool { return !q.runsAlone() && c.session.tx != nil }
 
 // start dispatches a command. argv is nil for one that was too large to be kept.
 func (c *conn) start(argv [][]byte) *request {

@@ -2,7 +2,6 @@ package router
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"time"
 
@@ -176,8 +175,8 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.serially(q, func() ([]byte, error) { return q.followSteps(shard, argv) })
 		return
 	}
-	if cmd.GoesOn != nil && cmd.GoesOn(argv, math.MaxInt64) {
-		c.serially(q, func() ([]byte, error) { return q.repeatToEnd(shard, argv) })
+	if steps, ok := q.trimSteps(argv); ok {
+		(&trim{q: q, shard: shard, argv: argv, steps: steps}).start()
 		return
 	}
 	c.single(q, shard, kindOf(cmd), argv)

@@ -141,6 +141,8 @@ func (j *job) Complete(res call.Result) {
 		}
 	case res.Err != nil:
 		p.finish(q, nil, j.err())
+	case q.resumesTrim(j):
+		p.work.Signal()
 	default:
 		p.finish(q, res.Reply, nil)
 	}

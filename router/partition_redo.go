@@ -227,7 +227,7 @@ func (r *rerouter) launch() {
 		if panicked != nil && q.retry.waits {
 			r.pipe.addDone(q, nil, panicked)
 		}
-		if q.serial != nil {
+		if q.runsAlone() {
 			r.serial = q
 			return
 		}
@@ -313,7 +313,7 @@ func (p *pipeline) isEmpty() bool {
 	return p.head == nil
 }
 
-// awaitAnswers holds the reader until all requests are done, or the connection has ended. None of them may be serial.
+// awaitAnswers holds the reader until all requests are done, or the connection has ended. None of them may block.
 func (p *pipeline) awaitAnswers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"math"
 	"strings"
 	"time"
 
@@ -137,6 +136,7 @@ func (d *division) start(q *request) {
 	}
 	d.number = l.Number
 	parts, refusal := merged.DivideRest(l, q.cmd, d.argv, d.done, c.r.stepIDs(q.cmd))
+	_, isLongTrim := q.trimSteps(d.argv)
 	switch {
 	case refusal != nil:
 		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
@@ -144,7 +144,7 @@ func (d *division) start(q *request) {
 		reply, err := d.reply(q)
 		c.finish(q, reply, err)
 	case len(parts) > 1 && c.r.rehearsesParts(q.cmd),
-		len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts), q.cmd.GoesOn != nil && q.cmd.GoesOn(d.argv, math.MaxInt64):
+		len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts), isLongTrim:
 		q.again = d.start
 		c.serially(q, func() ([]byte, error) { return d.runInSteps(q, parts) })
 	case len(parts) == 1 && len(d.done) == 0:
@@ -254,6 +254,7 @@ func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
 			return nil, fanout.AfterChanges(d.begun(), err)
 		}
 	}
+	trims := q.trimParts(d.argv, parts)
 	var step []merged.Part
 	next := func() ([]fanout.Call, error) {
 		step = oneStep(parts, q.c.r.stepIDs(q.cmd))
@@ -265,7 +266,7 @@ func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
 	take := func(r round) (calls []fanout.Call, changed bool, err error) {
 		for i, j := range r.all {
 			size += len(j.res.Reply)
-			if n, goesOn := d.goesOn(q, j); goesOn {
+			if n, goesOn := trims[step[i].Partition].advance(&step[i], j); goesOn {
 				d.count, parts = d.count+n, append(parts, step[i])
 			} else if err := j.err(); redirectIn(err) != nil {
 				redirect = err
@@ -293,15 +294,6 @@ func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
 		return nil, redirect
 	}
 	return d.reply(q)
-}
-
-// goesOn reports whether the part of a job has to be sent again, and returns the number in its reply.
-func (d *division) goesOn(q *request, j *job) (n int64, again bool) {
-	if q.cmd.GoesOn == nil {
-		return 0, false
-	}
-	n, err := j.integer()
-	return n, err == nil && q.cmd.GoesOn(d.argv, n)
 }
 
 // noteBegun notes whether a serial request that is about to answer with a redirect has done a part of its write.

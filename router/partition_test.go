@@ -373,7 +373,7 @@ func testTrimGoesOn(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
 	c.ids(adds(0, 16, false))
-	g.tap.answerFor("XTRIM {p2", 2, []byte(":1000\r\n"))
+	g.tap.answerFor("XTRIM {p2", 2, []byte("*2\r\n:1000\r\n$5\r\n_STEP\r\n"))
 	c.want("XTRIM orders MAXLEN 0 DELREF", ":2016")
 }
 

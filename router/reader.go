@@ -52,7 +52,7 @@ func (r *reader) run(handle func(argv [][]byte) *request) error {
 				r.pipe.submit()
 				held = 0
 			}
-			if q.serial != nil && (q.last || !r.guard(q)) {
+			if q.runsAlone() && (q.last || !r.guard(q)) {
 				return nil
 			}
 			if q.last {

@@ -67,6 +67,9 @@ type request struct {
 	one    [1]job    // the array under a round of one job
 }
 
+// runsAlone reports whether q was serial from its start. It needs no lock, because only a request with a round can become so later.
+func (q *request) runsAlone() bool { return q.round == nil && q.serial != nil }
+
 // run calls f in the writer. If f panics, the command fails, so that it does not end the node with all its clients.
 func (q *request) run(f func() ([]byte, error)) (reply []byte, err error) {
 	defer func() {

@@ -139,25 +139,6 @@ func (q *request) sumInSteps(calls []fanout.Call, sum int64) ([]byte, error) {
 	return q.count(sum, err)
 }
 
-// repeatToEnd runs a command again and again while it stops at the bound of one step. For
-// example, an XTRIM with DELREF of 10,000 entries that are pending in three groups takes four steps.
-func (q *request) repeatToEnd(shard uint32, argv [][]byte) ([]byte, error) {
-	sum, calls := int64(0), []fanout.Call{newCall(shard, kindOf(q.cmd), argv)}
-	course := stepCourse{q: q}
-	err := q.inSteps(func(r round) ([]fanout.Call, bool, error) {
-		n, err := r[0].integer()
-		if sum > 0 && course.followsToOrigin(err) {
-			calls = []fanout.Call{newCall(shard, kindOf(q.cmd), course.address(argv))}
-			return calls, false, nil
-		}
-		if sum += n; !q.cmd.GoesOn(argv, n) {
-			calls = nil
-		}
-		return calls, n > 0, err
-	}, calls...)
-	return q.count(sum, err)
-}
-
 // followSteps runs a command as the steps that command.Command.Step describes. For example, a
 // ZREMRANGEBYSCORE of 50,000 members takes five.
 func (q *request) followSteps(shard uint32, argv [][]byte) ([]byte, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 func streamCommand() *cobra.Command {
-	var o operator
+	var o, slow operator
 	var q admin.Query
 	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamConvertCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
 		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
@@ -39,9 +39,9 @@ func streamCommand() *cobra.Command {
 			}
 			return o.printEntry(in.out, &found[0], defaultFormat)
 		}),
-		o.change("trim STREAM NUMBER", "Keep the newest entries of a stream, or of each of its partitions, and delete the others", true, func(in *invocation) (admin.Plan, error) {
+		slow.endless(slow.change("trim STREAM NUMBER", "Keep the newest entries of a stream, or of each of its partitions, and delete the others", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanTrim(in.args[0], in.args[1])
-		}),
+		})),
 		o.change("remove STREAM ID...", "Delete some entries", true, func(in *invocation) (admin.Plan, error) {
 			if n, err := in.Do("EXISTS", in.args[0]); err == nil && n.Int == 0 { // XDEL would only answer 0
 				in.cmd.PrintErrln("warning:", noStream(in))

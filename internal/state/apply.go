@@ -119,6 +119,9 @@ func (s *State) IgnoreBudget(yes bool) { s.spendthrift = yes }
 // LowerBudgets replaces the budgets of an EXEC without scripts, so that tests reach them quickly. Zero keeps the default.
 func (s *State) LowerBudgets(units, bytes int) { s.maxWork, s.maxMemory = units, bytes }
 
+// LowerTrimBound replaces the chunks, or the operations, after which a trim stops, so that tests reach them quickly.
+func (s *State) LowerTrimBound(n int) { s.streams.TrimBound = n }
+
 // setBudget sets the units that a write may spend, and reports whether it may have to be undone: it is an EXEC, it
 // has a large reply or a limit of growth, or it may need a cold block.
 func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {

@@ -39,7 +39,7 @@ var duties []duty
 
 // The list is set here, because commands refer to it.
 func init() {
-	duties = []duty{endEntries, sweepEnds, retain, trimCapped, tendRetries, promote, tendCompaction, freeReleased, releaseChildren, borrow, tendTier, retireOrigin}
+	duties = []duty{endEntries, sweepEnds, finishTrims, retain, trimCapped, tendRetries, promote, tendCompaction, freeReleased, releaseChildren, borrow, tendTier, retireOrigin}
 }
 
 // The bounds of one _DUE. It takes a few milliseconds. A stream with more work than dueOfStream goes back to the agenda,

@@ -22,6 +22,7 @@ import (
 //	|          | tend (queue_retry_due.go)                                          |
 //	|          | sched (queue_scheduled.go) | compaction (retention_compaction.go)  |
 //	| 5        | the same, and then: origin: epoch, number: uvarints                |
+//	| 6        | the same, and then: rests (retention_trim_rest.go)                 |
 //	| + 128    | any of these, and then: span (entries_block.go)                    |
 //	|          | garbage (entries_block_holes.go)                                   |
 //	| + 64     | any of these, and then: part (partition.go)                        |
@@ -72,6 +73,8 @@ type Head struct {
 
 	trimmed trimmedHead // entries before First that are still stored; see retention_trim_deferred.go
 
+	rests trimRests // of trims that have stopped at their bound; see retention_trim_rest.go
+
 	span    blockSpan   // of the blocks of entries; see entries_block.go
 	garbage garbageHead // deleted entries that are still stored; see entries_block_holes.go
 
@@ -105,6 +108,7 @@ type Head struct {
 const (
 	headVersionMore = 4
 	headVersionCopy = 5 // of a stream that a mirror has written
+	headVersionRest = 6 // of a stream with trimRests, which exist from level.TrimsFinish on
 	// headBlocks is added to the version of a stream that has blocks or garbage, which exist from level 3 on.
 	headBlocks = 128
 	// headPart is added to the version of a root or a partition.
@@ -123,6 +127,9 @@ func (h *Head) more() bool {
 }
 
 func (h *Head) version() byte {
+	if len(h.rests) > 0 {
+		return headVersionRest
+	}
 	if h.Origin.Epoch != 0 {
 		return headVersionCopy
 	}
@@ -138,7 +145,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 // knownHead reports whether a head can have a version.
 func knownHead(version byte) bool {
 	version &^= headBlocks | headPart | headTier | headDraft | headRemovals
-	return keyspace.MetaVersion <= version && version <= headVersionCopy
+	return keyspace.MetaVersion <= version && version <= headVersionRest
 }
 
 func newStreamHead(name []byte, set *keyspace.Settings) *Head {
@@ -168,8 +175,11 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 		b = h.ends.append(h.policy.append(b))
 		b = h.compaction.append(h.sched.append(h.tend.append(b)))
 	}
-	if version == headVersionCopy {
+	if version >= headVersionCopy {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
+	}
+	if version == headVersionRest {
+		b = h.rests.append(b)
 	}
 	if !h.span.none() || h.garbage != (garbageHead{}) {
 		b, version = h.garbage.append(h.span.append(b)), version|headBlocks
@@ -209,8 +219,11 @@ func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 		h.policy, h.ends = readPolicy(&r), readEnds(&r)
 		h.tend, h.sched, h.compaction = readTend(&r), readSched(&r), readCompaction(&r)
 	}
-	if v == headVersionCopy {
+	if v >= headVersionCopy {
 		h.Origin = Origin{r.Uvarint(), r.Uvarint()}
+	}
+	if v == headVersionRest {
+		h.rests = readTrimRests(&r)
 	}
 	if blocks {
 		h.span, h.garbage = readSpan(&r), readGarbage(&r)

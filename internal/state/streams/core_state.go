@@ -18,6 +18,9 @@ type State struct {
 	// ColdRefusal is the refusal of a call that needs blocks which are not loaded. It points to ErrCold or a copy.
 	ColdRefusal *resp.Value
 
+	// TrimBound replaces maxTrimChunks and maxTrimWork in tests. Zero keeps them.
+	TrimBound int
+
 	bulky   []*Head // heads with maxGroupCached or more decoded groups and consumers
 	decoded int     // groups and consumers decoded since all were dropped; see maxDecoded
 

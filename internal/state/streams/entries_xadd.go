@@ -272,7 +272,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	a.trim.byAdd = true
-	if _, err := tx.trim(h, &a.trim); err != nil {
+	if _, err := tx.trimOrLeave(h, a.trim); err != nil {
 		return resp.Value{}, err
 	}
 	return tx.newID(id), nil
@@ -334,6 +334,7 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 		tx.noteStray(h, id, a.words)
 	}
 	tx.countKeyless(h, a.words)
+	h.rests.spare(id)
 	tx.TouchKey(&h.Key)
 	err := tx.putEntry(h, id, a.words, a.size(), a.endMS)
 	switch c := &h.compaction; {

@@ -12,7 +12,8 @@ import (
 // There are two ways to trim. Tx.trim (retention_trim.go) deletes whole chunks by their counts and moves Head.First. The
 // entries themselves go later, many with one range tombstone (retention_trim_deferred.go). Tx.trimRefs
 // (retention_trim_refs.go) looks each entry up in the groups, because with DELREF the entry must leave them too, and with
-// ACKED it must stay while a group needs it. That is far more work, so it stops at a bound.
+// ACKED it must stay while a group needs it. That is far more work, so it stops sooner. Both have a bound, and retention_trim_rest.go
+// says what becomes of the entries beyond it.
 //
 // A policy turns each of its limits into a MAXLEN or a MINID, and uses the cheap way as far as it can:
 //

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -31,17 +32,10 @@ var xtrim = keyspace.Command{
 			_, refusal := parseTrim(argv)
 			return refusal
 		},
-		GoesOn: func(argv [][]byte, n int64) bool {
-			t, _ := parseTrim(argv)
-			return t.refs != keepRef && !t.approx && n >= trimStep
-		},
 	},
 	Work: trimWork,
 	Run:  withTx(runXTrim),
 }
-
-// trimStep is less than a trim with DELREF or ACKED deletes when it stops at its bound.
-const trimStep = 1000
 
 var errTrimStrategy = resp.Err("ERR syntax error, XTRIM must be called with a trimming strategy")
 
@@ -70,8 +64,9 @@ func parseTrim(argv [][]byte) (t trimArgs, refusal *resp.Value) {
 const ofAddMark = "_OFADD"
 
 func runXTrim(tx *Tx, argv [][]byte) (resp.Value, error) {
-	byAdd := string(argv[len(argv)-1]) == ofAddMark && tx.Level >= level.Four
-	if byAdd {
+	last := argv[len(argv)-1]
+	byAdd := string(last) == ofAddMark && tx.Level >= level.Four
+	if byAdd || isStepMark(last) {
 		argv = argv[:len(argv)-1]
 	}
 	t, refusal := parseTrim(argv)
@@ -85,8 +80,10 @@ func runXTrim(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	case h == nil:
 		return resp.Int(0), nil
+	case isStepMark(last):
+		return tx.trimStep(h, t, last)
 	}
-	n, err := tx.trim(h, &t)
+	n, err := tx.trimOrLeave(h, t)
 	return resp.Int(int64(n)), err
 }
 
@@ -112,11 +109,17 @@ type trimArgs struct {
 
 	byAdd bool // whether it is the trim of an XADD
 
+	// These two are for the rest of a trim; see retention_trim_rest.go.
+	resumed  bool // whether an earlier run has stopped at its bound
+	stepWork int  // a lower bound of work than the usual one; unlike work, it changes no rule of the trim
+
 	// Only policies set these; see retention.go.
 	until ID  // whole chunks go only before it; 0-0: all may
 	work  int // operations on the key space after which the trim ends; zero: its usual bound
 	// worked is set by the trim: about the operations that it has made.
 	worked int
+	// stopped is set by the trim: it has ended at its bound of work, and another run would get further.
+	stopped bool
 }
 
 // The default LIMIT of a trim with "~" is this many full chunks, or defaultTrimLimit
@@ -315,6 +318,7 @@ func (tx *Tx) dropStart(h *Head, t *trimArgs) (uint64, error) {
 	}
 	cut, deleted, err := tx.dropChunks(h, front, t, limit)
 	ended := t.whole(&cut, h.Length) // early; see maxTrimChunks
+	t.stopped = ended && h.Length > 0 && cut.Live <= limit-deleted
 	if err != nil || h.Length == 0 || t.chunksOnly() || deleted+cut.Live > limit || ended {
 		return deleted, err
 	}
@@ -447,8 +451,8 @@ func (tx *Tx) deleteKeys(lo, hi []byte, count uint64) error {
 
 // maxTrimChunks bounds the records of chunks that a trim reads from the start of a stream, and then from
 // its end, to find the first chunk that stays. If that lies deeper on both sides, the trim deletes the
-// chunks that it has read from the start, and the next trim goes on. A chunk has up to 100 entries, so this
-// happens only in streams of millions of entries, or of very large ones.
+// chunks that it has read from the start, and leaves a rest. A chunk has up to 4 KiB by default, so this
+// happens only in streams of more than 256 MB.
 const maxTrimChunks = 1 << 15
 
 // chunkCut is the place where a trim cuts a stream.
@@ -466,7 +470,7 @@ type chunkCut struct {
 func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut chunk, deleted uint64, err error) {
 	c, found, err := tx.cutFromStart(h, front, t, limit)
 	t.worked += int(c.chunks) + 1
-	if err == nil && !found && limit >= h.Length && t.work == 0 {
+	if err == nil && !found && limit >= h.Length && t.work == 0 && t.stepWork == 0 {
 		var better chunkCut
 		if better, found, err = tx.cutFromEnd(h, t); found {
 			c, h.following = better, nil
@@ -512,10 +516,7 @@ func (tx *Tx) dropChunks(h *Head, front chunk, t *trimArgs, limit uint64) (cut c
 // cutFromStart reads the chunks of h from the start. found is false if it has read maxTrimChunks of them
 // and all may go.
 func (tx *Tx) cutFromStart(h *Head, front chunk, t *trimArgs, limit uint64) (cut chunkCut, found bool, err error) {
-	length, most := h.Length, uint64(maxTrimChunks)
-	if t.work > 0 {
-		most = uint64(t.work)
-	}
+	length, most := h.Length, uint64(cmp.Or(t.work, t.stepWork, tx.state.TrimBound, maxTrimChunks))
 	for cut.first = front; cut.chunks < most; {
 		c := &cut.first
 		if t.by == trimMaxLen && length <= t.maxLen || c.Live > limit-cut.deleted || !t.whole(c, length) {
@@ -559,12 +560,13 @@ func (tx *Tx) cutFromEnd(h *Head, t *trimArgs) (cut chunkCut, found bool, err er
 	if !stays(&h.Tail) {
 		return cut, false, nil // impossible, because then the whole stream goes
 	}
+	most := uint64(cmp.Or(tx.state.TrimBound, maxTrimChunks))
 	it, err := tx.KV.Iter(tx.bounds(h, kindChunk, h.First, h.Tail.First))
 	if err != nil {
 		return cut, false, err
 	}
 	c, ok, err := chunkAt(it, it.Last())
-	for ok && err == nil && !found && chunks < maxTrimChunks {
+	for ok && err == nil && !found && chunks < most {
 		if c.First != h.Tail.First && !stays(&c) {
 			found = true
 			break

@@ -126,7 +126,10 @@ func (w *refTrim) trimCold() (rest span, err error) {
 		switch {
 		case t.idle(h) || t.by == trimMinID && !first.Less(t.minID) || w.unread.Less(first):
 			return false, nil
-		case w.done() || held == maxHeldBlocks || w.deleted > 0 && c.Live > w.limit-w.deleted:
+		case held == maxHeldBlocks || w.deleted > 0 && c.Live > w.limit-w.deleted:
+			return false, nil
+		case w.done():
+			t.stopped = true
 			return false, nil
 		case !t.whole(&c, h.Length) || w.unread.Less(c.Last):
 			if w.inBlock = !t.blocksOnly(); w.inBlock {
@@ -135,6 +138,7 @@ func (w *refTrim) trimCold() (rest span, err error) {
 			return false, nil
 		case t.refs == delRef:
 			if all, err := w.dropAllReferences(&c); !all {
+				t.stopped = true
 				return false, err
 			}
 		default:

@@ -18,8 +18,7 @@ import (
 // group. With ACKED it jumps over the entries that an earlier trim has found to be held; see heldHead.
 //
 // It stops when it has made about maxTrimWork operations, because nothing else runs in the shard
-// meanwhile. The rest is left to the next trim: XTRIM answers how many entries it has deleted, and
-// the next XADD with MAXLEN goes on.
+// meanwhile. retention_trim_rest.go says what becomes of the rest.
 func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 	if _, err := tx.frontChunk(h); err != nil {
 		return 0, err
@@ -95,8 +94,14 @@ func (w *refTrim) work() int {
 		trimBlockWork*w.blocks
 }
 
-// done reports whether the trim has made as many operations as it may.
-func (w *refTrim) done() bool { return w.work() >= cmp.Or(w.t.work, maxTrimWork) }
+// done reports whether the trim has made as many operations as it may. With stepWork, it may go on until it has achieved something.
+func (w *refTrim) done() bool {
+	achieved := w.looked > 0 || w.blocks > 0 || w.pending != w.f.h.Pending
+	if w.t.stepWork > 0 && !achieved {
+		return false
+	}
+	return w.work() >= cmp.Or(w.t.work, w.t.stepWork, w.f.tx.state.TrimBound, maxTrimWork)
+}
 
 // run trims the entries at it, chunk by chunk.
 func (w *refTrim) run(it *entryIter) error {
@@ -148,9 +153,10 @@ func (w *refTrim) trimChunk(it *entryIter, last ID) (n uint64, reached bool, err
 		switch {
 		case last.Less(id):
 			return n, false, nil
-		case w.done():
-			return n, true, nil
 		case t.by == trimMaxLen && h.Length <= t.maxLen, t.by == trimMinID && !id.Less(t.minID), w.unread.Less(id):
+			return n, true, nil
+		case w.done():
+			t.stopped = !w.inBlock || t.refs == delRef || w.deleted+n > 0 // Head.held does not note the looks into a block
 			return n, true, nil
 		}
 		w.looked++
@@ -178,14 +184,15 @@ func (w *refTrim) trimChunk(it *entryIter, last ID) (n uint64, reached bool, err
 }
 
 // jump moves it to the next entry that may not be held, and reports whether there is one. It does not
-// jump over a chunk at which the trim might have to end.
+// jump over a chunk at which the trim might have to end, unless the trim is resumed and would otherwise never get further.
 func (w *refTrim) jump(it *entryIter) bool {
 	h, t := w.f.h, w.t
 	if t.refs != ackedRef || h.held.upTo.IsZero() || w.inBlock {
 		return true
 	}
 	c := chunk{Live: h.held.liveN}
-	if t.work == 0 && t.by == trimMaxLen && !t.whole(&c, h.Length) || c.Live > w.limit-w.deleted {
+	mayEnd := t.work == 0 && t.by == trimMaxLen && !t.whole(&c, h.Length) || c.Live > w.limit-w.deleted
+	if mayEnd && !t.resumed {
 		return true
 	}
 	id := it.id()

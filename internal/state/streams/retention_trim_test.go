@@ -140,7 +140,7 @@ func dump(r *statetest.Rig) []string {
 }
 
 // TestTrimStepsAreBounded trims more entries with references than one command may. Each of three
-// commands deletes as many as it may, the next one the rest, and the last one finds none.
+// commands deletes as many as it may, the next one the rest, and the last one finds none. No _DUE runs between them.
 func TestTrimStepsAreBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it fills a long stream")
@@ -178,32 +178,6 @@ func TestTrimStepsAreBounded(t *testing.T) {
 			t.Error(err)
 		}
 	}
-}
-
-// TestTrimOfManyChunks trims streams with more chunks than one trim may read.
-func TestTrimOfManyChunks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it fills a long stream")
-	}
-	const entries, most = 100_000, 1 << 15 // a chunk each
-	r := statetest.NewRig(t)
-	r.Do("_SETTING stream-node-max-entries 1")
-	for from := 1; from < entries; from += 1000 {
-		fill(r, "s", from, from+999)
-	}
-	for _, c := range []struct {
-		trim string
-		want int
-	}{
-		{"MAXLEN 50000", most}, {"MAXLEN 50000", 50_000 - most}, {"MINID 90001", 40_000}, {"MAXLEN 5", 9995}, {"MAXLEN 0", 5},
-	} {
-		if got := r.Show("XTRIM s " + c.trim); got != fmt.Sprintf(":%d", c.want) {
-			t.Errorf("XTRIM s %s answers %s, want %d", c.trim, got, c.want)
-		}
-		r.Check(t)
-	}
-	fill(r, "s", entries+1, entries+1000)
-	r.Check(t)
 }
 
 // TestGreatestID deletes a stream's entries in every way when one of them has the greatest ID, which
