@@ -7,8 +7,8 @@ FUZZTIME ?= 30s
 PACKAGES ?= 4
 BASE     ?= main
 
-# Programs for these releases must go on compiling.
-RELEASE ?= 438e5a5 358a160 b19f925 b7bace4
+# Programs that use the Go names in the manual of this release must go on compiling.
+RELEASE ?= 362a56fa
 
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
@@ -162,8 +162,8 @@ cross: cross-darwin ## make cross-darwin, and compile for linux/arm64
 cross-darwin: ## Compile with the tests for darwin/arm64: another system and another processor in one build
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 
-apidiff: ## Compare the exported Go names with those of each release in RELEASE; needs the history of git
-	for release in $(RELEASE); do ./tools/apidiff.sh $(APIDIFF) $$release || exit; done
+apidiff: ## Compare the Go names that the manual shows with those of RELEASE; needs the history of git
+	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
 
 licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
 	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }
@@ -210,12 +210,21 @@ migrate-sources: ## Run the tests of import against Redis 6.0, 7.0 and 8.6 and V
 		$(GO) test ./test/cluster -run 'TestImport|TestMigration' -count=1 -source=$$server; \
 	done
 
-mixed: build ## Upgrade three nodes from the commit or tag OLD to this version and back, under load
+# build-old builds the server of the commit or tag $(1) as bin/old/millrace.
+define build-old
+rm -rf bin/old && mkdir -p bin/old/source
+git archive $(1) | tar -x -C bin/old/source
+cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
+rm -rf bin/old/source
+endef
+
+refused: build ## Show that this version and release 1.1 refuse each other, and that a restart of all nodes upgrades
+	$(call build-old,b7bace4)
+	$(GO) test ./test/cluster -run 'TestRefused(Upgrade|Join|Source)$$' -count=1 -refused=$(CURDIR)/bin/old/millrace
+
+mixed: build ## Upgrade three nodes from the commit or tag OLD, of 1.2 or later, to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
-	rm -rf bin/old && mkdir -p bin/old/source
-	git archive $(OLD) | tar -x -C bin/old/source
-	cd bin/old/source && $(GO) build -buildvcs=false -o ../millrace ./cmd/millrace
-	rm -rf bin/old/source
+	$(call build-old,$(OLD))
 	$(GO) test ./test/cluster -run 'TestMixed(Partitions)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
 	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 

@@ -69,7 +69,7 @@ type Group struct {
 	// FilterFailures is the number of entries that the group has passed over because its present filter failed on them.
 	FilterFailures int64 `json:"filter_failures,omitempty"`
 	// State is working, idle, held or unknown. For a group that needs a person, it is paused, filter-failing, losing-entries,
-	// spent, no-consumers or stalled. It is empty if the census lacks the group, or the node is of an earlier release.
+	// spent, no-consumers or stalled. It is empty if the census lacks the group.
 	State string `json:"state,omitempty"`
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`

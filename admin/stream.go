@@ -174,7 +174,7 @@ func (c *Conn) Stream(key string) (StreamInfo, error) {
 		return StreamInfo{}, err
 	}
 	words := []string{"XINFO", "STREAM", key}
-	if Field(policy, "cold-entries").Int > 0 { // older nodes know neither
+	if Field(policy, "cold-entries").Int > 0 {
 		words = append(words, "COUNTS")
 	}
 	v, err := c.glance(nil, words...)

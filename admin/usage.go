@@ -17,7 +17,7 @@ type Scripts struct {
 	Rows []Script `json:"rows"` // the greatest cost first
 	// OtherCalls is the number of calls that no row has, because a node remembers only the 512 scripts that cost most.
 	OtherCalls int64    `json:"other_calls"`
-	Missing    []string `json:"missing"` // nodes that did not answer, or whose release does not count
+	Missing    []string `json:"missing"` // nodes that did not answer
 }
 
 // HotKey is a row of MILLRACE HOTKEYS.
@@ -33,7 +33,7 @@ type HotKey struct {
 // HotKeys answers MILLRACE HOTKEYS. It has only keys that the user may read.
 type HotKeys struct {
 	Rows    []HotKey `json:"rows"`    // the greatest rate first
-	Missing []string `json:"missing"` // nodes that did not answer, or whose release does not count
+	Missing []string `json:"missing"` // nodes that did not answer
 }
 
 // Database is a row of MILLRACE DATABASES.
@@ -73,7 +73,7 @@ type KeyTotal struct {
 type KeySizes struct {
 	Rows    []KeySize  `json:"rows"`    // up to 100, the largest first
 	Totals  []KeyTotal `json:"totals"`  // the largest first
-	Missing []uint32   `json:"missing"` // shards that were skipped, because no leader answered or its release lacks the command
+	Missing []uint32   `json:"missing"` // shards that were skipped, because no leader answered
 	Cursor  string     `json:"cursor"`  // for the next step; "0" after the last one
 }
 

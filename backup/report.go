@@ -8,7 +8,7 @@ import (
 )
 
 // reportBackups tells the nodes which backups a repository has, so that the console can list them. all has the oldest first.
-// It returns no error, because the backup is complete without the report, and older nodes refuse it.
+// It returns no error, because the backup is complete without the report.
 func (c *client) reportBackups(ctx context.Context, address string, all []*Manifest) {
 	args := []any{"REPORT", address, len(all)}
 	for _, m := range all[max(len(all)-admin.MaxReportedBackups, 0):] {

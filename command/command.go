@@ -34,10 +34,6 @@ const (
 	// Large commands write, and may answer more than one step is allowed to; see
 	// internal/state/keyspace/budget.go.
 	Large
-	// Idle commands write, but have changed nothing if they answer zero. The router of release
-	// 438e5a5 may send them among reads. The shard leaves them out, and that router then sends
-	// them as writes.
-	Idle
 )
 
 // Keys says where the keys of a command stand among its words. Routing, access rules and

@@ -28,7 +28,7 @@ func overviewPage(v *view) error {
 		queues = v.add(&section{ID: "queues", Title: "Job queues: the deepest and the longest-waiting", Live: true, Actions: []link{{Text: "All queues", Href: href("queues")}}})
 	}
 	s := v.add(&section{ID: "behind", Title: "Groups: the stuck ones, and those with the most lag", Live: true, Head: head(groupColumns...), Empty: "There are no groups that you may read."})
-	groups, err := figures.Groups(v.conn, admin.Query{Sort: "state", Desc: true, Count: pageRows})
+	groups, err := v.conn.Groups(admin.Query{Sort: "state", Desc: true, Count: pageRows})
 	lacks(s, &groups, err)
 	stuck := len(figures.StuckGroups(groups.Rows))
 	s.groupRows(groups.Rows[:min(max(stuck, overviewGroups), len(groups.Rows))])
@@ -36,7 +36,7 @@ func overviewPage(v *view) error {
 	if v.may("MILLRACE", "EVENTS") {
 		v.events("Latest events", 5)
 	}
-	if queues != nil { // last, because older nodes may leave this question unanswered
+	if queues != nil {
 		health.addStuck(figures.Stuck(v.busiestQueues(queues)))
 	}
 	return nil

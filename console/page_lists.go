@@ -95,7 +95,7 @@ func streamsPage(v *view) error {
 func groupsPage(v *view) error {
 	v.Title = "Groups"
 	s, q := v.listing("name", groupColumns, "name", "", "state", "consumers", "lag", "pending", "age", "depth")
-	l, err := figures.Groups(v.conn, q)
+	l, err := v.conn.Groups(q)
 	s.groupRows(l.Rows)
 	endListing(v, s, &l)
 	return err

@@ -1,10 +1,5 @@
 package kv
 
-import "errors"
-
-// ErrReadOnly is the error of a write among reads; see command.Idle.
-var ErrReadOnly = errors.New("kv: the batch only reads")
-
 // Reader reads an ordered key space. It is a view, which shows one moment, or a batch, which
 // also shows its own writes. Only one goroutine at a time may use it.
 type Reader interface {

@@ -55,9 +55,6 @@ func (stringType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
 // readFacts reads only the start of a string that is too large for Millrace, which is enough to show a difference.
 func (stringType) readFacts(f *facts, server *pool, key string, _ depth) error {
 	v, err := server.do("GETRANGE", key, "0", strconv.Itoa(limit.CommandBytes))
-	if admin.Refused(err, "ERR unknown command") { // the first release of Millrace, which has no larger strings
-		v, err = server.do("GET", key)
-	}
 	f.note(v)
 	return err
 }

@@ -210,7 +210,7 @@ func (c *copier) copyFence(ctx context.Context) error {
 	if want != 0 && c.Level() < level.Three {
 		want = min(want+fenceGap, math.MaxInt64)
 	}
-	if c.version == 0 || want == c.here.Fence {
+	if want == c.here.Fence {
 		return nil
 	}
 	commands := [][]string{{"XFENCE", c.name, "OFF"}}

@@ -78,10 +78,7 @@ func (f *FailBack) change(c *admin.Conn, verb string, words ...string) error {
 func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words ...string) error {
 	words = append([]string{from, like.Prefix}, words...)
 	if !like.Tagged {
-		// A node of release 0.1 does not know the word, and needs none.
-		if err := f.change(c, "CREATE", append(words, "EXACT")...); !unserved(err) && !admin.Refused(err, "ERR syntax error") {
-			return err
-		}
+		words = append(words, "EXACT")
 	}
 	return f.change(c, "CREATE", words...)
 }

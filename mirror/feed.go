@@ -44,7 +44,6 @@ func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.I
 // pair is a stream on both sides. A side that lacks it has the Number 0.
 type pair struct {
 	here, there streams.FeedHead
-	version     int // of the source's feed
 	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
 	forgotten bool
 }
@@ -65,7 +64,10 @@ type listing struct {
 // heads returns the streams of a mirror from a cursor on.
 func (f Feed) heads(ctx context.Context, m streams.Mirror, cursor uint64) (page streams.FeedHeads, err error) {
 	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
-	if page.Unfold(); err == nil && m.Tagged && (page.Tagged != nil || page.Version == 0) {
+	if err == nil && page.Version < streams.FeedVersion {
+		return page, ErrOldSource
+	}
+	if page.Unfold(); err == nil && m.Tagged && page.Tagged != nil {
 		var more streams.FeedHeads
 		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), streams.TagPrefix(m.Prefix))
 		more.Unfold()
@@ -97,13 +99,13 @@ func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uin
 	}
 	for _, h := range here.Heads {
 		if h.Cursor < l.next {
-			l.pairs[string(h.Name)] = pair{here: h, version: there.Version, forgotten: there.Version > 0 && h.Origin.Number > there.Modified}
+			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified}
 		}
 	}
 	for _, h := range there.Heads {
 		if h.Cursor < l.next {
 			p := l.pairs[string(h.Name)]
-			p.there, p.version = h, there.Version
+			p.there = h
 			l.pairs[string(h.Name)] = p
 		}
 	}

@@ -134,7 +134,7 @@ func (c *copier) place(ctx context.Context, g streams.FeedGroup, have position, 
 	from, added := positionOf(g), int64(min(c.here.Added, math.MaxInt64))
 	from.read = min(from.read, added)
 	switch {
-	case whole && want.id == from.id && c.version > 0:
+	case whole && want.id == from.id:
 		return from, nil
 	case want.id == have.id && (have.read != unknownRead || !whole) && want.id.Seq != math.MaxUint64:
 		return have, nil
@@ -149,7 +149,7 @@ func (c *copier) place(ctx context.Context, g streams.FeedGroup, have position, 
 	if err != nil {
 		return want, err
 	}
-	if want.id.Seq == math.MaxUint64 { // a source of release 0.1 names the ID before the pending one, which few clients can parse
+	if want.id.Seq == math.MaxUint64 { // without its cold block, a source names the ID before the pending one, which few clients can parse
 		want.id = between.Before
 	}
 	if whole && len(between.Counts) == 1 { // until then, added is not that of the source

@@ -33,7 +33,7 @@ func TestNamesChange(t *testing.T) {
 		{"swap by copy", "COPY {e}a {e}t; COPY {e}b {e}a REPLACE; RENAME {e}t {e}b", 40},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			eachRelease(t, func(t *testing.T, a, b *site) {
+			eachLevel(t, func(t *testing.T, a, b *site) {
 				for _, name := range []string{"{e}a", "{e}b", "{e}c"} {
 					a.fill(name, 20)
 				}
@@ -132,7 +132,7 @@ func TestDeletedEntriesFollow(t *testing.T) {
 		"compaction": "XCFGSET s COMPACT key; _DUE; _DUE; XADD s 500 key k",
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachRelease(t, func(t *testing.T, a, b *site) {
+			eachLevel(t, func(t *testing.T, a, b *site) {
 				a.fill("s", 297)
 				a.do("XADD s PX 1000 298 f v; XADD s 299 key k; XADD s 300 f v")
 				l := newLink(a, b, "")
@@ -155,14 +155,14 @@ func TestDeletedEntriesFollow(t *testing.T) {
 }
 
 func TestSweepIsBounded(t *testing.T) {
-	eachRelease(t, func(t *testing.T, a, b *site) {
+	eachLevel(t, func(t *testing.T, a, b *site) {
 		a.fill("s", 20_000)
 		l := newLink(a, b, "")
 		l.catchUp()
 		a.do("XDEL s 13000 19000")
 		a.read = 0
 		most := 1000 // the counts lead to the two entries
-		if a.release01 {
+		if a.noCounts {
 			most = pagesInTurn * 1000
 		}
 		l.catchUp(func() {
@@ -276,7 +276,7 @@ func TestGroupsLookLikeThoseOfClients(t *testing.T) {
 		{"unread", "XGROUP CREATE s g 0", "0-0  300"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			eachRelease(t, func(t *testing.T, a, b *site) {
+			eachLevel(t, func(t *testing.T, a, b *site) {
 				a.fill("s", 300)
 				a.do("%s", tc.commands)
 				l := newLink(a, b, "")
@@ -326,7 +326,7 @@ func TestFencesRiseAcrossPromotions(t *testing.T) {
 
 func TestTaggedNames(t *testing.T) {
 	const queue = "XGROUP CREATE q:jobs g 0 MKSTREAM; XADD q:jobs 1 f v; XADD {q:jobs}:dead 1 f v"
-	eachRelease(t, func(t *testing.T, a, _ *site) {
+	eachLevel(t, func(t *testing.T, a, _ *site) {
 		a.do(queue)
 		l := newLink(a, newSite(t, level.Three), "q:", "TAGGED")
 		l.catchUp()

@@ -13,7 +13,6 @@ import (
 	"millrace/internal/service/courier"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/streams"
-	"millrace/kv"
 )
 
 // scaledSource returns a cluster whose stream s has grown from 2 to 4 to 8 partitions, with 20 keys and 3 entries for each.
@@ -272,30 +271,6 @@ func TestTargetBelowLevelThree(t *testing.T) {
 	}
 	if got := fmt.Sprint(b.Run("EXISTS s1 s2 "+string(a.layout("s2").NameOf(0))), b.Run("XLEN s1"), b.Run("XINFO GROUPS s1")); got != ":1 :1 []" {
 		t.Errorf("the copy has %s", got)
-	}
-}
-
-// TestEarlierReleaseIsToldNothingFalse reads the feed as a mirror does that knows neither partitions nor ordered groups.
-func TestEarlierReleaseIsToldNothingFalse(t *testing.T) {
-	a := newCluster(t, 1, 1000)
-	a.Run("XGROUP CREATE s1 g 0 MKSTREAM ORDERED k")
-	a.grow("s2", 2)
-	var page struct {
-		Next  uint64
-		Heads []struct {
-			Name       []byte
-			Last       streams.ID
-			MoreGroups bool
-		}
-	}
-	if err := a.feed(t.Context(), &page, "HEADS", "0", ""); err != nil || len(page.Heads) != 2 || page.Next != streams.SlotCursor(kv.Slots) {
-		t.Fatalf("got %+v, %v", page, err)
-	}
-	for _, h := range page.Heads {
-		err := a.feed(t.Context(), new(streams.FeedEntries), "ENTRIES", string(h.Name), "0-1", h.Last.String())
-		if partitioned := string(h.Name) == "s2"; h.MoreGroups == partitioned || partitioned && (h.Last.IsZero() || err == nil) {
-			t.Errorf("%s looks copyable: %+v, %v", h.Name, h, err)
-		}
 	}
 }
 

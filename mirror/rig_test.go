@@ -36,8 +36,8 @@ type site struct {
 	nowMS  int64
 	read   int // entries that the feed has returned
 
-	release01 bool                       // the feed is that of release 0.1
-	onFeed    func(words []string) error // runs before each question
+	noCounts bool                       // the feed refuses COUNTS, as below level 3
+	onFeed   func(words []string) error // runs before each question
 }
 
 const half = kv.Slots / 2
@@ -134,8 +134,8 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 			return err
 		}
 	}
-	if s.release01 && words[0] == "COUNTS" {
-		return admin.Refusal("ERR unknown subcommand or wrong number of arguments for 'FEED'")
+	if s.noCounts && words[0] == "COUNTS" {
+		return ErrUnserved
 	}
 	slot := kv.Slot([]byte(words[1]))
 	if words[0] == "HEADS" {
@@ -145,30 +145,10 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 	err := json.Unmarshal(s.call(slot, append([]string{"_" + words[0]}, words[1:]...))[0].Str, result)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch page := result.(type) {
-	case *streams.FeedEntries:
+	if page, ok := result.(*streams.FeedEntries); ok {
 		s.read += len(page.Entries)
-	case *streams.FeedHeads:
-		if s.release01 {
-			asRelease01(page)
-		}
 	}
 	return err
-}
-
-// asRelease01 takes from a page all that release 0.1 does not tell. In these tests, the IDs of entries with a group are 1-0, 2-0 and so on.
-func asRelease01(page *streams.FeedHeads) {
-	page.Version, page.Modified, page.Tagged = 0, 0, nil
-	for i := range page.Heads {
-		h := &page.Heads[i]
-		h.MaxDeleted, h.Fence = streams.ID{}, 0
-		for j, g := range h.Groups {
-			if g.Done != g.Delivered {
-				g.Done, _ = streams.ID{MS: g.Done.MS + 1}.Pred()
-			}
-			h.Groups[j] = streams.FeedGroup{Name: g.Name, Delivered: g.Delivered, Done: g.Done}
-		}
-	}
 }
 
 // mirror returns the only mirror of a shard.
@@ -287,12 +267,12 @@ func (l *link) verify() map[string]string {
 	return verdicts
 }
 
-// eachRelease runs a test between two current clusters, and with a source of release 0.1 and a mirror at its level.
-func eachRelease(t *testing.T, test func(t *testing.T, a, b *site)) {
-	t.Run("current", func(t *testing.T) { test(t, newSite(t, level.Three), newSite(t, level.Three)) })
-	t.Run("0.1", func(t *testing.T) {
+// eachLevel runs a test between two clusters at level 3, and between two at level 2.
+func eachLevel(t *testing.T, test func(t *testing.T, a, b *site)) {
+	t.Run("level 3", func(t *testing.T) { test(t, newSite(t, level.Three), newSite(t, level.Three)) })
+	t.Run("level 2", func(t *testing.T) {
 		a := newSite(t, 2)
-		a.release01 = true
+		a.noCounts = true
 		test(t, a, newSite(t, 2))
 	})
 }

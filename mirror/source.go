@@ -51,10 +51,10 @@ func (s *source) feed(ctx context.Context, result any, words ...string) error {
 	return err
 }
 
-// ErrUnserved is the refusal of a question that a source serves only from level 3 on. A node of release 0.1 begins its refusal alike.
+// ErrUnserved is the refusal of a question that a source serves only from level 3 on.
 const ErrUnserved = admin.Refusal("ERR unknown subcommand at this feature level")
 
-func unserved(err error) bool { return admin.Refused(err, "ERR unknown subcommand") }
+func unserved(err error) bool { return admin.Refused(err, string(ErrUnserved)) }
 
 func (s *source) ask(ctx context.Context, turn int64, result any, words []string) error {
 	c, err := s.connection(turn)

@@ -262,17 +262,10 @@ func (f *fitnessWatch) exchange(ctx context.Context, nodes []string) fitness.Rep
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			tried := 0
-			for _, via := range f.routes(node) {
+			for _, via := range atMost(f.routes(node), maxRelays) {
 				answer := f.gatherer.askPart(ctx, via, []string{"fitness", node, own})
 				if json.Unmarshal(answer.Str, &answers[i]) == nil {
 					f.hear(answers[i])
-					return
-				}
-				if !lacksPart(answer) { // version 1.0 relays nothing
-					tried++
-				}
-				if tried == maxRelays {
 					return
 				}
 			}

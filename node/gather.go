@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -82,7 +81,7 @@ func (g *gatherer) serve(ctx context.Context, queue <-chan waitingPart) error {
 }
 
 // gather asks all nodes for a part, and answers the JSON of the result of merge. merge gets the parts by node ID, and the
-// nodes that did not answer. A node whose release lacks the part is one of these. If a node refuses the request otherwise, that is the answer.
+// nodes that did not answer. If a node refuses the request, that is the answer.
 func gather[T any](ctx context.Context, g *gatherer, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
 	if g.members.dir.ClusterID() == "" {
 		return operated(nil, errNoCluster)
@@ -106,7 +105,7 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 	for i, v := range replies {
 		var part T
 		switch {
-		case v.IsErr() && !lacksPart(v):
+		case v.IsErr():
 			return v
 		case json.Unmarshal(v.Str, &part) != nil:
 			missing = append(missing, nodes[i].ID)
@@ -117,11 +116,8 @@ func gather[T any](ctx context.Context, g *gatherer, request []string, merge fun
 	return operated(merge(got, missing), nil)
 }
 
-// lacksPart reports whether the refusal of a request for a part comes from an older release.
-func lacksPart(refusal resp.Value) bool { return bytes.HasPrefix(refusal.Str, []byte("ERR unknown ")) }
-
 // arrays asks nodes for a part that is an array, and returns an array of these. It leaves out a node that does not answer within
-// partTimeout, or whose release lacks the part. ctx bounds only the wait for other gathers.
+// partTimeout. ctx bounds only the wait for other gathers.
 func (g *gatherer) arrays(ctx context.Context, nodes []*placement.Node, name string, words []string) resp.Value {
 	select {
 	case g.slots <- struct{}{}:

@@ -60,7 +60,7 @@ func (h *health) ready() error {
 		if seeds := h.members.gossip.Unjoined(); len(seeds) > 0 {
 			why += "; it cannot join " + strings.Join(seeds, ", ") + " (the log says why)"
 		}
-		return fmt.Errorf("%w: the node is in no cluster yet: %s", errNotReady, why)
+		return fmt.Errorf("%w: the node is in no cluster yet: %s%s", errNotReady, why, h.misfit())
 	case len(t.Shards()) == 0:
 		return fmt.Errorf("%w: the cluster has no shards yet", errNotReady)
 	}
@@ -69,7 +69,7 @@ func (h *health) ready() error {
 	}
 	if !h.catchUp.knewLeaders.Load() {
 		if id, ok := h.unledShard(); ok && !h.servesTheRest() {
-			return fmt.Errorf("%w: shard %d", errUnled, id)
+			return fmt.Errorf("%w: shard %d%s", errUnled, id, h.misfit())
 		}
 		h.catchUp.knewLeaders.Store(true)
 	}
@@ -77,6 +77,14 @@ func (h *health) ready() error {
 		return errDrained
 	}
 	return h.cutOff.err()
+}
+
+// misfit returns a clause about a node that is refused for its version, or "". That may be why this node waits.
+func (h *health) misfit() string {
+	if texts := h.members.misfits(); len(texts) > 0 {
+		return "; " + texts[0]
+	}
+	return ""
 }
 
 // leaderPatience is the time for which a restarted node waits for a shard without a leader. A first

@@ -68,7 +68,7 @@ func showListing[T any](l *listings, part string, kind census.Kind[T]) runFunc {
 	}
 }
 
-// showQueues runs MILLRACE QUEUES. The shards of a node whose release lacks it count as missing.
+// showQueues runs MILLRACE QUEUES.
 func (l *listings) showQueues(ctx context.Context, argv []string) resp.Value {
 	q, err := census.Queues.Parse(argv)
 	if err != nil {

@@ -174,6 +174,17 @@ func (ms *members) otherSecrets() []string {
 	return ids
 }
 
+// misfits returns the running nodes that this one does not talk to because of their versions, each with the reason.
+func (ms *members) misfits() (texts []string) {
+	for _, m := range ms.gossip.Members() {
+		if err := m.Meta.Levels.CheckPeer(); m.Alive && err != nil {
+			texts = append(texts, fmt.Sprintf("node %.8s is refused: %v", m.ID, err))
+		}
+	}
+	slices.Sort(texts)
+	return texts
+}
+
 // minNodePrefix is the number of digits of an ID that name a node, if no other ID begins with them.
 const minNodePrefix = 4
 

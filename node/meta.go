@@ -256,19 +256,23 @@ func (m *metaGroup) placed(cur *placement.Map) bool {
 // whether this node creates a cluster, joins one or waits.
 func (m *metaGroup) decide(ctx context.Context) error {
 	g := m.greeting()
+	var misfit error
 	for _, member := range m.members.gossip.Members() {
 		if member.ID == m.id || !member.Alive {
 			continue
 		}
 		info, err := m.members.hello(ctx, member.PeerAddr())
 		if errors.Is(err, peer.ErrVersion) && member.Meta.InCluster {
-			return fmt.Errorf("%w: the nodes of the cluster serve level %v, and %s serves %v: install their version",
-				level.ErrMisfit, member.Meta.Levels, release(), level.Served)
+			misfit = fmt.Errorf("%w: cannot join through node %.8s: %w", level.ErrMisfit, member.ID, err)
 		}
 		if err != nil {
 			continue // Decide counts only the nodes that answer
 		}
 		g.Answers = append(g.Answers, placement.Answer{NodeID: info.NodeID, ClusterID: info.ClusterID, Expect: int(info.Expect), Lowest: info.Lowest})
+	}
+	reachesCluster := slices.ContainsFunc(g.Answers, func(a placement.Answer) bool { return a.ClusterID != "" })
+	if misfit != nil && !reachesCluster {
+		return misfit
 	}
 	m.members.lowest.Store(g.Lowest())
 	switch d := placement.Decide(g); d.Verdict {

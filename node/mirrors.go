@@ -217,7 +217,7 @@ func (mr *mirrors) copyLag(ctx context.Context, name string) (lag time.Duration,
 		if i < 0 {
 			return 0, false
 		}
-		lag = max(lag, cmp.Or(progress[i].CopyLag, progress[i].Lag)) // a node of release 0.1 reports Lag only
+		lag = max(lag, cmp.Or(progress[i].CopyLag, progress[i].Lag))
 	}
 	return lag, true
 }
@@ -310,7 +310,7 @@ func (mr *mirrors) ledParts(ctx context.Context) (parts []mirror.Part) {
 // sourceTimeout bounds the connection to a source, and again the log-in.
 const sourceTimeout = 3 * time.Second
 
-// checkSource returns the addresses of a source as a mirror stores them. Each has its port, because a node of an earlier release needs that.
+// checkSource returns the addresses of a source as a mirror stores them. Each has its port.
 func checkSource(from string) (string, error) {
 	nodes, err := address.ParseNodes(from)
 	if errors.Is(err, address.ErrPassword) {
@@ -365,22 +365,30 @@ func (mr *mirrors) dialSource(ctx context.Context, from string) (*admin.Conn, er
 		nc = tls.Client(nc, mr.certs.of["client"].AsClient(host))
 	}
 	c := admin.NewConn(ctx, nc, max(mirror.MaxReplyBytes, 2*limit.CommandBytes)) // for the JSON of the largest entry
-	if mr.passwordFile == "" {
-		return c, nil
-	}
 	defer time.AfterFunc(sourceTimeout, c.Close).Stop()
-	password, err := textfile.ReadSecret(mr.passwordFile)
-	if err == nil {
-		err = password.Try(func(password string) error {
-			_, err := c.Do("AUTH", cmp.Or(source.User, "default"), password)
-			return err
-		})
+	if err = mr.logIn(c, cmp.Or(source.User, "default")); err == nil {
+		err = mirror.CheckVersion(c)
 	}
 	if err != nil {
 		c.Close()
 		return nil, err
 	}
 	return c, nil
+}
+
+// logIn sends the password for sources, if this node has one.
+func (mr *mirrors) logIn(c *admin.Conn, user string) error {
+	if mr.passwordFile == "" {
+		return nil
+	}
+	password, err := textfile.ReadSecret(mr.passwordFile)
+	if err != nil {
+		return err
+	}
+	return password.Try(func(password string) error {
+		_, err := c.Do("AUTH", user, password)
+		return err
+	})
 }
 
 // MILLRACE FEED lets a mirror of another cluster read this one; package streams has the replies.

@@ -72,7 +72,7 @@ func TestRestoreRaisesFences(t *testing.T) {
 	}
 }
 
-// A node of an earlier release reads the stored addresses too, and needs a port in each.
+// Each stored address has its port.
 func TestSourceIsStoredWithPorts(t *testing.T) {
 	for from, want := range map[string]string{
 		"db1, db2:7000":            "db1:6379,db2:7000",

@@ -59,10 +59,10 @@ func (c nameCheck) leadsHere(ctx context.Context) bool {
 	var wg sync.WaitGroup
 	for _, node := range atMost(c.others(), maxAsked) {
 		wg.Go(func() {
-			switch v := c.gatherer.askPart(ctx, node, []string{"greet", c.members.id}); {
-			case string(v.Str) == "true", lacksPart(v) && time.Since(c.members.started) > nameCacheTime: // version 1.0 cannot tell
+			switch string(c.gatherer.askPart(ctx, node, []string{"greet", c.members.id}).Str) {
+			case "true":
 				reached.Store(true)
-			case string(v.Str) == "false":
+			case "false":
 				missed.Store(true)
 			}
 		})

@@ -133,7 +133,7 @@ func (o *tierOperator) otherProblems(ctx context.Context, to *admin.Problems) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	nodes, _, _ := o.nodes(ctx, "tier") // a node of an older release refuses the request
+	nodes, _, _ := o.nodes(ctx, "tier")
 	for i := range nodes {
 		if n := &nodes[i]; n.Node != o.members.id {
 			n.AddProblems(fmt.Sprintf("node %.8s", n.Node), to)

@@ -38,7 +38,7 @@ func (f *passwordFiles) own() (file password.File, err error) {
 // part answers the request for this node's password.File.
 func (f *passwordFiles) part(context.Context, []string) resp.Value { return operated(f.own()) }
 
-// of returns the account of a node. ok is false if it does not answer, or has release 1.1 or an earlier one.
+// of returns the account of a node. ok is false if it does not answer.
 func (f *passwordFiles) of(ctx context.Context, node string) (file password.File, ok bool) {
 	if node == f.gatherer.members.id {
 		file, err := f.own()

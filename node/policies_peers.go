@@ -39,7 +39,7 @@ func (p *policyPeers) own() policyReport { return policyReport{p.sum, p.waits.Lo
 
 func (p *policyPeers) part(context.Context, []string) resp.Value { return operated(p.own(), nil) }
 
-// reports returns the reports of all nodes by their IDs. It is empty for a node that is silent, or of release 1.1.
+// reports returns the reports of all nodes by their IDs. It is empty for a node that is silent.
 func (p *policyPeers) reports(ctx context.Context) (ids []string, reports []policyReport) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -141,7 +140,6 @@ type historyQuery struct {
 	names   []string
 	subject *census.Subject // nil for the series of whole nodes
 	seconds int
-	hasLast bool // whether the last argument gave seconds
 }
 
 // parseHistory reads "series … [STREAM key [GROUP name] | QUEUE key] [LAST seconds]".
@@ -172,7 +170,7 @@ func parseHistory(argv []string) (q historyQuery, err error) {
 		if err != nil || seconds < 1 || seconds > history.MaxSeconds {
 			return q, fmt.Errorf("LAST takes a number from 1 to %d", history.MaxSeconds)
 		}
-		q.seconds, q.hasLast = int(seconds), true
+		q.seconds = int(seconds)
 	}
 	if len(argv) > 0 {
 		return q, fmt.Errorf("syntax error at %.40q: after the series come [STREAM key [GROUP name] | QUEUE key] [LAST seconds]", argv[0])
@@ -194,12 +192,9 @@ func (r *recorder) show(ctx context.Context, argv []string) resp.Value {
 	if err != nil {
 		return operated(nil, err)
 	}
-	if q.hasLast { // nodes of the release before read no unit
-		argv[len(argv)-1] = strconv.Itoa(q.seconds)
-	}
 	step, request := history.Step(q.seconds), []string{"history"}
 	if q.subject != nil && q.subject.OfQueue {
-		request = []string{"queuehistory", router.UserOf(ctx)} // so that a node of the release before counts as missing, and does not refuse the series
+		request = []string{"queuehistory", router.UserOf(ctx)}
 	}
 	if q.subject != nil {
 		key := router.DatabaseOf(ctx).Key([]byte(q.subject.Stream))
@@ -229,7 +224,7 @@ func takeUncounted(nodes map[string]map[string][]float32) []bool {
 		}
 		delete(part, countedSeries)
 	}
-	if len(counted) < len(nodes) { // they were not asked for, or a node has the release before
+	if len(counted) < len(nodes) { // they were not asked for
 		return nil
 	}
 	uncounted, sums := make([]bool, length), make([]float32, length)

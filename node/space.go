@@ -305,7 +305,7 @@ func (ms *members) watchSpace(ctx context.Context) error {
 			ms.space.full.Store(new(fullShards(m, ms.diskStage)))
 			ms.space.shorts.Store(new(shortShards(m, func(node string) bool {
 				member, ok := ms.gossip.Lookup(node)
-				return node != ms.id && ok && member.Alive && (member.Meta.Short || member.Meta.Full) // older releases tell only Full
+				return node != ms.id && ok && member.Alive && member.Meta.Short
 			})))
 		}
 		switch {

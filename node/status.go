@@ -116,6 +116,9 @@ func (h *health) mapProblems(t *placement.Table, nodes []admin.NodeStatus, to *a
 	if t.ClusterID() != "" && t.Map().LevelBlocker() == nil {
 		to.Add(admin.UpgradeOpen, admin.OfCluster, "all nodes serve a higher feature level than the active one, %d", t.Map().Level)
 	}
+	for _, text := range h.members.misfits() {
+		to.Add(withRemedy(admin.LinkBroken, "docs/how-to/upgrade.md says which versions work together"), admin.OfCluster, "%s", text)
+	}
 	if t.Map().Settings.MovesPaused {
 		to.Add(admin.MovesPaused, admin.OfCluster, "moves are paused, so new replicas wait for their copies")
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestKeySizes(t *testing.T) {
-	b, client := consoleNode(t, func(*Config) {})
+	_, client := consoleNode(t, func(*Config) {})
 	ask := func(line string) string { // the reply, or the error
 		var argv []any
 		for word := range strings.FieldsSeq(line) {
@@ -37,11 +37,6 @@ func TestKeySizes(t *testing.T) {
 	ask("ACL SETUSER reader on >secret ~* +@read")
 	if got := ask("ACL DRYRUN reader MILLRACE KEYSIZES 0"); !strings.Contains(got, "no permissions") {
 		t.Errorf("a reader: %s", got)
-	}
-
-	delete(b.n.services.gatherer.parts, "keysizes") // as in an older release
-	if got := ask("MILLRACE KEYSIZES 0"); !strings.Contains(got, `"rows":[],"totals":[],"missing":[1`) {
-		t.Errorf("an older leader: %s", got)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 
 	"millrace/admin"
@@ -69,15 +68,6 @@ func TestUsage(t *testing.T) {
 	}
 	if _, err := conn.Scripts(); !admin.Refused(err, "NOPERM") {
 		t.Errorf("the reader asks for scripts: %v", err)
-	}
-}
-
-// A node of an older release is named, and its figures are not taken for zero.
-func TestUsageOfAnOlderNode(t *testing.T) {
-	b, client := consoleNode(t, func(*Config) {})
-	delete(b.n.services.gatherer.parts, "scripts")
-	if got := asker(t, client)("MILLRACE SCRIPTS"); !strings.Contains(got, `"missing":["`+b.n.members.id) {
-		t.Error(got)
 	}
 }
 

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -362,7 +361,7 @@ func (r *reads) runChunk(chunk []pendingRead) {
 var replyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // runSmall runs the commands of c in order, until they have taken Timing.Reading or answered
-// sizes.Batch, or until one would change the state. small is false if the first reply needs too much of sizes.Bulk.
+// sizes.Batch. small is false if the first reply needs too much of sizes.Bulk.
 // That reply is dropped, and the read runs again among the large reads of the node.
 func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
 	laps := r.watch.laps()
@@ -377,8 +376,6 @@ func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Resul
 		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk)
 		timing.Report(c.Tag, len(ends), laps.next())
 		switch {
-		case errors.Is(err, kv.ErrReadOnly): // the commands behind it must see its changes
-			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: append([]int{}, ends...)}, true
 		case len(ends) > 0 && missIn(err) != nil: // it comes again as the first of a call
 			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, true
 		case err != nil:

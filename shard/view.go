@@ -192,13 +192,13 @@ func (vw *viewer) overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int6
 // survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the
 // disk is reported as fatal, and err becomes a refusal of the call. For all else, which is a bug,
 // then sets the results: otherwise a client could end one node after another by reading the same
-// key. A write among reads is left out, which is no failure. Nor is the miss of a cold block.
+// key. The miss of a cold block is no failure.
 func (vw *viewer) survive(err *error, then func()) {
 	switch p := recover(); {
 	case p != nil:
 		vw.cfg.Logger.Error("a read panicked", "shard", vw.cfg.ID, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		then()
-	case *err == nil || errors.Is(*err, kv.ErrReadOnly) || errors.Is(*err, call.ErrMoved) || missIn(*err) != nil:
+	case *err == nil || errors.Is(*err, call.ErrMoved) || missIn(*err) != nil:
 	case ofDisk(*err):
 		vw.fatal(fmt.Errorf("shard %d: read: %w", vw.cfg.ID, *err))
 		*err = errors.Join(call.ErrStopping, *err)

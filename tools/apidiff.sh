@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# apidiff.sh VERSION RELEASE compares the exported Go names of the commit RELEASE with those of the working tree, with that
-# version of apidiff. It fails if a program for RELEASE could stop compiling. test/ and internal/ have no such promise.
+# apidiff.sh VERSION RELEASE compares the promised Go names of the commit RELEASE with those of the working tree, with that
+# version of apidiff. It fails if a program for RELEASE could stop compiling. docs/reference/compatibility.md lists those names.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$1 release=$2
@@ -20,7 +20,8 @@ export GOFLAGS="${GOFLAGS:-$(go env GOFLAGS)} -buildvcs=false"
 (cd "$work/tree" && "$work/apidiff" -m -w "$work/release" millrace)
 # apidiff exits with 0 whatever it finds, and names each package that it leaves out.
 "$work/apidiff" -m -incompatible "$work/release" millrace >"$work/changes" 2>"$work/log" || { cat "$work/log" >&2; exit 1; }
-grep -vE '^- (\./test/|package millrace/test/)' "$work/changes" >"$work/public" || true
+packages='(millracetest|admin|resp|stream/rdb)'
+grep -E "^- (\./$packages\.|package millrace/$packages:|\./node\.\(?\*?Config\b|package millrace/node:)" "$work/changes" >"$work/public" || true
 
 # apidiff calls a type changed that has moved to another package and left an alias, and so all that uses it.
 # Such a name is compatible if it still has each field, method and signature that it had.

@@ -33,9 +33,6 @@ or an upgrade has to be finalized first.`
 func (o *operator) resetTime(ctx context.Context, cmd *cobra.Command, _ []string) error {
 	var r timereset.Report
 	err := o.do(ctx, &r, "CLUSTER", "RESET-TIME", "DRYRUN")
-	if admin.Refused(err, "ERR unknown subcommand") {
-		return fmt.Errorf("the node at %s has a version that cannot reset the time, so nothing was done: upgrade it", o.addr)
-	}
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func warnOfMachine(log *slog.Logger, dir string, budgetBytes int64) {
 func (o *operator) nodeFindings(ctx context.Context) (all []finding) {
 	var report preflight.Report
 	if err := o.do(ctx, &report, "DOCTOR"); err != nil {
-		return []finding{found("machines and settings", true, "", "not checked, because that needs MILLRACE DOCTOR of release 1.1: %v", err)}
+		return []finding{found("machines and settings", true, "", "not checked: %v", err)}
 	}
 	for _, f := range report.Findings {
 		all = append(all, finding(f))

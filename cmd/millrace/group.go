@@ -53,7 +53,7 @@ func groupCommand() *cobra.Command {
 			return p, planError(in, err)
 		}),
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match, and which of them are stuck", func(in *invocation) error {
-			list := func(q admin.Query) (admin.Listing[admin.Group], error) { return figures.Groups(in.Conn, q) }
+			list := in.Groups
 			return printListing(&o, in, q, list, columns.Groups.ForAll)
 		}), &q, "state, consumers, lag, pending, age or dead"),
 		o.watchFlag(o.verb("info STREAM GROUP", "Show the state, the position and the policy of a group, and how to mend it", func(in *invocation) error {

@@ -133,9 +133,6 @@ func nodeDecommissionCommand() *cobra.Command {
 func (o *operator) showMoves(ctx context.Context, cmd *cobra.Command, words []string) error {
 	var moves []admin.Move
 	err := o.do(ctx, &moves, append([]string{"NODE", "CANLEAVE"}, words...)...)
-	if admin.Refused(err, "ERR unknown subcommand", "ERR syntax error") {
-		return fmt.Errorf("the node at %s has a version without --dry-run, so nothing was done: upgrade it", o.addr)
-	}
 	if err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func TestBar(t *testing.T) {
 	}
 }
 
-// TestDecommissionDryRun shows that a dry run never sends DECOMMISSION, also not to a node that has no CANLEAVE.
+// TestDecommissionDryRun shows that a dry run never sends DECOMMISSION.
 func TestDecommissionDryRun(t *testing.T) {
 	addr := clientPort(t, "", func(words string) resp.Value {
 		switch words {
@@ -161,16 +161,13 @@ func TestDecommissionDryRun(t *testing.T) {
 			return resp.BulkString(`[{"shard":1,"what":"replica","bytes":2048,"to":"bbbbbbbbbbbb"}]`)
 		case "MILLRACE NODE CANLEAVE a":
 			return resp.Err("ERR not safe: too few")
-		case "MILLRACE NODE CANLEAVE old":
-			return resp.Err("ERR unknown subcommand or wrong number of arguments for 'NODE'")
 		}
 		t.Errorf("the node got %s", words)
 		return resp.Err("ERR unexpected")
 	})
 	for args, want := range map[string]string{
 		"a --allow-fewer-replicas --force --wait": `(?s)^0 .*1 +replica +2.0 KiB +bbbbbbbb .*nothing has changed`,
-		"a":   `^3 .*not safe: too few`,
-		"old": `^1 .*a version without --dry-run`,
+		"a": `^3 .*not safe: too few`,
 	} {
 		code, stdout, stderr := execute(t, append([]string{"node", "decommission", "--dry-run", "--addr", addr}, strings.Fields(args)...)...)
 		if got := fmt.Sprint(code, " ", stdout, stderr); !regexp.MustCompile(want).MatchString(got) {

@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/internal/format/timereset"
 	"millrace/internal/tool/bench"
 	"millrace/internal/tool/preflight"
 	"millrace/migrate"
@@ -55,6 +56,7 @@ var outputs = map[string]any{
 	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
 	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": queueInfo{},
 	"scripts": admin.Scripts{}, "hotkeys": admin.HotKeys{}, "databases": admin.Databases{}, "keysizes": admin.KeySizes{}, "doctor-cluster": preflight.Report{},
+	"reset-time": timereset.Report{},
 }
 
 func TestReleasedJSON(t *testing.T) {

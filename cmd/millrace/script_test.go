@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 //	redis WORD…        sends a command to the node
 //
 // $REFUSING and $DOUBTING are nodes that answer everything with CLUSTERDOWN and INDOUBT, and $DIFFERING has a replica that differs.
-// $PARTIAL lacks a shard in its lists, and $OLDER does not know MILLRACE QUEUES. $CUT answers only the first step of MILLRACE KEYSIZES.
+// $PARTIAL lacks a shard in its lists, and $FORBIDDING refuses MILLRACE QUEUES. $CUT answers only the first step of MILLRACE KEYSIZES.
 // $LEADERLESS closes the connection, as in a numbered database without a leader, and $CLOSING does so for every command.
 func TestScripts(t *testing.T) {
 	if testing.Short() {
@@ -63,7 +63,7 @@ func TestScripts(t *testing.T) {
 		"CUT=" + clientPort(t, "", byPrefix(resp.Err("CLUSTERDOWN x"), map[string]resp.Value{"MILLRACE KEYSIZES 0": resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`)})),
 		"LEADERLESS=" + clientPort(t, "", byPrefix(hangUp, map[string]resp.Value{"SELECT": resp.OK, "MILLRACE STREAMS": resp.BulkString(`{"missing":[1]}`)})),
 		"CLOSING=" + clientPort(t, "", byPrefix(hangUp, nil)),
-		"OLDER=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("ERR unknown subcommand")})),
+		"FORBIDDING=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("NOPERM x")})),
 	}
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "decodes": decodes, "redis": sendCommand},

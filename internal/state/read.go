@@ -78,8 +78,6 @@ func (tx *call) read(in *keyspace.Invocation) (out resp.Value, err error) {
 	switch {
 	case in.Malformed != nil:
 		return *in.Malformed, nil
-	case c != nil && c.Is(command.Idle):
-		return out, kv.ErrReadOnly
 	case c == nil || c.Run == nil || c.Is(command.Write):
 		return out, fmt.Errorf("stream: %q is not a reading command", command.Printable(in.Args[0], 64))
 	case c.Is(command.Internal):

@@ -27,7 +27,7 @@ func TestTypes(t *testing.T) {
 
 // TestReleasedLevelsGainNoCommand fails for a new command without the newest Level. A replica of an earlier release would halt at it.
 func TestReleasedLevelsGainNoCommand(t *testing.T) {
-	released := map[uint8]int{0: 165, level.Three: 74, level.Four: 22, level.Five: 14}
+	released := map[uint8]int{0: 165, level.Three: 74, level.Four: 22, level.Five: 14, level.Six: 8}
 	found := make(map[uint8]int)
 	for _, c := range all {
 		for _, one := range append([]*keyspace.Command{c}, c.Subs...) {

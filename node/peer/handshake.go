@@ -42,8 +42,8 @@ import (
 // the node yet. cluster is empty while a node has none, and then matches any cluster.
 // address is the address at which the sender can be dialled. meets is 1 or missing. It offers a meeting; see meeting.go.
 //
-// levels are the lowest and the highest feature level that the sender serves; see package level. Two
-// nodes speak the highest level that both serve. If there is none, the accepter refuses the connection.
+// levels are the lowest and the highest feature level that the sender speaks; see level.Spoken. Two
+// nodes speak the highest level that both do. If there is none, each refuses the connection, and logs both ranges or the way to upgrade.
 // A greeting has these fields at every level. A later one may append others, which older nodes skip.
 const (
 	magic        = "millrace"
@@ -71,7 +71,7 @@ const (
 
 // Reasons to refuse, or give up, a connection during its handshake.
 var (
-	// ErrVersion: no feature level is served by both nodes.
+	// ErrVersion: no feature level is spoken by both nodes.
 	ErrVersion = errors.New("peer: the other node runs a version that does not fit")
 	// ErrOtherCluster: the two nodes belong to different clusters.
 	ErrOtherCluster = errors.New("peer: the other node belongs to another cluster")
@@ -131,7 +131,7 @@ type identity struct {
 	node, cluster string
 	address       string // the address to dial; empty if the node gave none
 	run           uint64
-	levels        level.Range // that it serves
+	levels        level.Range // that it speaks
 	meets         bool        // it offers a meeting
 
 	// A meeting sets these two.
@@ -173,8 +173,8 @@ func parseGreeting(b []byte, hello bool) (greeting, error) {
 		return g, fmt.Errorf("%w: no %q at its start", ErrHandshake, magic)
 	}
 	g.levels = level.Range{Min: r.U8(), Max: r.U8()}
-	if !r.Bad && !g.levels.Meets(level.Served) {
-		return g, fmt.Errorf("%w: it serves level %v, this one %v", ErrVersion, g.levels, level.Served)
+	if err := g.levels.CheckPeer(); !r.Bad && err != nil {
+		return g, fmt.Errorf("%w: %w", ErrVersion, err)
 	}
 	g.code = r.U8()
 	g.run = r.U64()
@@ -296,7 +296,7 @@ func (s *shaker) self(code uint8) *greeting {
 	nonce := make([]byte, nonceSize)
 	rand.Read(nonce) //nolint:errcheck // never fails
 	return &greeting{code: code, nonce: nonce,
-		identity: identity{node: s.node, cluster: s.cluster(), address: s.address(), run: s.run, levels: level.Served, meets: s.meets}}
+		identity: identity{node: s.node, cluster: s.cluster(), address: s.address(), run: s.run, levels: level.Spoken, meets: s.meets}}
 }
 
 // otherCluster returns ErrOtherCluster if both IDs are known and differ.

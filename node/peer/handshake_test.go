@@ -45,7 +45,7 @@ func TestHandshakeMatrix(t *testing.T) {
 				t.Fatalf("got %v, want %v", err, tc.want)
 			}
 			if tc.want == nil {
-				if want := (HelloInfo{NodeID: b.id, ClusterID: b.cfg.ClusterID(), Version: "v-test", Levels: level.Served, Run: b.shaker.run}); h != want {
+				if want := (HelloInfo{NodeID: b.id, ClusterID: b.cfg.ClusterID(), Version: "v-test", Levels: level.Spoken, Run: b.shaker.run}); h != want {
 					t.Errorf("got %+v, want %+v", h, want)
 				}
 				connect(t, a, b)
@@ -289,6 +289,7 @@ func TestRefusedGreetings(t *testing.T) {
 		verdict error // nil if the connection is closed without an answer
 	}{
 		{"no level in common", change(func(b []byte) []byte { b[len(magic)], b[len(magic)+1] = 8, 9; return append(b, "and more"...) }), ErrVersion},
+		{"release 1.1", change(func(b []byte) []byte { b[len(magic)], b[len(magic)+1] = 2, 5; return b }), ErrVersion},
 		{"no purpose", change(func(b []byte) []byte { b[len(magic)+2] = 0; return b }), ErrHandshake},
 		{"purpose 5", change(func(b []byte) []byte { b[len(magic)+2] = 5; return b }), ErrHandshake},
 		{"another target", change(func([]byte) []byte { b, _ := rawHello(purposePeer, nodeID(3)); return b }), ErrWrongNode},

@@ -7,7 +7,7 @@ export CGO_ENABLED=0
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/millrace/kube
 out=$PWD/bin/kube
-released=b7bace4 # 1.1.0
+released=362a56fa # 1.2.0
 
 # cached NAME FUNCTION lets the function fill a directory of the cache unless it exists, and links it into bin/kube.
 cached() {
@@ -74,5 +74,5 @@ cached "debian-$(cut -d. -f1 /etc/debian_version)" debian
 cached "millrace-$released" old
 go build -C test/kube -buildvcs=false -o "$out/pause" ./pause
 image pause 1 "$out/pause"
-image millrace 1.1.0 "$out/old/millrace"
+image millrace 1.2.0 "$out/old/millrace"
 image millrace dev "$PWD/bin/millrace"

@@ -33,12 +33,12 @@ func TestLostVolumes(t *testing.T) {
 	}
 }
 
-// TestUpgrade goes from the chart and the image of 1.1.0 to the present chart, and then to the present image. A rolling restart follows.
+// TestUpgrade goes from the chart and the image of 1.2.0 to the present chart, and then to the present image. A rolling restart follows.
 func TestUpgrade(t *testing.T) {
 	r := newRelease(t)
-	r.pipe("", "helm install millrace %s/old/chart -f testdata/values.yaml --set image.tag=1.1.0 --wait", built)
+	r.pipe("", "helm install millrace %s/old/chart -f testdata/values.yaml --set image.tag=1.2.0 --wait", built)
 	before := r.underLoad(r.admin(), r.helmTest)
-	// With --reuse-values, the values that 1.1.0 lacks have no defaults.
+	// With --reuse-values, the values that 1.2.0 lacks have no defaults.
 	r.pipe("", "helm upgrade millrace %s --reuse-values --wait", chart)
 	r.underLoad(r.admin(), func() {
 		r.upgrade("--set image.tag=dev --wait")
@@ -49,7 +49,7 @@ func TestUpgrade(t *testing.T) {
 		r.helmTest()
 	})
 	r.hasWrites(r.admin(), before)
-	if images := r.kubectl("get pods -o jsonpath={..containers[*].image}"); strings.Contains(images, "1.1.0") {
+	if images := r.kubectl("get pods -o jsonpath={..containers[*].image}"); strings.Contains(images, "1.2.0") {
 		t.Errorf("the images are %s", images)
 	}
 }

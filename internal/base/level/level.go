@@ -38,8 +38,27 @@ const Four = 4
 const first = 2
 
 // Served are the levels that this version serves: all from the first to the newest. So it opens the
-// directories and backups of every release since 0.1, and works beside the nodes of each.
+// directories and backups of every release since 0.1.
 var Served = served(newest)
+
+// OldestPeer is the newest level of the oldest release that this version talks to, as a node or as a mirror.
+const OldestPeer = Six
+
+// Spoken are the levels of the protocol between nodes. The active level may be lower.
+var Spoken = Range{Min: OldestPeer, Max: Served.Max}
+
+// UpgradePath tells the way from a release before that of OldestPeer.
+const UpgradePath = "upgrade node by node to 1.2 first, or stop all nodes and start them with this version"
+
+// BeforeOldestPeer reports whether a version such as "1.1.0+02a7af59" is of a release before that of OldestPeer.
+// It reports false for a text that is no version.
+func BeforeOldestPeer(version string) bool {
+	var major, minor int
+	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
+		return false
+	}
+	return major == 0 || (major == 1 && minor < 2)
+}
 
 func served(newest string) Range {
 	n, err := strconv.ParseUint(newest, 10, 8)
@@ -68,6 +87,17 @@ func (r Range) Has(level uint8) bool { return r.Min <= level && level <= r.Max }
 
 // Meets reports whether r and o have a level in common.
 func (r Range) Meets(o Range) bool { return r.Min <= o.Max && o.Min <= r.Max }
+
+// CheckPeer returns an error unless this version talks to a node that names the levels of r.
+func (r Range) CheckPeer() error {
+	switch {
+	case r.Meets(Spoken):
+		return nil
+	case r.Max < OldestPeer:
+		return fmt.Errorf("it runs %s, and %s talks only to %s or later: %s", Release(r.Max), version.Get().Version, Release(OldestPeer), UpgradePath)
+	}
+	return fmt.Errorf("it needs level %v, and %s serves %v: install a later release", r, version.Get().Version, Served)
+}
 
 // Valid reports whether r includes any level. The first level is 1.
 func (r Range) Valid() bool { return 1 <= r.Min && r.Min <= r.Max }

@@ -92,7 +92,7 @@ func (f *Facts) Value() resp.Value {
 	return resp.Array(elems...)
 }
 
-// Parse is the inverse of Value. It returns unknown facts for a missing value, as from a node of an earlier release.
+// Parse is the inverse of Value. It returns unknown facts for a missing value.
 func Parse(v resp.Value) (f Facts) {
 	numbers := f.numbers()
 	if len(v.Elems) <= len(numbers) {

@@ -95,7 +95,7 @@ func betterLinked(own Report, late time.Duration, others Reports) (nodes []strin
 		for _, b := range ends[:i] {
 			fromA, aMeasures := others[a].Queues[b]
 			fromB, bMeasures := others[b].Queues[a]
-			known := aMeasures || bMeasures // version 1.1 measures nothing
+			known := aMeasures || bMeasures
 			muchShorter := max(fromA, fromB)*queueFactor <= min(own.Queues[a], own.Queues[b])
 			if known && muchShorter {
 				nodes = append(nodes, a, b)

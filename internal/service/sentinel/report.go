@@ -39,7 +39,6 @@ type Report struct {
 	Links   []string          `json:"links"` // the nodes to which it has a working connection
 	Choices Choices           `json:"choices"`
 
-	// Nodes of version 1.1 leave out the fields below.
 	Stopping  bool     `json:"stopping"`  // it is about to refuse connections
 	Full      bool     `json:"full"`      // it has as many clients as it may have
 	WasFull   bool     `json:"was_full"`  // now, or within fullFor

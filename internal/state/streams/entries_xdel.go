@@ -9,7 +9,7 @@ import (
 // XDEL key ID [ID …]: deletes entries and answers the number of those that existed.
 var xdel = keyspace.Command{
 	Command: command.Command{
-		Name: "xdel", Arity: -3, Flags: command.Write | command.Fast | command.Idle,
+		Name: "xdel", Arity: -3, Flags: command.Write | command.Fast,
 		Usage:      "key id...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
 		Categories: []string{"write", "stream", "fast"},

@@ -10,7 +10,7 @@ import (
 // answers the number of those that were.
 var xack = keyspace.Command{
 	Command: command.Command{
-		Name: "xack", Arity: -4, Flags: command.Write | command.Fast | command.Idle, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Name: "xack", Arity: -4, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Usage:      "key group id...",
 		Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Takes entries off the pending list of a group and counts them.",

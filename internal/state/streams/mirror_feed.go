@@ -9,8 +9,7 @@ import (
 	"millrace/resp"
 )
 
-// A mirror reads both clusters with the commands of this file. They answer JSON. A source of
-// release 0.1 lacks the fields that are marked with FeedVersion.
+// A mirror reads both clusters with the commands of this file. They answer JSON.
 
 const (
 	// A page ends after feedEntries, or when it has feedBytes.
@@ -29,9 +28,9 @@ type FeedHeads struct {
 	// Partitions are further heads; see FeedHeads.Unfold.
 	Partitions []FeedHead `json:",omitempty"`
 
-	Version  int    // FeedVersion, or 0
-	Modified uint64 // the greatest number that the shard has given to a value; needs FeedVersion
-	Tagged   []byte `json:",omitempty"` // one of the streams between the cursors with the TagPrefix of the prefix; needs FeedVersion
+	Version  int    // FeedVersion
+	Modified uint64 // the greatest number that the shard has given to a value
+	Tagged   []byte `json:",omitempty"` // one of the streams between the cursors with the TagPrefix of the prefix
 }
 
 // FeedHead describes a stream.
@@ -46,12 +45,12 @@ type FeedHead struct {
 	Groups        []FeedGroup
 	MoreGroups    bool `json:",omitempty"` // Groups has only the first ones
 
-	MaxDeleted ID     `json:",omitzero"`  // needs FeedVersion
-	Fence      uint64 `json:",omitempty"` // needs FeedVersion
-	Compacted  bool   `json:",omitempty"` // needs FeedVersion
+	MaxDeleted ID     `json:",omitzero"`
+	Fence      uint64 `json:",omitempty"`
+	Compacted  bool   `json:",omitempty"`
 
 	Part      *FeedPart `json:",omitempty"` // nil: it is an ordinary stream
-	AllGroups bool      `json:",omitempty"` // MoreGroups is only meant for earlier releases; see FeedHeads.Unfold
+	AllGroups bool      `json:",omitempty"` // MoreGroups does not count; see FeedHeads.Unfold
 }
 
 // FeedGroup describes a group.
@@ -60,11 +59,10 @@ type FeedGroup struct {
 	Delivered ID
 	Done      ID // all entries up to it are delivered, and none is pending
 
-	Read       *int64 `json:",omitempty"` // entries-read; nil: not known; needs FeedVersion
-	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters; needs FeedVersion
+	Read       *int64 `json:",omitempty"` // entries-read; nil: not known
+	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters
 
-	// Ordered is the field of an ordered group. For a fair one it is empty and not nil, which makes an earlier mirror report a
-	// problem. Otherwise that would create an ordered or an ordinary group.
+	// Ordered is the field of an ordered group. For a fair one it is empty and not nil.
 	Ordered []byte      `json:",omitzero"`
 	Fair    []byte      `json:",omitempty"` // the field of a fair group
 	Options FeedOptions `json:",omitempty"` // of XGROUP CFGSET; only for the group of a root, and for an ordered group
@@ -139,7 +137,7 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		head, err := c.feedHead(h)
 		head.Cursor = uint64(p)
-		page.add(head)
+		page.Heads = append(page.Heads, head)
 		return true, err
 	}))
 }
@@ -213,7 +211,7 @@ func runEntries(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return jsonValue(FeedEntries{}, err)
 	}
 	if h.isRoot() {
-		return errFeedRoot, nil
+		return resp.Err("ERR it is a partitioned stream, whose entries are in its partitions"), nil
 	}
 	page, size, to, reverse := FeedEntries{Number: h.Number}, 0, end, end.Less(from)
 	if h.isPartition() {

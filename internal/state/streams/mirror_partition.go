@@ -31,7 +31,7 @@ type FeedPart struct {
 	Layout  *partition.Layout `json:",omitempty"`
 	Options FeedOptions       `json:",omitempty"` // of XCFGSET
 	Source  []byte            `json:",omitempty"` // the root that sends its dead letters here
-	Open    bool              `json:",omitempty"` // Busy is only meant for earlier releases; see FeedHeads.Unfold
+	Open    bool              `json:",omitempty"` // Busy does not count; see FeedHeads.Unfold
 }
 
 // FeedOptions is Options with values that JSON leaves intact.
@@ -83,34 +83,11 @@ func (tx *Tx) feedPart(h *Head) (*FeedPart, error) {
 	return p, err
 }
 
-// A mirror of an earlier release would take a partition for an ordinary stream, a root for an empty one, and an ordered group for an
-// ordinary one. It ignores the fields that it does not know, so a page shows these in a form that makes it report a problem:
+// Unfold makes Heads describe all streams as they are. A node of version 1.2 sends a page in another form:
 //
 //   - Partitions stand in a list of their own.
-//   - A root seems to have entries, and _ENTRIES refuses to read them.
-//   - A root with an origin seems to be busy for ever.
+//   - A root seems to have entries, and one with an origin seems to be busy.
 //   - A stream with an ordered group seems to have too many groups.
-
-var errFeedRoot = resp.Err("ERR it is a partitioned stream, which only a newer release can mirror; upgrade the cluster of the mirror")
-
-// add adds a head to the page, in that form.
-func (page *FeedHeads) add(h FeedHead) {
-	switch {
-	case h.IsPartition():
-		page.Partitions = append(page.Partitions, h)
-		return
-	case h.IsRoot():
-		h.Last = MaxID
-		if p := h.Part; p.Layout.HasOrigin() {
-			p.Open, p.Busy = !p.Busy, true
-		}
-	case !h.MoreGroups && slices.ContainsFunc(h.Groups, func(g FeedGroup) bool { return g.Ordered != nil }):
-		h.MoreGroups, h.AllGroups = true, true
-	}
-	page.Heads = append(page.Heads, h)
-}
-
-// Unfold takes back the form for earlier releases, so that Heads describes all streams as they are.
 func (page *FeedHeads) Unfold() {
 	for i := range page.Heads {
 		h := &page.Heads[i]

@@ -75,7 +75,7 @@ func MissingNodes(missing []string) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The figures lack these nodes, which did not answer or run an older release: %.8s.", missing)
+	return fmt.Sprintf("The figures lack these nodes, which did not answer: %.8s.", missing)
 }
 
 // MissingShards returns a sentence about the shards that a list of databases lacks, or "".
@@ -83,5 +83,5 @@ func MissingShards(missing []uint32) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The figures lack these shards, whose leaders did not answer or run an older release: %v. Database 0 may have more than is shown, and others may be absent.", missing)
+	return fmt.Sprintf("The figures lack these shards, whose leaders did not answer: %v. Database 0 may have more than is shown, and others may be absent.", missing)
 }

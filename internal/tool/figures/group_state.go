@@ -32,21 +32,6 @@ func StuckGroups(groups []admin.Group) []admin.Group {
 	return slices.DeleteFunc(slices.Clone(groups), func(g admin.Group) bool { return !IsStuck(&g) })
 }
 
-// Groups is Conn.Groups, but sorts by lag where nodes of an earlier release cannot sort by state.
-func Groups(c *admin.Conn, q admin.Query) (admin.Listing[admin.Group], error) {
-	l, err := c.Groups(q)
-	refused := admin.Refused(err, "ERR SORT")
-	if q.Sort != "state" || (!refused && len(l.Missing) == 0) {
-		return l, err
-	}
-	q.Sort = "lag"
-	byLag, lagErr := c.Groups(q)
-	if refused || len(byLag.Shards) > len(l.Shards) {
-		return byLag, lagErr
-	}
-	return l, err
-}
-
 // Advice explains the state of a group. It is zero for a group that works or is idle.
 type Advice struct {
 	Cause, Remedy string // sentences

@@ -108,5 +108,5 @@ func MissingKeys(missing []uint32) string {
 	if len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The list lacks keys of these shards, whose leaders did not answer or run an older release: %v.", missing)
+	return fmt.Sprintf("The list lacks keys of these shards, whose leaders did not answer: %v.", missing)
 }

@@ -21,7 +21,7 @@ type Report struct {
 	Findings []Finding `json:"findings"`
 }
 
-// Merge makes a Report from the parts of nodes, by ID. The missing nodes are down or of an older release.
+// Merge makes a Report from the parts of nodes, by ID. The missing nodes have not answered.
 func Merge(parts map[string]Part, missing []string) Report {
 	var all []Finding
 	nodes := slices.Sorted(maps.Keys(parts))
@@ -49,7 +49,7 @@ func Merge(parts map[string]Part, missing []string) Report {
 		}
 	}
 	for _, node := range missing {
-		all = append(all, Found(fmt.Sprintf("machine of %.8s", node), true, "", "not checked, nor are its settings: the node does not answer, or is older than 1.1"))
+		all = append(all, Found(fmt.Sprintf("machine of %.8s", node), true, "", "not checked, nor are its settings: the node does not answer"))
 	}
 	return Report{append(all, compare(values, len(nodes))...)}
 }

@@ -12,7 +12,6 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"millrace/admin"
-	"millrace/internal/tool/figures"
 )
 
 // Interval is the time between two samples.
@@ -67,7 +66,7 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 		l, e := c.Streams(q)
 		s.Streams, s.Gaps, err = l.Rows, l.Gaps(), e
 	case "overview", "groups":
-		l, e := figures.Groups(c, q)
+		l, e := c.Groups(q)
 		s.Groups, s.Gaps, err = l.Rows, l.Gaps(), e
 		if choice.View == "overview" && err == nil {
 			q.Sort = "depth"
@@ -87,10 +86,10 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 	return cmp.Or(err, c.Operate(&s.History, "HISTORY", "writes", "reads", "p99", "cpu", "memory", "clients", "LAST", "240"))
 }
 
-// takeQueues fills s.Queues. A node of an older release refuses the command, which is only a gap.
+// takeQueues fills s.Queues. A user may lack the right to the command, which is only a gap.
 func (s *Sample) takeQueues(c *admin.Conn, q admin.Query) error {
 	l, err := c.Queues(q)
-	if admin.Refused(err, "") && (s.NoStatus == "" || s.Groups != nil) { // otherwise nothing is left to show
+	if admin.Refused(err, "NOPERM") && (s.NoStatus == "" || s.Groups != nil) { // otherwise nothing is left to show
 		s.Gaps = cmp.Or(s.Gaps, "The job queues are unknown: "+err.Error())
 		return nil
 	}
