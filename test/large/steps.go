@@ -146,7 +146,9 @@ func unbalanced(nodes []admin.NodeStatus) string {
 	return ""
 }
 
+// split splits the large shard. The cluster may then move replicas for balance, which belongs to the step.
 func (d *drill) split(ctx context.Context) error {
+	began := time.Now()
 	shard, err := d.op.locate(ctx)
 	if err != nil {
 		return err
@@ -154,7 +156,14 @@ func (d *drill) split(ctx context.Context) error {
 	if err := d.op.ask(ctx, "shard", "split", fmt.Sprint(shard.ID)); err != nil {
 		return err
 	}
-	_, err = d.op.settle(ctx)
+	d.note("the split itself took %.1f s", time.Since(began).Seconds())
+	if _, err := d.op.settle(ctx); err != nil {
+		return err
+	}
+	installed, err := d.op.logged(installedMessage, began)
+	for _, e := range installed {
+		d.note("%s then got a copy of shard %d, with %s", nameOf(e.node), e.shard, mib(e.bytes))
+	}
 	return err
 }
 
