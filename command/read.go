@@ -31,6 +31,9 @@ type Read struct {
 	// Its option, _JOINED, is for a router's calls to shards.
 	Joined bool
 
+	// Room is like MaxSize, but gives the first streams of an XREAD no priority. Its option, _ROOM, is for a router's calls to shards.
+	Room int64
+
 	Filter []byte   // the expression that entries of XREAD must match; nil: none
 	Fields [][]byte // the fields that entries keep in the reply; nil: all
 
@@ -187,6 +190,10 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 	case group && IsWord(word, "_JOINED"):
 		r.Joined = true
 		return 1, nil
+	case !group && IsWord(word, "_ROOM") && more > 0:
+		if r.Room, _ = ParseInt(words[1]); r.Room > 0 {
+			return 2, nil
+		}
 	}
 	return 0, &ErrSyntax
 }
@@ -223,6 +230,9 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	}
 	if r.Joined {
 		out = append(out, []byte("_JOINED"))
+	}
+	if r.Room > 0 {
+		number("_ROOM", r.Room)
 	}
 	if r.Filter != nil {
 		out = append(out, []byte("FILTER"), r.Filter)

@@ -20,12 +20,12 @@
 //   - A blocked call ends within its BLOCK time plus two seconds, unless its command has yet to run behind other work.
 //   - A command waits as long as its shard makes progress. A fast client is read more slowly, and not refused.
 //   - A client that does not read its replies costs at most [Limits.OutputHardBytes] and its spool (outbox.go),
-//     and delays no small command of others.
+//     beside the replies that this limit does not count (reply_room.go). It delays no small command of others.
 //
 // The calls that a request makes at once are a round (round.go). Most requests have one round, which
 // waits in the pipeline. A serial request runs alone on its connection, while the reader only checks that
 // the client is still there. The writer runs its rounds one after another, and divides long work into steps
-// (steps.go). A blocking read (block.go) is a serial request that is parked while its jobs wait.
+// (steps.go, trim.go). A blocking read (block.go) is a serial request that is parked while its jobs wait.
 //
 // Replies stay encoded, but a failure is a Go error, also if a shard has sent it as an error reply.
 // It becomes the client's reply when its request ends (errors.go).

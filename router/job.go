@@ -121,6 +121,9 @@ func (j *job) Complete(res call.Result) {
 	if j.done || p.dead {
 		return // calls that are under way keep the connection's requests, so they must keep no replies
 	}
+	if j.leavesOut(res.Reply) {
+		res.Reply = encode(resp.NullArray(), j.Proto)
+	}
 	if !j.pipelined && len(res.Reply) > 0 && p.mem.gathered+len(res.Reply) > p.mostReply(q) {
 		res = call.Result{Err: errOutput}
 	}
@@ -135,6 +138,9 @@ func (j *job) Complete(res call.Result) {
 		p.unpark()
 	case q.join != nil:
 		p.mem.outBytes += len(res.Reply)
+		if q.passesOutputLimit() {
+			p.oversize += len(res.Reply)
+		}
 		p.mem.report()
 		if q.waiting--; q.waiting == 0 {
 			p.finish(q, nil, nil)

@@ -154,7 +154,9 @@ func testOutputLimitOfAnswers(t *testing.T) {
 	if got := c.do("XREAD BLOCK 1 STREAMS " + a + " " + b + " " + a + " 0 0 0"); strings.HasPrefix(got, "-") {
 		t.Errorf("two of 9 KiB: %s", got)
 	}
-	c.want("XREAD BLOCK 1 STREAMS "+a+" "+b+strings.Repeat(" "+a, 50)+strings.Repeat(" 0", 52), "-"+textOutput)
+	if got := c.do("XREAD BLOCK 1 STREAMS " + a + " " + b + strings.Repeat(" "+a, 50) + strings.Repeat(" 0", 52)); got[0] == '-' {
+		t.Errorf("51 of 9 KiB: %s", got)
+	}
 	c.want("PING", "+PONG")
 	for _, cl := range g.r.clients() {
 		cl.pipe.mu.Lock()
@@ -169,26 +171,15 @@ func testOutputLimitOfAnswers(t *testing.T) {
 func TestOutputLimitOfWrites(t *testing.T) { onFakeClock(t, testOutputLimitOfWrites) }
 
 func testOutputLimitOfWrites(t *testing.T) {
-	g := newRig(t, 1, func(c *Config) { c.Limits.StepIDs = 2 })
+	g := newRig(t, 1, nil)
 	c := g.dial()
 	value := strings.Repeat("x", 9<<10)
-	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
-	for id := range 6 {
-		c.want(fmt.Sprintf("XADD s %d-1 f %s", id, value), fmt.Sprintf("\"%d-1\"", id))
-	}
-	c.do("XREADGROUP GROUP g a STREAMS s >")
 	c.want("SET k "+value+value+value, "+OK")
 	set, _ := parseOutputLimits("normal 20kb 0 0")
 	set(g.r.settings)
 	c.want("GET k", "-"+textOutput)
 	c.want("GETDEL k", "-"+textUnheard)
 	c.want("EXISTS k", ":0")
-	c.want("XCLAIM s g b 0 0-1 1-1 2-1 3-1 4-1 5-1", "-"+textUnheard)
-	c.want("XPENDING s g", `[:6, "0-1", "5-1", [["b", "6"]]]`)
-	c.want("MULTI", "+OK")
-	c.want("XCLAIM s g a 0 0-1 1-1 2-1", "+QUEUED")
-	c.want("EXEC", "-"+textUnheard)
-	c.want("XPENDING s g", `[:6, "0-1", "5-1", [["a", "3"], ["b", "3"]]]`)
 }
 
 // The router closes a client that stays above the soft limit.

@@ -2,9 +2,12 @@ package router
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/sizes"
+	"millrace/internal/state/streams"
 )
 
 // A pacer makes a command of a pipeline wait for the answers to those before it, where sending it at once would do harm. The
@@ -15,6 +18,7 @@ type pacer struct {
 	// All of these are about the commands since the last wait.
 	trimming   bool   // one is an XTRIM, which may go on in steps; see trim.go
 	trimmedKey []byte // of the last XTRIM, unless an XADD has followed
+	replyBytes int    // that those may answer which end their own replies; see reply_room.go
 }
 
 // pace returns when a command may be dispatched. The gate must not be held.
@@ -36,8 +40,14 @@ func (p *pacer) minds(name []byte) bool {
 // admit returns when a command may be dispatched.
 func (p *pacer) admit(cmd *command.Command, argv [][]byte) {
 	if p.trimming && p.seesTrim(cmd, argv) {
-		p.pipe.awaitAnswers()
-		*p = pacer{pipe: p.pipe}
+		p.pipe.awaitAnswersTo(isXTrim)
+		p.trimming = false
+	}
+	if expected := p.expectedReply(cmd, argv); expected > 0 {
+		if p.replyBytes += expected; p.replyBytes > p.pipe.replyRoom() {
+			p.pipe.awaitAnswersTo(endsOwnReply)
+			p.replyBytes = p.expectedReply(cmd, argv)
+		}
 	}
 	switch cmd.Name {
 	case "xtrim":
@@ -48,6 +58,8 @@ func (p *pacer) admit(cmd *command.Command, argv [][]byte) {
 	}
 }
 
+func isXTrim(cmd *command.Command) bool { return cmd != nil && cmd.Name == "xtrim" }
+
 // seesTrim reports whether a command could tell that a trim before it is not done yet.
 func (p *pacer) seesTrim(cmd *command.Command, argv [][]byte) bool {
 	switch cmd.Name {
@@ -57,4 +69,25 @@ func (p *pacer) seesTrim(cmd *command.Command, argv [][]byte) bool {
 		return bytes.Equal(argv[1], p.trimmedKey)
 	}
 	return !slices.Contains([]string{"string", "hash", "list", "set", "sorted-set", command.PubSub}, cmd.Group)
+}
+
+// expectedReply returns the bytes to keep free for a command that ends its own reply, and otherwise zero. Entries are taken
+// to be as large as sizes.Large, or larger if the latest replies were.
+func (p *pacer) expectedReply(cmd *command.Command, argv [][]byte) int {
+	if !endsOwnReply(cmd) {
+		return 0
+	}
+	const mostEntries = streams.MaxReadGroupBytes / sizes.Large
+	entries := int64(mostEntries)
+	switch cmd.Name {
+	case "xread", "xreadgroup":
+		a, _ := command.ParseRead(argv, cmd.Is(command.Write))
+		if a.Blocks { // no command is sent behind it anyway
+			return 0
+		}
+		entries = min(cmp.Or(a.Count, mostEntries), mostEntries) * int64(len(a.Keys))
+	case "xclaim":
+		entries = int64(len(argv) + cmd.Arity + 1)
+	}
+	return int(max(min(entries, mostEntries)*sizes.Large, p.pipe.recentReply.Load()))
 }

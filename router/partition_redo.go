@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"millrace/call"
+	"millrace/command"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/dispatch"
 	"millrace/internal/service/fanout"
@@ -314,11 +315,14 @@ func (p *pipeline) isEmpty() bool {
 }
 
 // awaitAnswers holds the reader until all requests are done, or the connection has ended. None of them may block.
-func (p *pipeline) awaitAnswers() {
+func (p *pipeline) awaitAnswers() { p.awaitAnswersTo(func(*command.Command) bool { return true }) }
+
+// awaitAnswersTo is awaitAnswers for the requests of some commands. A request may have none.
+func (p *pipeline) awaitAnswersTo(wanted func(*command.Command) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for q := p.head; q != nil && !p.dead; {
-		if q.done {
+		if q.done || !wanted(q.cmd) {
 			q = q.next
 			continue
 		}

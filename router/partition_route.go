@@ -240,7 +240,7 @@ func (d *division) reply(q *request) ([]byte, error) {
 		d.done = append(d.done, merged.Part{Result: call.Result{Reply: encode(resp.Int(d.count), q.proto)}})
 	}
 	reply, err := merged.Join(q.cmd, d.argv, d.done)
-	if len(reply) > q.c.r.outputHard() {
+	if len(reply) > q.c.pipe.mostReply(q) {
 		return nil, q.tooLarge()
 	}
 	return reply, err
@@ -275,9 +275,9 @@ func (d *division) runInSteps(q *request, parts []merged.Part) ([]byte, error) {
 				failed = failed || err != nil
 			}
 		}
-		if size > q.c.r.outputHard() {
+		if size > q.c.pipe.mostReply(q) {
 			err = call.ErrInDoubt
-		} else if !failed && redirect == nil {
+		} else if !failed && redirect == nil && !q.hasClaimedEnough(size) {
 			calls, err = next()
 		}
 		return calls, d.begun(), err

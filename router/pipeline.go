@@ -24,9 +24,11 @@ type pipeline struct {
 	lastSeen atomic.Int64  // now() of the last command or reply
 	stage    atomic.Uint32 // of the planned closing; rises under mu
 	poller   poller
-	unblock  atomic.Pointer[unblocker] // of the blocking call that runs
-	gone     chan struct{}             // closed once the client has left, or the reader has ended
-	ending   chan struct{}             // closed once the connection is drained or dead
+	// recentReply is the size of the latest replies that have ended by themselves. A large one counts half as much with each later one.
+	recentReply atomic.Int64
+	unblock     atomic.Pointer[unblocker] // of the blocking call that runs
+	gone        chan struct{}             // closed once the client has left, or the reader has ended
+	ending      chan struct{}             // closed once the connection is drained or dead
 
 	mu   sync.Mutex
 	work sync.Cond // wakes the writer: a reply is ready, or a job may be sent
@@ -41,7 +43,7 @@ type pipeline struct {
 	turn       *turn              // at the intake; may be nil
 	turnOf     *request           // whose end releases turn; nil while its command or transaction is being read
 	settling   bool               // the rerouter waits for all jobs, so none is paused
-	oversize   int                // bytes of a waiting reply that the hard output limit does not count; see mostReply
+	oversize   int                // bytes of waiting replies that the hard output limit does not count; see reply_room.go
 	sendsFirst bool               // the client sends its pipeline before it reads; see outbox.go
 	draining   bool               // no more commands are read
 	readerDone bool               // no more requests come
@@ -58,6 +60,7 @@ func newPipeline(b *budget, sock *socket, d *dispatch.Dispatcher, authed bool) *
 	p.work.L, p.room.L = &p.mu, &p.mu
 	p.calls = d.NewPipeline(&p.mu, p.work.Signal)
 	p.lastSeen.Store(p.now())
+	p.recentReply.Store(int64(p.replyRoom())) // a new client may have a backlog
 	return p
 }
 
@@ -256,8 +259,13 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 	p.noteTake(q)
 	p.mem.outBytes += len(reply)
 	p.mem.report()
-	if len(reply) > hard {
-		p.oversize = len(reply)
+	if q.passesOutputLimit() {
+		p.oversize += len(reply)
+	} else if len(reply) > hard {
+		p.oversize = max(p.oversize, len(reply))
+	}
+	if endsOwnReply(q.cmd) {
+		p.recentReply.Store(max(int64(q.outBytes()), p.recentReply.Load()/2))
 	}
 	if p.mem.outBytes-p.oversize > hard && !p.dead {
 		p.closeSlow("the hard limit of client-output-buffer-limit, " + inMiB(hard))
@@ -273,17 +281,6 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 		p.sock.interrupt()
 		p.room.Signal()
 	}
-}
-
-// mostReply returns how many bytes the reply to q may have. A script may answer more than the default output limit, and its
-// client would lose the jobs in a reply that is dropped. So only the memory of all clients bounds it, unless a lower limit was set.
-func (p *pipeline) mostReply(q *request) int {
-	hard := p.outputHard()
-	mayRunScript := q.cmd != nil && (runsScript(q.cmd) || q.cmd.Name == "exec")
-	if mayRunScript && hard >= defaultOutputHard {
-		return max(hard, int(p.mem.budget.account.Limit()))
-	}
-	return hard
 }
 
 // hasWork reports whether the writer has anything to do. p.mu is held.

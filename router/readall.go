@@ -145,24 +145,14 @@ func (x *xread) readAll(end int64, waited bool) ([]byte, error) {
 	if inTurn {
 		return x.readInTurn(end, waited)
 	}
-	r, failure := x.q.do(end, x.calls(kind, false)...)
-	if r == nil || failure != nil && kind == call.Read {
-		return nil, failure
+	if kind == call.Write {
+		return x.deliverInWaves(end)
 	}
-	// If some shards have not done an XREADGROUP, the reply has the entries that the others have delivered,
-	// because nobody would get them otherwise. A shard in doubt makes the whole command fail.
-	reply, err := x.merge(len(r), func(p int) ([]byte, error) {
-		if err := r[p].err(); replyLost(err) {
-			return nil, failure
-		} else if err != nil {
-			return x.null(), nil
-		}
-		return r[p].res.Reply, nil
-	})
-	if isNull(reply) && failure != nil {
-		return nil, failure
+	r, err := x.q.do(end, x.calls(kind, false)...)
+	if err != nil {
+		return nil, err
 	}
-	return reply, err
+	return x.merge(len(r), func(p int) ([]byte, error) { return r[p].res.Reply, nil })
 }
 
 // readInTurn reads once from the parts of x, one after another.
@@ -183,6 +173,7 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 	for p, a := range turns.all {
 		rest := *x
 		rest.Read = a
+		rest.room = turns.room()
 		reply, err := rest.readPart(p, end)
 		if errors.Is(err, errGone) || replyLost(err) {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"millrace/command"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state"
 	"millrace/internal/state/streams"
 )
 
@@ -65,12 +66,13 @@ func withIDs(argv [][]byte, ids command.IDs, some [][]byte) [][]byte {
 // idsInSteps runs a command with many entry IDs, Limits.StepIDs of them at a time. For example, an XACK of
 // 10,000 IDs is 50 records, none of which holds the shard for more than a few milliseconds. If the
 // replies of the steps are larger together than a client may get, all steps are done, and the reply is INDOUBT.
-// A step that needs too many cold blocks is halved.
+// But an XCLAIM ends once its reply is full, and leaves the other entries to their owners. A step that needs too many cold
+// blocks, or too large a reply, is halved.
 func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]byte, error) {
 	if err := q.rehearseSteps(argv, ids); err != nil {
 		return nil, err
 	}
-	rest, hard := argv[ids.From:ids.To], q.c.r.outputHard()
+	rest, hard := argv[ids.From:ids.To], q.c.pipe.mostReply(q)
 	var some [][]byte // the first IDs of rest, which the current step has
 	most, course := q.c.r.lim.StepIDs, stepCourse{q: q}
 	next := func() []fanout.Call {
@@ -86,7 +88,7 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		switch j := &r[0]; {
 		case errors.Is(j.res.Err, errOutput):
 			size = hard + 1
-		case len(some) > 1 && bytes.HasPrefix(j.res.Reply, []byte("-"+streams.TextTooCold)):
+		case len(some) > 1 && hasTooManyIDs(j.res.Reply):
 			most, some = len(some)/2, nil
 			return next(), false, nil
 		case len(rest) < ids.To-ids.From && course.followsToOrigin(j.err()):
@@ -106,6 +108,9 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		if size > hard {
 			elems = nil
 		}
+		if q.hasClaimedEnough(size) {
+			return nil, true, err
+		}
 		return next(), err == nil, err
 	}, next()...)
 	switch {
@@ -115,6 +120,17 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 		return q.count(sum, err)
 	}
 	return arrayOf(elems), err
+}
+
+// hasTooManyIDs reports whether a reply refuses a command that may succeed with fewer IDs.
+func hasTooManyIDs(reply []byte) bool {
+	isTooLarge := bytes.HasPrefix(reply, []byte("-ERR")) && bytes.HasSuffix(reply, []byte(state.TextFewerIDs+"\r\n"))
+	return isTooLarge || bytes.HasPrefix(reply, []byte("-"+streams.TextTooCold))
+}
+
+// hasClaimedEnough reports whether q is an XCLAIM that takes no further step after answers of so many bytes.
+func (q *request) hasClaimedEnough(size int) bool {
+	return q.cmd.Name == "xclaim" && size >= q.c.pipe.deliveryRoom()
 }
 
 // sumInSteps runs a command like DEL with many keys. Each shard gets Limits.StepKeys of the keys in its call at a time.

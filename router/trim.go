@@ -17,7 +17,7 @@ import (
 
 // trimSteps returns the steps of q if it is an XTRIM that may need several.
 func (q *request) trimSteps(argv [][]byte) (steps streams.TrimSteps, ok bool) {
-	if q.cmd.Name != "xtrim" {
+	if !isXTrim(q.cmd) {
 		return steps, false
 	}
 	steps = streams.NewTrimSteps(argv, q.c.r.activeLevel())
@@ -72,7 +72,7 @@ func (t *trim) take(j *job) error {
 // resumesTrim takes the only job of a pipelined request. If that is the first step of an XTRIM, and another must follow,
 // it makes q a serial request and reports true. The pipeline's mutex is held.
 func (q *request) resumesTrim(first *job) bool {
-	if q.cmd == nil || q.cmd.Name != "xtrim" {
+	if !isXTrim(q.cmd) {
 		return false
 	}
 	t := trim{q: q, shard: first.Shard}

@@ -6,6 +6,8 @@ import (
 
 	"millrace/call"
 	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/op"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
 	"millrace/resp"
@@ -19,6 +21,7 @@ type xread struct {
 	cmd   *command.Command
 	name  string  // the name under which the shards run it
 	parts []xpart // one for each call to a shard
+	room  int     // bytes after which the reply takes no further entry; see reply_room.go
 	// placings is how often the keys were divided again, because a shard was split.
 	placings int
 }
@@ -59,6 +62,9 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	case x.Blocks:
 		x.block(nil)
 	case len(x.parts) == 1:
+		if !x.Grouped && x.room < streams.MaxReadBytes {
+			argv = x.sub(0, false)
+		}
 		c.single(q, x.parts[0].shard, kindOf(cmd), argv)
 	case cmd.Is(command.Write), x.Capped():
 		// Every shard has to find key and group before any of them delivers, and no later
@@ -77,13 +83,13 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, error) {
 	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
-	if args.Joined {
+	if args.Joined || args.Room > 0 {
 		e = &command.ErrSyntax
 	}
 	if e != nil {
 		return nil, fanout.Refusal(e.Str)
 	}
-	x := &xread{Read: args, r: r, q: q, cmd: cmd, name: cmd.Name}
+	x := &xread{Read: args, r: r, q: q, cmd: cmd, name: cmd.Name, room: q.c.pipe.replyRoom()}
 	return x, x.place()
 }
 
@@ -146,12 +152,24 @@ func (x *xread) sub(p int, block bool) [][]byte {
 	if x.parts[p].joined && !block { // a wait must end for a last delivery too
 		r.Joined = true
 	}
+	// A record, and a read that has waited on its shard, have low bounds of their own.
+	isOnView := !x.Grouped && !block || x.name == op.NameXHistory
+	room := int64(max(x.room, 1))
+	switch {
+	case !isOnView || room >= streams.MaxReadBytes:
+	case len(x.parts[p].at) == 1:
+		r.MaxSize = min(cmp.Or(r.MaxSize, room), room)
+	case x.r.activeLevel() >= level.RepliesFit:
+		r.Room = room
+	}
 	return r.Words(x.name, x.parts[p].at)
 }
 
-// calls returns the call for each part; see sub.
+// calls returns the call for each part; see sub. They share the room of the reply.
 func (x *xread) calls(kind call.Kind, block bool) []fanout.Call {
-	return newCalls(kind, len(x.parts), func(p int) (uint32, [][]byte) { return x.parts[p].shard, x.sub(p, block) })
+	each := *x
+	each.room /= len(x.parts)
+	return newCalls(kind, len(x.parts), func(p int) (uint32, [][]byte) { return x.parts[p].shard, each.sub(p, block) })
 }
 
 // merge makes the reply from the answers of the first parts: the entries of

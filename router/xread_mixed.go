@@ -119,7 +119,7 @@ func (m *mixedRead) spans() (spans []span) {
 // ordinary returns the read of a span of ordinary streams, with the options of a.
 func (m *mixedRead) ordinary(s span, a command.Read) (*xread, error) {
 	a.Keys, a.IDs = m.Keys[s.first:s.end], m.IDs[s.first:s.end]
-	x := &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name}
+	x := &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name, room: m.room}
 	return x, x.place()
 }
 
@@ -202,8 +202,10 @@ func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 	if m.owed != nil {
 		turns.beginWith(slices.Index(spans, *m.owed))
 	}
+	defer func() { m.room = turns.whole }()
 	for i, a := range turns.all {
 		s := spans[i]
+		m.room = turns.room()
 		if firstHistory >= 0 && firstHistory < s.first { // as in Redis
 			a.Claims = false
 		}
@@ -285,7 +287,7 @@ func (m *mixedRead) readOrdinary(s span, a command.Read) ([]byte, error) {
 }
 
 func (m *mixedRead) request(key int) *merged.Request {
-	return &merged.Request{Cluster: requestCluster{m.q, m.end}, Layout: m.layouts[key], Proto: m.q.proto, MaxReplyBytes: m.r.outputHard()}
+	return &merged.Request{Cluster: requestCluster{m.q, m.end}, Layout: m.layouts[key], Proto: m.q.proto, MaxReplyBytes: 2 * m.room}
 }
 
 // errorOf returns what an error of package merged means for the read.

@@ -17,7 +17,7 @@ const maxInTurn = 16 << 20
 // readTurns leads a read through its pieces, one after another. Each piece may use the rest of the caps, so no entry is delivered
 // that the reply has no room for. For example, with MAXCOUNT 10 and 7 entries from the first piece, the second is asked for 3.
 //
-// The reply also ends at maxInTurn bytes, and after an entry's last delivery. So that this does not always leave out the same
+// The reply also ends at maxInTurn bytes or half its room, and after an entry's last delivery. So that this does not always leave out the same
 // streams, a read without caps begins at another piece each time.
 type readTurns struct {
 	x     *xread
@@ -26,12 +26,13 @@ type readTurns struct {
 
 	entries, size int64 // of the answers, as MAXCOUNT and MAXSIZE count them; without caps, only up to the first with entries
 	kept          int   // their bytes
+	whole         int   // the room of the reply
 
 	lone *loneEntry // the only entry so far, until it is known to be no last delivery
 }
 
 func (x *xread) newTurns(pieces int, end int64) *readTurns {
-	t := &readTurns{x: x, order: make([]int, pieces), end: end}
+	t := &readTurns{x: x, order: make([]int, pieces), end: end, whole: x.room}
 	first := t.first()
 	for n := range t.order {
 		t.order[n] = (first + n) % pieces
@@ -49,7 +50,7 @@ func (t *readTurns) beginWith(piece int) {
 func (t *readTurns) all(yield func(int, command.Read) bool) {
 	for _, piece := range t.order {
 		a, ok := t.x.After(t.entries, t.size)
-		if !ok || t.kept > maxInTurn {
+		if !ok || t.kept > min(maxInTurn, t.whole/2) {
 			return
 		}
 		if t.lone != nil && t.x.mustStayAlone(t.lone, t.end) {
@@ -64,6 +65,9 @@ func (t *readTurns) all(yield func(int, command.Read) bool) {
 		}
 	}
 }
+
+// room returns the bytes that are left for the next piece.
+func (t *readTurns) room() int { return t.whole - t.kept }
 
 // first returns the piece to begin with.
 func (t *readTurns) first() int {
@@ -85,7 +89,9 @@ func (x *xread) keepsOrder() bool {
 
 // add counts the answer of a piece. l is its layout, or nil for ordinary streams.
 func (t *readTurns) add(reply []byte, l *partition.Layout) error {
-	t.kept += len(reply)
+	if !isNull(reply) {
+		t.kept += len(reply)
+	}
 	awaitsFirst := t.x.Grouped && t.entries == 0
 	if !t.x.Capped() && !awaitsFirst {
 		return nil

@@ -32,7 +32,6 @@ var (
 		"send it in parts", keyspace.MaxWork, keyspace.MaxWorkSeconds))
 	errLevel3Budget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because it needs more than %d steps or %d MiB of replies and new values; "+
 		"send it in parts, or read without MULTI", keyspace.MaxCallCost, keyspace.MaxCallReplyBytes>>20))
-	errLargeReply = resp.Err(fmt.Sprintf("ERR the reply would take more than %d MiB of memory; name fewer IDs at a time", keyspace.MaxLargeCost*keyspace.ReplyUnit>>20))
 	errReadBudget = resp.Err(fmt.Sprintf("EXECABORT Transaction discarded because its replies need more than %d MiB; "+
 		"send it in parts", keyspace.MaxReplies>>20))
 )
@@ -128,7 +127,7 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 	if len(cmds) > 1 {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	} else if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
-		tx.Budget, undoable = keyspace.MaxLargeCost, true
+		tx.Budget, undoable = tx.largeBudget(), true
 	} else if tx.Level >= level.Four && meteredAlone(c) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	}
@@ -141,6 +140,17 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 	}
 	in := invoke(cmds[0])
 	return tx.MayMiss(&in)
+}
+
+// TextFewerIDs ends the refusal of a command that names entries, if its reply would be too large. It has changed nothing.
+const TextFewerIDs = "name fewer IDs at a time"
+
+// largeBudget returns the units of a Large command. Its reply takes at most half of the memory that the leader has for clients.
+func (tx *call) largeBudget() int {
+	if tx.Level < level.RepliesFit || tx.state.halvings == 0 {
+		return keyspace.MaxLargeCost
+	}
+	return keyspace.MaxLargeCost >> (tx.state.halvings - 1)
 }
 
 // needsMeter reports whether a write has the budgets of level 4 for an EXEC or a script, in place of those from setBudget.
@@ -246,7 +256,7 @@ func (tx *call) refusalOfUndone(cmds [][][]byte) *resp.Value {
 	case tx.Trial:
 		return &errTrialCommand
 	case len(cmds) == 1 && !tx.Metered():
-		return &errLargeReply
+		return new(resp.Err(fmt.Sprintf("ERR the reply would take more than %d MiB of memory; %s", tx.Budget*keyspace.ReplyUnit>>20, TextFewerIDs)))
 	case len(cmds) == 1 && invoke(cmds[0]).Cmd.Metered:
 		return new(resp.Err(fmt.Sprintf("ERR the command needs more than %d steps or %d MiB of memory, and has changed nothing; combine fewer members at a time",
 			tx.Budget, tx.Memory.Budget>>20)))

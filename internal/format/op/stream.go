@@ -1,6 +1,6 @@
 package op
 
-// The commands about streams and their partitions. XHISTORY, XREADON and XREADY have no constructor, because they take
+// The commands about streams and their partitions. XHISTORY, XREADON, XREADY and XWEIGH have no constructor, because they take
 // the arguments of a client's read, which command.Read writes. XKNOWN takes those of an XADD.
 const (
 	NameXChange     = "_XCHANGE"
@@ -22,6 +22,7 @@ const (
 	NameXStatus     = "_XSTATUS"
 	NameXSummary    = "_XSUMMARY"
 	NameXSurvey     = "_XSURVEY"
+	NameXWeigh      = "_XWEIGH"
 )
 
 // XChange begins a change of the partitioned stream root: CREATE, SCALE, DEL, or a client's XGROUP or XCFGSET.

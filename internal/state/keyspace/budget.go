@@ -103,6 +103,20 @@ func (tx *Tx) Room(most int) int {
 	return min(min(most, tx.replyRoom())/ReplyUnit, max(tx.Budget-tx.Spent, 0)) * ReplyUnit
 }
 
+// roomShares is how many shares ShareOfRoom makes.
+const roomShares = 8
+
+// ShareOfRoom is Room for a reply that ends early. In an EXEC or a script it gets only a share of what is left. Otherwise
+// its last element, or the next command, would exceed the budget, and the call would be refused each time. A small read
+// gets all, because its caller runs it again if that is too little.
+func (tx *Tx) ShareOfRoom(most int) int {
+	isSmall := 0 < tx.Within && tx.Within < smallRead
+	if tx.Memory.Budget == 0 || isSmall {
+		return tx.Room(most)
+	}
+	return tx.Room(roomShares*most) / roomShares
+}
+
 // TooLarge refuses a reply that takes more than tx.Room. Within a budget the whole call is
 // refused.
 func (tx *Tx) TooLarge(refusal *resp.Value) (*resp.Value, error) {

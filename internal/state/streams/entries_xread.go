@@ -1,7 +1,10 @@
 package streams
 
 import (
+	"cmp"
+
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -24,6 +27,9 @@ var xread = keyspace.Command{
 		Complexity: "O(K+N) for K streams and N entries in the answer. After an XADD, each call that waits on the stream reads for itself.",
 		Check: func(argv [][]byte) *resp.Value {
 			a, refusal := command.ParseRead(argv, false)
+			if a.Room > 0 { // not for clients
+				return &command.ErrSyntax
+			}
 			if refusal == nil && a.Filter != nil {
 				_, refusal = compileFilter(string(a.Filter))
 			}
@@ -77,8 +83,24 @@ var lastID = keyspace.Command{
 var errReadGreater = resp.Err("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 
 // maxReadBytes bounds the memory of a reply of XREAD. The reply ends at the entry that
-// reaches it, and the caller continues after that entry.
-const maxReadBytes = 64 << 20
+// reaches it, and the caller continues after that entry. With the largest entry, it is below a client's output limit.
+const maxReadBytes = 32 << 20
+
+// earlyReadBytes takes its place in a record below level.RepliesFit.
+const earlyReadBytes = 64 << 20
+
+// readRoom returns the memory at which the reply of an XREAD ends.
+func (tx *Tx) readRoom() int {
+	if tx.Batch != nil && tx.Level < level.RepliesFit {
+		return tx.Room(earlyReadBytes)
+	}
+	return tx.ShareOfRoom(maxReadBytes)
+}
+
+// readSize returns the lower of MAXSIZE and _ROOM, or zero if a has neither.
+func readSize(a *command.Read) int64 {
+	return min(cmp.Or(a.MaxSize, a.Room), cmp.Or(a.Room, a.MaxSize))
+}
 
 // waitedBytes is the same bound for a call that has waited, because many may be woken at once.
 const waitedBytes = 1 << 20
@@ -159,7 +181,7 @@ func (tx *Tx) xread(a *command.Read) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	// At least one entry is answered, because a null reply would say that there is none.
-	limit := readLimit{maxCount: a.MaxCount, maxSize: a.MaxSize, memory: max(tx.Room(maxReadBytes)-1, 0)}
+	limit := readLimit{maxCount: a.MaxCount, maxSize: readSize(a), memory: max(tx.readRoom()-1, 0)}
 	order := tx.orderOfReads(a, reads)
 	err = order.each(&limit, func(i int) error {
 		r := &reads[i]

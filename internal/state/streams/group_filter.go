@@ -164,7 +164,7 @@ func (tx *Tx) xreadSelected(a *command.Read) (v resp.Value, reads []streamRead, 
 
 // selectEntries returns the reply with the entries of reads that match f.
 func (tx *Tx) selectEntries(a *command.Read, f *filter.Filter, reads []streamRead) (resp.Value, error) {
-	limit := readLimit{skips: maxClaimSkips, maxCount: a.MaxCount, maxSize: a.MaxSize, memory: tx.Room(maxReadBytes)}
+	limit := readLimit{skips: maxClaimSkips, maxCount: a.MaxCount, maxSize: readSize(a), memory: tx.readRoom()}
 	memory := limit.memory
 	selections := make([]*selection, len(reads))
 	err := tx.orderOfReads(a, reads).each(&limit, func(i int) error {

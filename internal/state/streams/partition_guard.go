@@ -206,7 +206,7 @@ func RootRedirects(in *keyspace.Invocation, at int) bool {
 // needsPartitions reports whether a command is about the entries, groups or policies of a stream, so that a root cannot answer it.
 func needsPartitions(c *keyspace.Command) bool {
 	switch c.Name {
-	case "del", "unlink", "memory|usage", "_xlastid", "_xreadon", "_xhistory", "_xreviewed", "_xgroupcheck":
+	case "del", "unlink", "memory|usage", "_xlastid", "_xreadon", "_xhistory", "_xreviewed", "_xgroupcheck", "_xweigh":
 		return true
 	}
 	return c.Name[0] == 'x' && !c.Is(command.Internal)
