@@ -24,7 +24,7 @@ func doctorCommand() *cobra.Command {
 	cmd := o.command("doctor", "Check this machine and a running cluster, or with --data the directory of a stopped node", noArgs,
 		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			if data != "" {
-				return o.checkDirectory(cmd.OutOrStdout(), data)
+				return untilInterrupted(ctx, func() error { return o.checkDirectory(cmd.OutOrStdout(), data) })
 			}
 			return o.printFindings(cmd.OutOrStdout(), append(machineFindings(dir, cmd.Flags().Changed("dir")), o.clusterFindings(ctx)...))
 		})

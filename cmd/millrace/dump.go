@@ -23,10 +23,12 @@ func dumpCommand() *cobra.Command {
 			if part != "all" && part != "state" && part != "log" {
 				return usageError("--part: %q is not all, log or state", part)
 			}
-			p := newProgress()
-			defer p.end()
-			o.Progress = func(lines int) { p.line("%d lines", lines) }
-			return offline.Dump(dir, cmd.OutOrStdout(), o)
+			return untilInterrupted(cmd.Context(), func() error {
+				p := newProgress()
+				defer p.end()
+				o.Progress = func(lines int) { p.line("%d lines", lines) }
+				return offline.Dump(dir, cmd.OutOrStdout(), o)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")

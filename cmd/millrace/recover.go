@@ -65,11 +65,13 @@ func surveyCommand() *cobra.Command {
 			if dir == "" {
 				return usageError("--data is required")
 			}
-			s, err := offline.MakeSurvey(dir)
-			if err != nil {
-				return err
-			}
-			return writeJSON(cmd, s)
+			return untilInterrupted(cmd.Context(), func() error {
+				s, err := offline.MakeSurvey(dir)
+				if err != nil {
+					return err
+				}
+				return writeJSON(cmd, s)
+			})
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")
@@ -126,7 +128,7 @@ func applyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return offline.ApplyRecovery(dir, p, logger)
+			return untilInterrupted(cmd.Context(), func() error { return offline.ApplyRecovery(dir, p, logger) })
 		},
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data `directory` (required)")

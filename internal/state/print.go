@@ -34,8 +34,11 @@ func PrintRecord(key, value []byte) string {
 
 // CheckRecord returns an error when it cannot read a key of the state or its value.
 func CheckRecord(key, value []byte) error {
-	_, err := printValue(key, value)
-	return err
+	if owner := ownerOf(key); owner != nil {
+		_, err := owner.PrintValue(key, value)
+		return err
+	}
+	return types.CheckValue(key, value)
 }
 
 func printValue(key, value []byte) (string, error) {

@@ -414,3 +414,12 @@ func printRecord(kind byte, rest, value []byte) (string, error) {
 	}
 	return "-", nil
 }
+
+func checkRecord(kind byte, rest, value []byte) (err error) {
+	if kind == kindField {
+		_, _, err = decodeField(value)
+	} else {
+		_, err = printRecord(kind, rest, value)
+	}
+	return err
+}

@@ -48,7 +48,7 @@ var SortedSet = dataType(keyspace.DataType{
 
 // dataType completes t with the parts that all three types share. holds reports whether a payload of RESTORE is of this type.
 func dataType(t keyspace.DataType, holds func(v *rdb.Value) bool) keyspace.DataType {
-	t.MeteredKinds, t.PrintKey, t.PrintRecord = t.Kinds, printKey, printRecord
+	t.MeteredKinds, t.PrintKey, t.PrintRecord, t.CheckRecord = t.Kinds, printKey, printRecord, checkRecord
 	t.Kinds += string(chunkKind(t.Number)) // not metered: no read crosses the chunks of a removed name
 	t.Knows = func(version byte) bool { return keyspace.MetaVersion <= version && version <= countedMetaVersion }
 	t.Decode = func(version byte, b []byte) (*keyspace.Key, bool) { return decodeMeta(t.Number, version, b) }

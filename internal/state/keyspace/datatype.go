@@ -48,6 +48,8 @@ type DataType struct {
 	PrintKey RecordPrinter
 	// PrintRecord describes the value of a record, or returns an error if it is damaged. rest is its key after the kind.
 	PrintRecord func(kind byte, rest, value []byte) (string, error)
+	// CheckRecord returns the error of PrintRecord, without the cost of quoting the bytes of clients.
+	CheckRecord func(kind byte, rest, value []byte) error
 
 	// Restorer is nil if the RDB format has no such type.
 	Restorer *Restorer

@@ -91,6 +91,24 @@ func (ts Types) PrintValue(key, value []byte) (string, error) {
 	return t.PrintRecord(kind, key[ValuePrefixLen+1:], value)
 }
 
+// CheckValue returns the error of PrintValue. It makes no text for the records of which a state has many.
+func (ts Types) CheckValue(key, value []byte) (err error) {
+	if !TooShort(key) {
+		n := int(binary.BigEndian.Uint16(key[2:]))
+		if n <= MaxKeyLen && len(key) == metaPrefixLen+n {
+			_, err = ts.DecodeKey(key[metaPrefixLen:], value)
+			return err
+		}
+		if n == ValueLen && len(key) > ValuePrefixLen {
+			if t := ts.OfKind(key[ValuePrefixLen]); t != nil {
+				return t.CheckRecord(key[ValuePrefixLen], key[ValuePrefixLen+1:], value)
+			}
+		}
+	}
+	_, err = ts.PrintValue(key, value)
+	return err
+}
+
 func (ts Types) printMeta(name, value []byte) (string, error) {
 	k, err := ts.DecodeKey(name, value)
 	if err != nil {

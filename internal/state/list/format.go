@@ -204,6 +204,11 @@ func printKey(_ byte, at string, rest []byte) (string, bool) {
 }
 
 // printElement describes the record of an element for the dump tool.
+func checkElement(_ byte, _, record []byte) error {
+	_, err := decodeElement(0, record)
+	return err
+}
+
 func printElement(_ byte, _, record []byte) (string, error) {
 	e, err := decodeElement(0, record)
 	if e.pushedMS != 0 {

@@ -24,6 +24,7 @@ var Type = keyspace.DataType{
 	Decode:      decodeMeta,
 	PrintKey:    printKey,
 	PrintRecord: printElement,
+	CheckRecord: checkElement,
 	Restorer: &keyspace.Restorer{
 		Holds:  func(v *rdb.Value) bool { return v.List != nil },
 		Check:  func(v *rdb.Value, maxString int) *resp.Value { return checkElements(v.List, maxString) },

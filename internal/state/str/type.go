@@ -22,6 +22,7 @@ var Type = keyspace.DataType{
 	Decode:      func(_ byte, b []byte) (*keyspace.Key, bool) { return newKey(), len(b) == 0 },
 	PrintKey:    func(_ byte, at string, rest []byte) (string, bool) { return "value " + at, len(rest) == 0 },
 	PrintRecord: func(_ byte, _, value []byte) (string, error) { return fmt.Sprintf("%q", value), nil },
+	CheckRecord: func(byte, []byte, []byte) error { return nil },
 	Restorer: &keyspace.Restorer{
 		Holds: func(v *rdb.Value) bool {
 			return v.Stream == nil && v.List == nil && v.Hash == nil && v.Set == nil && v.ZSet == nil

@@ -21,6 +21,7 @@ var Type = keyspace.DataType{
 	Decode:      decodeHead,
 	PrintKey:    printValueKey,
 	PrintRecord: printValueRecord,
+	CheckRecord: checkValueRecord,
 	Restorer: &keyspace.Restorer{
 		Holds: func(v *rdb.Value) bool { return v.Stream != nil },
 		Check: func(v *rdb.Value, _ int) *resp.Value { return checkRestoredStream(v.Stream) },

@@ -3,6 +3,8 @@ package streams
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 
 	"millrace/internal/format/partition"
@@ -106,7 +108,6 @@ type valueCheck struct {
 
 	stored entriesCheck
 	cold   coldStream
-	ids    []ID                   // of the live entries that are not cold, once all records are added
 	ends   map[entryEnd]bool      // the deadlines in the entries, and whether they have a key
 	keys   []entryEnd             // the keys of deadlines
 	chunks []chunk                // all but the last, which is in the head
@@ -272,19 +273,22 @@ func (g *groupCheck) addRun(start ID, value []byte) error {
 func (c *valueCheck) Finish() error {
 	h := c.head
 	err := keyspace.Findings{}
-	for _, e := range c.stored.finish(&err, h) {
-		if c.ids = append(c.ids, e.id); e.atMS != 0 {
+	c.stored.finish(&err, h)
+	length, first, last := uint64(0), ID{}, ID{}
+	for e := range c.stored.live(h) {
+		if length == 0 {
+			first = e.id
+		}
+		if e.atMS != 0 {
 			c.ends[e] = false
 		}
+		length, last = length+1, e.id
 	}
-	length, first, last := uint64(len(c.ids)), ID{}, ID{}
 	if h.hasCold() { // coldStream.checkRows verifies the ends that are cold
-		length, first, last = length+h.tier.entries, minID(h.First, h.tier.last), minID(h.LastEntry, h.tier.last)
-	} else if length > 0 {
-		first = c.ids[0]
-	}
-	if n := len(c.ids); n > 0 {
-		last = c.ids[n-1]
+		if length == 0 {
+			last = minID(h.LastEntry, h.tier.last)
+		}
+		length, first = length+h.tier.entries, minID(h.First, h.tier.last)
 	}
 	err.Count("entries", h.Length, length)
 	err.That(h.First == first, "first entry %v, not %v", h.First, first)
@@ -332,10 +336,12 @@ func (c *valueCheck) checkChunks(err *keyspace.Findings) {
 		err.That(h.Tail == chunk{}, "there is a last chunk, but the count of chunks is 0")
 	}
 	err.Count("chunks", h.Chunks, uint64(len(c.chunks)))
-	ids := c.ids
+	next, stop := iter.Pull(c.stored.live(h))
+	defer stop()
+	e, more := next()
 	for i, n := range c.chunks {
-		live := 0
-		for live < len(ids) && !n.Last.Less(ids[live]) {
+		first, live := e.id, 0
+		for ; more && !n.Last.Less(e.id); e, more = next() {
 			live++
 		}
 		if h.isCold(n.First) {
@@ -345,12 +351,11 @@ func (c *valueCheck) checkChunks(err *keyspace.Findings) {
 			err.That(live > 0 || h.deadTail(), "chunk %v has no entries", n.First)
 			err.Count("entries of a chunk", n.Live, uint64(live))
 		}
-		err.That(live == 0 || !ids[0].Less(n.First), "entry before chunk %v", n.First)
+		err.That(live == 0 || !first.Less(n.First), "entry before chunk %v", n.First)
 		err.That(n.Live <= n.Total, "chunk %v has %d live entries of %d", n.First, n.Live, n.Total)
 		err.That(i == 0 || c.chunks[i-1].Last.Less(n.First), "chunk %v overlaps the one before", n.First)
-		ids = ids[live:]
 	}
-	err.That(len(ids) == 0, "%d entries are in no chunk", len(ids))
+	err.That(!more, "the entries from %v on are in no chunk", e.id)
 	if h.policy != nil {
 		size := uint64(0)
 		for i := range c.chunks {
@@ -457,31 +462,96 @@ func (g *groupCheck) checkLeftovers(err *keyspace.Findings) {
 
 // entriesCheck collects the entries of one stream as they are stored.
 type entriesCheck struct {
-	blocks [][]entryEnd // in the order of their keys; atMS is zero for an entry without a deadline
+	// packed has the blocks in the order of their keys. A stream may have billions of entries, so a block is only its number
+	// of entries, and for each the varints by which ms, seq and the deadline differ from those of the entry before.
+	packed []byte
+	last   entryEnd // the last one in packed; atMS is zero for an entry without a deadline
 	holes  map[ID]holes
+}
+
+// checkedBlock decodes an entry or a block, and checks the format of each entry. rest is its key after the kind.
+func checkedBlock(rest, value []byte) (b block, err error) {
+	last, several, ok := parseEntryKey(rest)
+	switch {
+	case !ok:
+		err = fmt.Errorf("stream: %d bytes after the kind", len(rest))
+	case several:
+		err = b.decode(last, value)
+	default:
+		b.add(last, value)
+	}
+	for i := 0; err == nil && i < len(b.values); i++ {
+		_, err = entryWords(b.values[i])
+	}
+	return b, err
+}
+
+// checkValueRecord implements keyspace.DataType.CheckRecord.
+func checkValueRecord(kind byte, rest, value []byte) (err error) {
+	if kind == kindEntry {
+		_, err = checkedBlock(rest, value)
+	} else {
+		_, err = printValueRecord(kind, rest, value)
+	}
+	return err
 }
 
 // addBlock takes an entry or a block. rest is its key after the kind.
 func (c *entriesCheck) addBlock(rest, value []byte) error {
-	last, several, ok := parseEntryKey(rest)
-	b := block{[]ID{last}, [][]byte{value}}
-	if !ok {
-		return fmt.Errorf("stream: %d bytes after the kind", len(rest))
+	b, err := checkedBlock(rest, value)
+	if err != nil {
+		return err
 	}
-	if several {
-		if err := b.decode(last, value); err != nil {
-			return err
-		}
-	}
-	entries := make([]entryEnd, len(b.ids))
+	c.packed = binary.AppendUvarint(c.packed, uint64(len(b.ids)))
 	for i, id := range b.ids {
-		if _, err := entryWords(b.values[i]); err != nil {
-			return err
-		}
-		entries[i] = entryEnd{endOf(b.values[i]), id}
+		e := entryEnd{endOf(b.values[i]), id}
+		c.packed = binary.AppendVarint(c.packed, int64(e.id.MS-c.last.id.MS))
+		c.packed = binary.AppendVarint(c.packed, int64(e.id.Seq-c.last.id.Seq))
+		c.packed = binary.AppendVarint(c.packed, e.atMS-c.last.atMS)
+		c.last = e
 	}
-	c.blocks = append(c.blocks, entries)
 	return nil
+}
+
+// blocks yields the entries of each block. They are valid until the next one.
+func (c *entriesCheck) blocks(yield func([]entryEnd) bool) {
+	var b []entryEnd
+	var e entryEnd
+	for r := keyspace.NewReader(c.packed); len(r.Rest) > 0; b = b[:0] {
+		for range r.Uvarint() {
+			e.id.MS += uint64(r.Varint())
+			e.id.Seq += uint64(r.Varint())
+			e.atMS += r.Varint()
+			b = append(b, e)
+		}
+		if !yield(b) {
+			return
+		}
+	}
+}
+
+// liveIn removes the entries of a block that are trimmed or deleted.
+func (c *entriesCheck) liveIn(b []entryEnd, h *Head) []entryEnd {
+	dead, live := c.holes[b[len(b)-1].id], b[:0]
+	for i, e := range b {
+		if !e.id.Less(h.First) && !dead.has(i) {
+			live = append(live, e)
+		}
+	}
+	return live
+}
+
+// live returns the entries that are neither trimmed nor deleted.
+func (c *entriesCheck) live(h *Head) iter.Seq[entryEnd] {
+	return func(yield func(entryEnd) bool) {
+		for b := range c.blocks {
+			for _, e := range c.liveIn(b, h) {
+				if !yield(e) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (c *entriesCheck) addHoles(rest, value []byte) (err error) {
@@ -495,39 +565,34 @@ func (c *entriesCheck) addHoles(rest, value []byte) (err error) {
 	return err
 }
 
-// finish verifies the blocks and their holes against h, and returns the live entries.
-func (c *entriesCheck) finish(err *keyspace.Findings, h *Head) (live []entryEnd) {
+// finish verifies the blocks and their holes against h.
+func (c *entriesCheck) finish(err *keyspace.Findings, h *Head) {
 	g, before, trimmed := h.garbage, ID{}, uint64(0)
 	for last := range c.holes {
 		err.That(g.dueMS != 0 && g.mayHaveHoles(last), "the holes of %v are outside %+v", last, g)
 		err.That(!h.Last.Less(last), "the holes of %v are beyond the greatest ID", last)
 	}
-	for _, b := range c.blocks {
+	unused := maps.Clone(c.holes)
+	for b := range c.blocks {
 		first, last := b[0].id, b[len(b)-1].id
 		err.That(before.IsZero() || before.Less(first), "the block %v overlaps the one before", last)
 		err.That(!h.Last.Less(last), "the block %v is beyond the greatest ID", last)
 		before = last
-		dead, n := c.holes[last], len(live)
-		delete(c.holes, last)
+		delete(unused, last)
 		if last.Less(h.First) {
 			err.That(h.trimmed.count > 0 && !last.Less(h.trimmed.from), "the trimmed entry %v is outside %+v", last, h.trimmed)
 			trimmed++
 			continue
 		}
 		err.That(!h.span.end(first).Less(last), "the block from %v to %v is wider than %+v", first, last, h.span)
-		for i, e := range b {
-			if !e.id.Less(h.First) && !dead.has(i) {
-				live = append(live, e)
-			}
-		}
-		err.That(len(live) > n, "the block %v has no live entry", last)
-		err.That(len(live)-n == len(b) || g.dueMS != 0, "the block %v has deleted entries, and nothing is due", last)
+		live := len(c.liveIn(b, h))
+		err.That(live > 0, "the block %v has no live entry", last)
+		err.That(live == len(b) || g.dueMS != 0, "the block %v has deleted entries, and nothing is due", last)
 	}
-	for last := range c.holes {
+	for last := range unused {
 		err.That(h.Length == 0 || last.Less(h.First), "the holes of %v have no block", last)
 	}
 	if h.span.none() {
 		err.Count("trimmed entries", h.trimmed.count, trimmed)
 	}
-	return live
 }

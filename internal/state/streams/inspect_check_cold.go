@@ -199,7 +199,10 @@ func (c *valueCheck) checkCold(err *keyspace.Findings) {
 	err.Count("cold entries", t.entries, entries)
 	err.Count("cold bytes", t.bytes, size)
 	err.That(h.hasCold() == (entries > 0), "the manifest number is %d, with %d cold entries", t.number, entries)
-	err.That(len(c.stored.blocks) == 0 || !h.isCold(c.stored.blocks[0][0].id), "an entry up to %v is both stored and cold", t.last)
+	for b := range c.stored.blocks {
+		err.That(!h.isCold(b[0].id), "an entry up to %v is both stored and cold", t.last)
+		break
+	}
 }
 
 // segmentOfKey returns the number and the ID in the key of a segment.

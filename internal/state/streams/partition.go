@@ -260,6 +260,11 @@ func (c *valueCheck) checkPartitioned(err *keyspace.Findings) {
 	}
 	err.That(!same || bytes.Equal(h.Name, l.NameOf(p.index)), "its name is not that of partition %d of %q", p.index, l.Name)
 	foreign := func(id ID) bool { return partition.OfSeq(id.Seq) != p.index }
-	err.That(!slices.ContainsFunc(c.ids, func(id ID) bool { return foreign(id) || id.Seq >= partition.MaxSeq }), "an ID is not of partition %d", p.index)
+	for e := range c.stored.live(h) {
+		if foreign(e.id) || e.id.Seq >= partition.MaxSeq {
+			err.That(false, "an ID is not of partition %d", p.index)
+			break
+		}
+	}
 	err.That(!slices.ContainsFunc(c.sched.tickets, foreign), "a ticket is not of partition %d", p.index)
 }

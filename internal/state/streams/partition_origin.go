@@ -299,8 +299,8 @@ func (c *valueCheck) checkOrigin(err *keyspace.Findings) {
 	cuts := h.part.family.cuts
 	err.That(bytes.Equal(h.Name, l.OriginName()), "its name is not that of the origin of %q", l.Name)
 	err.That(len(cuts) == 1 && cuts[0] == cutIn(l), "it has the cuts %v, and its layout %v", cuts, cutIn(l))
-	for _, id := range c.ids {
-		if l.OfID(id.MS, id.Seq) != l.Len() {
+	for e := range c.stored.live(h) {
+		if id := e.id; l.OfID(id.MS, id.Seq) != l.Len() {
 			err.That(false, "the ID %v is not of the origin", id)
 			break
 		}
