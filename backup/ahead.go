@@ -6,11 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/internal/base/level"
 	"millrace/internal/state"
-	"millrace/kv/pebblekv"
+	"millrace/kv"
 	"millrace/placement"
 )
 
@@ -176,14 +174,9 @@ func (r *Repository) moveToClocks(ctx context.Context, p *Point, last *Segment, 
 
 // keepAhead gives a rebuilt shard the cut time of a moment that lies ahead. Otherwise its cold segments could die before that
 // moment, so that the holds of the backup would not cover them.
-func keepAhead(db *pebble.DB, s placement.Shard, p *Point) error {
+func keepAhead(write writer, s placement.Shard, p *Point) error {
 	if p.ByClocks().Equal(p.Time) {
 		return nil
 	}
-	b := db.NewIndexedBatch()
-	defer b.Close()
-	if err := state.New(s.First, s.Last).RaiseCutTime(pebblekv.NewBatch(b), p.Time.UnixMilli()); err != nil {
-		return err
-	}
-	return b.Commit(pebble.NoSync)
+	return write(func(b kv.Batch) error { return state.New(s.First, s.Last).RaiseCutTime(b, p.Time.UnixMilli()) })
 }

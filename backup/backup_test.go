@@ -167,8 +167,8 @@ func TestFewConnections(t *testing.T) {
 		return source.Nodes[0](ctx)
 	}}}
 	m := must(must(Init(t.Context(), directory(t.TempDir()), nil)).Create(t.Context(), counting))
-	if len(m.State[1]) < pieces || dialed.Load() > pieces/2 {
-		t.Errorf("%d connections for %d pieces", dialed.Load(), len(m.State[1]))
+	if m.Bytes < pieces*256<<10 || dialed.Load() > pieces/2 {
+		t.Errorf("%d connections for %d bytes", dialed.Load(), m.Bytes)
 	}
 	eventually(t, "all connections are closed", func() bool { return open.Load() == 0 })
 }

@@ -110,12 +110,14 @@ func TestColdPieces(t *testing.T) {
 	add(c, "a")
 	first := must(r.Create(ctx, source))
 	must(0, store.Put(ctx, piecesDir+"/unused", nil))
-	for name := range must(store.List(ctx, piecesDir)) {
-		s3.cold.Store(name, true)
+	for _, dir := range []string{piecesDir, layersDir} {
+		for name := range must(store.List(ctx, dir)) {
+			s3.cold.Store(name, true)
+		}
 	}
 	p := must(r.Find(ctx, "latest"))
 	for want, err := range map[string]error{"GLACIER": r.Verify(ctx, p), "InvalidObjectState": r.VerifyDeep(ctx, p)} {
-		if wantError(t, err, piecesDir+"/", want); !errors.Is(err, ErrDamaged) {
+		if wantError(t, err, want); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%v is no damage", err)
 		}
 	}

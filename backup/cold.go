@@ -25,18 +25,48 @@ var ErrNoTier = errors.New("a backup does not contain cold entries: name the buc
 
 // coldView is a rebuilt state. Its reads fetch cold blocks, if there is a source.
 type coldView struct {
-	pebblekv.Reader
+	kv.Reader
+	done   <-chan struct{} // ends its iterators
 	bucket *tier.Bucket
 	source *tier.Source
 }
 
-func (r *Repository) newColdView(ctx context.Context, db *pebble.DB) coldView {
-	v := coldView{Reader: pebblekv.Reader{R: db}, bucket: r.Tier}
+func (r *Repository) newColdView(ctx context.Context, state kv.Reader) coldView {
+	v := coldView{Reader: state, done: ctx.Done(), bucket: r.Tier}
 	if r.Tier != nil {
 		v.source = r.Tier.Source(ctx)
 	}
 	return v
 }
+
+// Iter implements kv.Reader.
+func (v coldView) Iter(lo, hi []byte) (kv.Iterator, error) {
+	it, err := v.Reader.Iter(lo, hi)
+	if err != nil {
+		return nil, err
+	}
+	return &endingIter{Iterator: it, done: v.done}, nil
+}
+
+// endingIter fails once done is closed, so that a check of gigabytes can be interrupted.
+type endingIter struct {
+	kv.Iterator
+	done <-chan struct{}
+	err  error
+}
+
+func (it *endingIter) Next() bool {
+	select {
+	case <-it.done:
+		it.err = context.Canceled
+		return false
+	default:
+		return it.Iterator.Next()
+	}
+}
+
+func (it *endingIter) Valid() bool  { return it.err == nil && it.Iterator.Valid() }
+func (it *endingIter) Error() error { return cmp.Or(it.err, it.Iterator.Error()) }
 
 // ColdBlock implements cold.Source.
 func (v coldView) ColdBlock(ref cold.Ref) *cold.Block {

@@ -12,7 +12,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
+	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
+	"millrace/kv"
+	"millrace/placement"
 )
 
 const (
@@ -34,7 +37,7 @@ const (
 //
 //  1. It opens a view of each shard. The latest of their clocks is the moment of the backup.
 //  2. It copies the records that lead from each view to that moment.
-//  3. It copies the pieces of the views that the repository lacks.
+//  3. It copies the parts of the views that the repository lacks.
 //  4. It writes the manifest.
 type run struct {
 	*Repository
@@ -43,6 +46,8 @@ type run struct {
 	m              Manifest
 	earlier        []*Manifest // the backups that the repository had before, the oldest first
 	views          []view
+	nodes          []placement.Node
+	layered        bool                       // the state is stored as spans
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
 	silent         atomic.Bool                // the store has been silent for maxSilence
 	held           atomic.Bool                // the nodes have written the hold
@@ -87,18 +92,12 @@ var errViewsLost = fmt.Errorf("the repository took no file for more than %v", ma
 // create calls begun once the moment of the backup is fixed, and before the state is read.
 func (r *Repository) create(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
 	b := r.newRun(source)
-	err := b.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
-		defer b.closeViews(ctx)
-		stopKeeping := every(ctx, keepEvery, b.keepViews)
-		defer stopKeeping()
-		if err := b.begin(ctx); err != nil {
-			return err
-		}
+	err := b.withViews(ctx, func(ctx context.Context) error {
 		begun(b)
 		if err := b.copyState(ctx); err != nil {
 			return err
 		}
-		if err := b.present(ctx, b.m.pieces(), piecesDir); err != nil {
+		if err := b.present(ctx, b.m.pieces(), piecesDir, layersDir); err != nil {
 			return err
 		}
 		if err := b.publish(ctx, manifestFile(b.m.ID), &b.m); err != nil {
@@ -114,6 +113,20 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 		b.cluster.reportBackups(ctx, r.address(), append(b.earlier, &b.m))
 	}
 	return &b.m, err
+}
+
+// withViews does steps 1 and 2, and calls do while the views are open.
+func (b *run) withViews(ctx context.Context, do func(context.Context) error) error {
+	return b.locked(ctx, lockBackup, lockPrune, func(ctx context.Context) error {
+		defer b.closeViews(ctx)
+		defer b.cluster.hangUp()
+		stopKeeping := every(ctx, keepEvery, b.keepViews)
+		defer stopKeeping()
+		if err := b.begin(ctx); err != nil {
+			return err
+		}
+		return do(ctx)
+	})
 }
 
 // keepViews renews the lease of the views, unless the store hangs. Views keep deleted data on the disks of the nodes.
@@ -144,7 +157,7 @@ func (b *run) begin(ctx context.Context) error {
 	if len(earlier) > 0 && earlier[0].Cluster != cluster.ClusterID {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
-	b.earlier = earlier
+	b.earlier, b.nodes, b.layered = earlier, cluster.Nodes, cluster.Level >= level.LayeredBackups
 	b.noteTime(cluster)
 	if err := b.holdBefore(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
 		return err
@@ -154,7 +167,7 @@ func (b *run) begin(ctx context.Context) error {
 	}
 	momentMS := int64(0)
 	for _, s := range cluster.Shards {
-		v, err := b.cluster.open(ctx, s.ID)
+		v, err := b.cluster.open(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -213,45 +226,67 @@ func (b *run) copyRecords(ctx context.Context, dir string, shard uint32, untilMS
 
 // copyState does step 3.
 func (b *run) copyState(ctx context.Context) error {
+	if !b.layered {
+		return b.copyPieces(ctx)
+	}
+	if err := b.raiseFormat(ctx); err != nil {
+		return err
+	}
+	return b.copySpans(ctx)
+}
+
+// copyPieces is copyState below level.LayeredBackups. It stores each new piece whole.
+func (b *run) copyPieces(ctx context.Context) error {
 	have, _, err := b.listByClass(ctx, piecesDir) // a cold piece is written again, even if it is thawed for some days
 	if err != nil {
 		return err
 	}
-	defer b.cluster.hangUp()
 	uploading, ctx := errgroup.WithContext(ctx)
 	uploading.SetLimit(transfers)
 	b.m.State = make(map[uint32][]Piece)
 	for _, v := range b.views {
-		if err := b.copyView(ctx, v, have, uploading); err != nil {
+		err := b.eachViewPiece(ctx, v, func(p viewPiece) {
+			if _, ok := have[p.File]; !ok {
+				b.m.NewBytes += p.Bytes
+				uploading.Go(func() error { return b.copyPiece(ctx, v, p.from) })
+			}
+			b.m.State[v.shard] = append(b.m.State[v.shard], p.Piece)
+		})
+		if err != nil {
 			return cmp.Or(uploading.Wait(), err) // a failed upload has ended ctx, and is the cause
 		}
 	}
 	return uploading.Wait()
 }
 
-// copyView lists the pieces of v in the manifest, and begins an upload for each one that the repository does not have.
-func (b *run) copyView(ctx context.Context, v view, have map[string]time.Time, uploading *errgroup.Group) error {
-	for from := ""; ; {
+// A viewPiece is a piece that a node has described.
+type viewPiece struct {
+	Piece
+	from string // the key at which it begins
+}
+
+// eachViewPiece calls use with each piece of v, at the rate of the backup.
+func (b *run) eachViewPiece(ctx context.Context, v view, use func(viewPiece)) error {
+	lo, _ := kv.SlotBounds(v.first, v.last)
+	for from := string(lo); from != ""; {
 		began := time.Now()
 		p, next, err := b.cluster.describe(ctx, v, from)
 		if err != nil {
 			return err
 		}
-		if _, ok := have[p.File]; !ok {
-			b.m.NewBytes += p.Bytes
-			key := from
-			uploading.Go(func() error { return b.copyPiece(ctx, v, key) })
-		}
-		b.m.State[v.shard] = append(b.m.State[v.shard], p)
-		b.m.Bytes += p.Bytes
-		b.report(b.m.Bytes, 0)
-		if b.bytesPerSecond > 0 {
-			tick.Sleep(ctx, time.Duration(p.Bytes*int64(time.Second)/b.bytesPerSecond)-time.Since(began))
-		}
-		if next == "" {
-			return nil
-		}
+		use(viewPiece{p, from})
+		b.noteRead(ctx, p.Bytes, began)
 		from = next
+	}
+	return nil
+}
+
+// noteRead counts bytes that a node has read since began, and waits for as long as the rate demands.
+func (b *run) noteRead(ctx context.Context, bytes int64, began time.Time) {
+	b.m.Bytes += bytes
+	b.report(b.m.Bytes, 0)
+	if b.bytesPerSecond > 0 {
+		tick.Sleep(ctx, time.Duration(bytes*int64(time.Second)/b.bytesPerSecond)-time.Since(began))
 	}
 }
 

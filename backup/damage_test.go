@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -95,6 +96,7 @@ func TestDamage(t *testing.T) {
 			}
 			files := must(store.List(ctx, "."))
 			maps.DeleteFunc(files, func(name string, _ time.Time) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
+			aids := must(must(Open(ctx, store)).Find(ctx, at)).Backup.aids()
 			for name := range files {
 				good := must(store.Get(ctx, name))
 				for how, bad := range damages(good) {
@@ -104,7 +106,12 @@ func TestDamage(t *testing.T) {
 						isDamage = name != settingsFile
 					}
 					verified, restored := check()
-					for _, err := range []error{verified, restored} {
+					failures := []error{verified, restored}
+					if slices.ContainsFunc(aids, func(p Piece) bool { return p.File == name }) { // a restore does not need it
+						must(0, errors.Join(restored, os.RemoveAll(dir)))
+						failures = failures[:1]
+					}
+					for _, err := range failures {
 						if !strings.Contains(fmt.Sprint(err), name) || errors.Is(err, ErrDamaged) != isDamage {
 							t.Errorf("%s is %s: %v", name, how, err)
 						}

@@ -6,11 +6,15 @@
 //	repository.json          the format, and the public keys for encryption
 //	hold.json                the name of the hold that protects cold entries; only for a cluster with tiered storage
 //	pieces/ab/abcd…          a piece of a shard's state or records (shard/backup.go), named by its SHA-256
-//	backups/ID.json          a manifest: the pieces of one backup; it is written last
+//	layers/ab/abcd…          a file of a layer (layer.go), likewise; from format 2 on, the state is stored so
+//	backups/ID.json          a manifest: the files of one backup; it is written last
 //	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup
 //	….done                   a receipt: it shows that the manifest or segment of this name was written
 //	logs/ID/ab/abcd…         these pieces
 //	locks/…                  a backup or a prune that is under way
 //
-// Each manifest is complete, and manifests share the pieces that are equal. Pieces are compressed with zstd, and then encrypted with age.
+// Each manifest is complete, and manifests share files. Pieces and layers are compressed with zstd, and then encrypted with age.
+//
+// A restore rebuilds the whole state (restore.go). An export fetches only the keys that it reads, from a repository or from
+// the nodes (keys*.go).
 package backup

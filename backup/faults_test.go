@@ -139,6 +139,7 @@ func (s *step) recover(ctx context.Context, source Source) error {
 	for _, p := range append(m.pieces(), Piece{File: settingsFile}, Piece{File: manifestFile(m.ID)}, Piece{File: receiptOf(manifestFile(m.ID))}) {
 		delete(files, p.File)
 	}
+	delete(files, settingsFile+".1.part") // at most once, when the format rises; a prune does not list the top
 	if len(files) > 0 {
 		return fmt.Errorf("a prune has left %v", files)
 	}
@@ -265,29 +266,30 @@ func TestDirectoryRefuses(t *testing.T) {
 	}
 }
 
-// A backup does not read ahead of a slow store, so that it holds only a few pieces in memory.
+// A backup does not read ahead of a slow store, so that it holds only a few spans in memory.
 func TestSlowStore(t *testing.T) {
 	t.Parallel()
+	const mostAhead = (spanWriters + 3) * spanBytes * 5 / 4 // also the span that waits for a writer, and the two that are described
 	source, c := startNode(t)
-	for range 4 * transfers {
-		must(c.Do("XADD", "b", "*", "f", strings.Repeat(rand.Text(), 21_000))) // a piece of its own
+	for range 2 * mostAhead / (1 << 20) {
+		must(c.Do("XADD", "b", "*", "f", strings.Repeat(rand.Text(), 40_000))) // a piece of its own
 	}
 	var read, written atomic.Int64
 	r := must(Init(t.Context(), hooked{directory(t.TempDir()), func(op, name string, do func() error) error {
-		if op == "put" && strings.HasPrefix(name, piecesDir) {
-			time.Sleep(100 * time.Millisecond)
-			defer written.Add(1)
+		if op == "put" && strings.HasPrefix(name, layersDir) {
+			time.Sleep(300 * time.Millisecond)
+			defer written.Add(spanBytes * 5 / 4 / 3) // a span has three files
 		}
 		return do()
 	}}, nil))
-	r.Progress = func(_, _ int64) {
-		if ahead := read.Add(1) - written.Load(); ahead > transfers {
-			t.Errorf("%d pieces wait for the store", ahead)
+	r.Progress = func(done, _ int64) {
+		if read.Store(done); done-written.Load() > mostAhead {
+			t.Errorf("%d bytes wait for the store", done-written.Load())
 		}
 	}
-	must(r.create(t.Context(), source, func(*run) { written.Store(0) }))
-	if read.Load() < 3*transfers {
-		t.Errorf("only %d pieces", read.Load())
+	must(r.Create(t.Context(), source))
+	if read.Load() < mostAhead*3/2 {
+		t.Errorf("only %d bytes", read.Load())
 	}
 }
 

@@ -40,5 +40,5 @@ func (r *Repository) HarmfulRules(ctx context.Context) []string {
 	if r.bucket == nil {
 		return nil
 	}
-	return r.bucket.HarmfulRules(ctx, settingsFile, piecesDir+"/", backupsDir+"/", logsDir+"/")
+	return r.bucket.HarmfulRules(ctx, settingsFile, piecesDir+"/", layersDir+"/", backupsDir+"/", logsDir+"/")
 }

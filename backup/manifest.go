@@ -21,11 +21,13 @@ type Manifest struct {
 	Archived bool               `json:"archived"` // an archive begins with it
 	ID       string             `json:"id"`       // sorts by time
 	Cluster  string             `json:"cluster"`
-	Map      Piece              `json:"map"`   // shards, users and settings
-	State    map[uint32][]Piece `json:"state"` // by shard
+	Map      Piece              `json:"map"`                 // shards, users and settings
+	State    map[uint32][]Piece `json:"state"`               // by shard; empty in a backup with Spans
+	Spans    map[uint32][]Span  `json:"spans,omitempty"`     // by shard
+	HashKeys map[string][]byte  `json:"hash_keys,omitempty"` // see hashKey
 	// Segment leads from these states to the moment of the backup.
 	Segment
-	// Bytes is the size of all pieces of the state, and NewBytes of those that the repository did not have.
+	// Bytes is the size of the state, and NewBytes of the part that the repository did not have.
 	Bytes    int64 `json:"bytes"`
 	NewBytes int64 `json:"new_bytes"`
 }
@@ -70,13 +72,15 @@ func (r *Repository) published(ctx context.Context, dir string) (names []string,
 	return slices.Compact(names), err
 }
 
-// Backups returns the manifests that can be read, the oldest first. The error names the others.
+// Backups returns the manifests that can be read, the oldest first. The error names the others. They lack State and Spans,
+// which grow with the data. The Backup of a Point has these.
 func (r *Repository) Backups(ctx context.Context) (all []*Manifest, err error) {
 	ids, err := r.published(ctx, backupsDir)
 	for _, id := range ids {
-		m, file := new(Manifest), manifestFile(id)
-		switch e := r.getJSON(ctx, file, m); {
+		file := manifestFile(id)
+		switch m, e := r.manifest(ctx, id); {
 		case e == nil:
+			m.State, m.Spans = nil, nil
 			all = append(all, m)
 		case !errors.Is(e, fs.ErrNotExist):
 			err = errors.Join(err, e)
@@ -89,6 +93,22 @@ func (r *Repository) Backups(ctx context.Context) (all []*Manifest, err error) {
 	return all, err
 }
 
+// manifest reads a whole manifest.
+func (r *Repository) manifest(ctx context.Context, id string) (*Manifest, error) {
+	m := new(Manifest)
+	if err := r.getJSON(ctx, manifestFile(id), m); err != nil {
+		return nil, err
+	}
+	for _, spans := range m.Spans {
+		if len(spans) == 0 || slices.ContainsFunc(spans, func(s Span) bool { return len(s.Layers) == 0 }) {
+			return nil, damaged(manifestFile(id), "a shard has no layers")
+		}
+	}
+	return m, nil
+}
+
+func errPruned(id string) error { return fmt.Errorf("a prune has just deleted the backup %s", id) }
+
 // segment returns the segment with the number n of the archive of m.
 func (r *Repository) segment(ctx context.Context, m *Manifest, n int) (s Segment, err error) {
 	file := segmentFile(m.ID, n)
@@ -96,7 +116,7 @@ func (r *Repository) segment(ctx context.Context, m *Manifest, n int) (s Segment
 		return s, err
 	}
 	if _, err := r.store.Get(ctx, manifestFile(m.ID)); errors.Is(err, fs.ErrNotExist) {
-		return s, fmt.Errorf("a prune has just deleted the backup %s", m.ID)
+		return s, errPruned(m.ID)
 	}
 	return s, damaged(file, "it is missing")
 }
@@ -126,11 +146,18 @@ type Point struct {
 	Backup   *Manifest
 	Time     time.Time
 	segments []Segment
+	live     *run // if set, the state is in its views, and not in the repository
 }
 
 // PointOf returns the point at a time between that of m and the end of its archive.
 func (r *Repository) PointOf(ctx context.Context, m *Manifest, at time.Time) (*Point, error) {
-	p := &Point{m, at, []Segment{m.Segment}}
+	whole, err := r.manifest(ctx, m.ID)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errPruned(m.ID)
+	} else if err != nil {
+		return nil, err
+	}
+	p := &Point{Backup: whole, Time: at, segments: []Segment{m.Segment}}
 	for n := 1; p.segments[n-1].Time.Before(at); n++ {
 		s, err := r.segment(ctx, m, n)
 		if err != nil {
@@ -240,15 +267,44 @@ func lastArchived(all []*Manifest) *Manifest {
 	return nil
 }
 
-// pieces returns all pieces that p needs.
-func (p *Point) pieces() []Piece {
+// needs returns the files from which p is rebuilt.
+func (p *Point) needs() []Piece {
 	lists := slices.AppendSeq([][]Piece{{p.Backup.Map}}, maps.Values(p.Backup.State))
+	for _, spans := range p.Backup.Spans {
+		for _, s := range spans {
+			lists = append(lists, s.needs())
+		}
+	}
 	for _, s := range p.segments {
 		lists = slices.AppendSeq(lists, maps.Values(s.Records))
 	}
 	return slices.Concat(lists...)
 }
 
-func (m *Manifest) pieces() []Piece {
-	return (&Point{Backup: m, segments: []Segment{m.Segment}}).pieces()
+// aids returns the other files of m: the next backup reads the tables, and an export the names.
+func (m *Manifest) aids() (files []Piece) {
+	for _, spans := range m.Spans {
+		for _, s := range spans {
+			files = append(files, s.Layers[0].Names)
+			for _, l := range s.Layers[1:] {
+				files = append(files, l.Names, l.Table)
+			}
+		}
+	}
+	return distinct(files)
 }
+
+func distinct(files []Piece) []Piece {
+	slices.SortFunc(files, func(a, b Piece) int { return cmp.Compare(a.File, b.File) })
+	return slices.Compact(files)
+}
+
+// pieces returns all files of p.
+func (p *Point) pieces() []Piece { return distinct(append(p.needs(), p.Backup.aids()...)) }
+
+// point returns the moment of m itself.
+func (m *Manifest) point() *Point {
+	return &Point{Backup: m, Time: m.Time, segments: []Segment{m.Segment}}
+}
+
+func (m *Manifest) pieces() []Piece { return m.point().pieces() }

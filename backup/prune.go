@@ -109,6 +109,11 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		if err != nil {
 			return err
 		}
+		layers, err := r.store.List(ctx, layersDir)
+		if err != nil {
+			return err
+		}
+		maps.Copy(pieces, layers)
 		logs, err := r.store.List(ctx, logsDir)
 		if err != nil {
 			return err
@@ -126,7 +131,11 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 				files = append(files, manifestFile(m.ID))
 				continue
 			}
-			for _, p := range m.pieces() {
+			whole, err := r.manifest(ctx, m.ID)
+			if err != nil {
+				return err
+			}
+			for _, p := range whole.pieces() {
 				delete(pieces, p.File)
 			}
 			maps.DeleteFunc(logs, func(name string, _ time.Time) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })

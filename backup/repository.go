@@ -22,8 +22,11 @@ import (
 const (
 	settingsFile                             = "repository.json"
 	piecesDir, backupsDir, logsDir, locksDir = "pieces", "backups", "logs", "locks"
+	layersDir                                = "layers"
 
-	format = 1
+	// format is the newest one. A repository has wholePieces until its first backup with layers.
+	format      = 2
+	wholePieces = 1
 	// maxPieceBytes is above any piece, also one that ends with a record of limit.CallBytes, and bounds the memory for a damaged one.
 	maxPieceBytes = 64 << 20
 	// encoders is the number of pieces that are compressed at once.
@@ -75,7 +78,7 @@ func Init(ctx context.Context, store Store, recipients []string) (*Repository, e
 	if err := r.prepare(recipients); err != nil {
 		return nil, err
 	}
-	return r, r.putJSON(ctx, settingsFile, settings{format, recipients})
+	return r, r.putJSON(ctx, settingsFile, settings{wholePieces, recipients})
 }
 
 // Open opens a repository.
@@ -87,14 +90,24 @@ func Open(ctx context.Context, store Store) (*Repository, error) {
 		return nil, fmt.Errorf("there is no %s in %s: check the address, or make a repository with millrace backup init", settingsFile, r.address())
 	case err != nil:
 		return nil, err
-	case s.Format != format:
-		return nil, fmt.Errorf("the repository has format %d, and this version reads %d", s.Format, format)
+	case s.Format < wholePieces || s.Format > format:
+		return nil, fmt.Errorf("the repository has format %d, and this version reads up to %d", s.Format, format)
 	}
 	return r, r.prepare(s.Recipients)
 }
 
+// raiseFormat makes releases that know no layers refuse the repository.
+func (r *Repository) raiseFormat(ctx context.Context) error {
+	var s settings
+	if err := r.getJSON(ctx, settingsFile, &s); err != nil || s.Format >= format {
+		return err
+	}
+	s.Format = format
+	return r.putJSON(ctx, settingsFile, s)
+}
+
 func (r *Repository) prepare(recipients []string) (err error) {
-	r.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(encoders)) // fails only for other options
+	r.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(encoders), zstd.WithWindowSize(1<<20)) // fails only for other options
 	r.decoder, _ = zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxPieceBytes))
 	if len(recipients) > 0 {
 		r.recipients, err = age.ParseRecipients(strings.NewReader(strings.Join(recipients, "\n")))
@@ -136,26 +149,32 @@ func (r *Repository) getJSON(ctx context.Context, name string, v any) error {
 
 // Piece is a file with a part of a shard.
 type Piece struct {
-	File  string `json:"file"`  // ends with the SHA-256 of the content
-	Bytes int64  `json:"bytes"` // before compression
+	File  string `json:"file"`            // ends with the SHA-256 of the content
+	Bytes int64  `json:"bytes"`           // before compression
+	Plain bool   `json:"plain,omitempty"` // it is never encrypted
 }
 
 func pieceIn(dir, sum string, bytes int64) Piece {
-	return Piece{fmt.Sprintf("%s/%.2s/%[2]s", dir, sum), bytes}
+	return Piece{File: fmt.Sprintf("%s/%.2s/%[2]s", dir, sum), Bytes: bytes}
 }
 
 func (r *Repository) putPiece(ctx context.Context, dir string, content []byte) (Piece, error) {
-	p, file := pieceIn(dir, sumOf(content), int64(len(content))), r.encoder.EncodeAll(content, nil)
-	if r.recipients != nil {
+	p := pieceIn(dir, sumOf(content), int64(len(content)))
+	return p, r.putFile(ctx, p, content)
+}
+
+func (r *Repository) putFile(ctx context.Context, p Piece, content []byte) error {
+	file := r.encoder.EncodeAll(content, nil)
+	if r.recipients != nil && !p.Plain {
 		sealed, err := age.EncryptReader(bytes.NewReader(file), r.recipients...)
 		if err == nil {
 			file, err = io.ReadAll(sealed)
 		}
 		if err != nil {
-			return p, err
+			return err
 		}
 	}
-	return p, r.store.Put(ctx, p.File, file)
+	return r.store.Put(ctx, p.File, file)
 }
 
 func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
@@ -165,6 +184,7 @@ func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
 		return nil, damaged(p.File, "it is missing")
 	case err != nil || ctx.Err() != nil:
 		return nil, cmp.Or(err, ctx.Err())
+	case p.Plain:
 	case r.recipients != nil && r.Identities == nil:
 		return nil, errors.New("the repository is encrypted: name the file with a private key in --identity")
 	case r.recipients != nil:

@@ -11,9 +11,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/format/cold"
 	"millrace/internal/state"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
@@ -47,7 +47,11 @@ func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string
 
 // Verify checks that all files of p are there, and not in cold storage. It reads no piece.
 func (r *Repository) Verify(ctx context.Context, p *Point) error {
-	return r.present(ctx, p.pieces(), piecesDir, logsDir+"/"+p.Backup.ID)
+	return r.hasFiles(ctx, p, p.pieces())
+}
+
+func (r *Repository) hasFiles(ctx context.Context, p *Point, files []Piece) error {
+	return r.present(ctx, files, piecesDir, layersDir, logsDir+"/"+p.Backup.ID)
 }
 
 // Map returns the cluster map at the time of the backup that p begins with.
@@ -62,40 +66,77 @@ func (r *Repository) Map(ctx context.Context, p *Point) (*placement.Map, error) 
 // Rebuild writes the state of all shards at p into an empty database. It checks the sum of each piece.
 func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error {
 	m, err := r.Map(ctx, p)
-	if err = cmp.Or(err, r.Verify(ctx, p)); err != nil {
+	if err = cmp.Or(err, r.hasFiles(ctx, p, p.needs())); err != nil {
 		return err
 	}
-	done, total := p.Backup.Map.Bytes, int64(0)
-	for _, piece := range p.pieces() {
-		total += piece.Bytes
+	done, total := int64(0), p.Backup.Bytes
+	for _, s := range m.Shards {
+		for _, piece := range p.records(s.ID) {
+			total += piece.Bytes
+		}
 	}
-	each := func(pieces []Piece, use func([]byte) error) error {
-		return r.eachPiece(ctx, pieces, func(piece Piece, content []byte) error {
-			if err := use(content); err != nil {
-				return fmt.Errorf("%s: %w", piece.File, err)
+	counted := func(use func([]byte) error) func([]byte) error {
+		return func(piece []byte) error {
+			if err := use(piece); err != nil {
+				return err
 			}
-			done += piece.Bytes
+			done += int64(len(piece))
 			r.report(done, total)
 			return nil
-		})
+		}
 	}
 	for _, s := range m.Shards {
-		b := shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: state.New(s.First, s.Last), State: db})
-		if err := each(p.Backup.State[s.ID], b.State); err != nil {
+		b := newRebuilder(s, db)
+		if err := r.eachContent(ctx, p.Backup.State[s.ID], counted(b.State)); err != nil {
 			return err
 		}
-		var records []Piece
-		for _, segment := range p.segments {
-			records = append(records, segment.Records[s.ID]...)
-		}
-		if err := each(records, func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) }); err != nil {
+		if err := r.eachSpanPiece(ctx, p.Backup.Spans[s.ID], counted(b.State)); err != nil {
 			return err
 		}
-		if err := keepAhead(db, s, p); err != nil {
+		if err := r.eachContent(ctx, p.records(s.ID), counted(func(piece []byte) error { return b.Records(piece, p.Time.UnixMilli()) })); err != nil {
+			return err
+		}
+		if err := keepAhead(writerOf(db), s, p); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func newRebuilder(s placement.Shard, db *pebble.DB) *shard.Rebuilder {
+	return shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: state.New(s.First, s.Last), State: db})
+}
+
+// records returns the pieces that lead from the state of a shard in the backup to p.
+func (p *Point) records(shard uint32) (pieces []Piece) {
+	for _, segment := range p.segments {
+		pieces = append(pieces, segment.Records[shard]...)
+	}
+	return pieces
+}
+
+// A writer runs fill on a batch, and commits that unless fill fails.
+type writer func(fill func(kv.Batch) error) error
+
+func writerOf(db *pebble.DB) writer {
+	return func(fill func(kv.Batch) error) error {
+		b := db.NewIndexedBatch()
+		defer b.Close()
+		if err := fill(pebblekv.NewBatch(b)); err != nil {
+			return err
+		}
+		return b.Commit(pebble.NoSync)
+	}
+}
+
+// eachContent is eachPiece that adds the name of the file to an error of use.
+func (r *Repository) eachContent(ctx context.Context, pieces []Piece, use func([]byte) error) error {
+	return r.eachPiece(ctx, pieces, func(piece Piece, content []byte) error {
+		if err := use(content); err != nil {
+			return fmt.Errorf("%s: %w", piece.File, err)
+		}
+		return nil
+	})
 }
 
 // eachPiece calls use with pieces in their order. It reads ahead, because a bucket takes long to begin each file.
@@ -132,16 +173,18 @@ func (r *Repository) eachPiece(ctx context.Context, pieces []Piece, use func(Pie
 
 // Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard. The state reads cold entries from Tier.
 func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
-	return r.visit(ctx, p, false, visit)
+	return r.inScratch(ctx, p, func(m *placement.Map, _ string, db *pebble.DB) error {
+		view := r.newColdView(ctx, pebblekv.Reader{R: db})
+		err := r.Rebuild(ctx, p, db)
+		for i := 0; err == nil && i < len(m.Shards); i++ {
+			err = visit(view, m.Shards[i].First, m.Shards[i].Last)
+		}
+		return view.explain(err)
+	})
 }
 
-// VisitSettled is Visit for a state without half a transaction or half a change of a partitioned stream: it finishes those
-// that are under way at p. Each state can read the keys of all shards.
-func (r *Repository) VisitSettled(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
-	return r.visit(ctx, p, true, visit)
-}
-
-func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit func(state kv.Reader, first, last uint16) error) (err error) {
+// inScratch calls use with the map of p, and an empty database in a temporary directory.
+func (r *Repository) inScratch(ctx context.Context, p *Point, use func(m *placement.Map, dir string, db *pebble.DB) error) (err error) {
 	m, err := r.Map(ctx, p)
 	if err == nil {
 		err = r.checkTier(ctx, m)
@@ -159,16 +202,7 @@ func (r *Repository) visit(ctx context.Context, p *Point, settled bool, visit fu
 		return err
 	}
 	defer db.Close()
-	view := r.newColdView(ctx, db.DB)
-	if err = r.Rebuild(ctx, p, db.DB); err == nil && settled {
-		c := newScratchCluster(db.DB, m, p.Time.UnixMilli())
-		c.view, c.stored = view, func(ref cold.Ref) ([]byte, error) { return r.storedBlock(ctx, ref) }
-		err = c.settle(ctx)
-	}
-	for i := 0; err == nil && i < len(m.Shards); i++ {
-		err = visit(view, m.Shards[i].First, m.Shards[i].Last)
-	}
-	return view.explain(err)
+	return use(m, dir, db.DB)
 }
 
 // abandon returns the function for a failure of the database in dir. It removes dir, so that the disk does not stay full, and calls r.Fatal.
@@ -188,9 +222,12 @@ func (r *Repository) abandon(dir string) func(disk.Class, error) {
 
 // VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree. With Tier, it also reads all cold blocks.
 func (r *Repository) VerifyDeep(ctx context.Context, p *Point) error {
+	if err := r.eachContent(ctx, p.Backup.aids(), func([]byte) error { return nil }); err != nil {
+		return err
+	}
 	return r.Visit(ctx, p, func(view kv.Reader, first, last uint16) error {
 		if err := state.Check(view, first, last); err != nil {
-			return damaged(manifestFile(p.Backup.ID), err)
+			return cmp.Or(ctx.Err(), damaged(manifestFile(p.Backup.ID), err))
 		}
 		if r.Tier == nil {
 			return nil

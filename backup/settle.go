@@ -7,14 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/call"
 	"millrace/internal/format/cold"
 	"millrace/internal/service/courier"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state"
-	"millrace/kv/pebblekv"
+	"millrace/kv"
 	"millrace/placement"
 	"millrace/resp"
 )
@@ -30,8 +28,8 @@ const (
 
 // scratchCluster is a fanout.Cluster of the rebuilt states of all shards, without Raft. Its shards are numbered from 0, and share one clock.
 type scratchCluster struct {
-	db     *pebble.DB
-	view   coldView                       // of db
+	write  writer
+	view   coldView                       // shows the writes
 	stored func(cold.Ref) ([]byte, error) // fetches a block that a write needs
 	shards []placement.Shard
 	states []*state.State
@@ -39,8 +37,8 @@ type scratchCluster struct {
 	err    error // the first failure of a state; no call runs after it
 }
 
-func newScratchCluster(db *pebble.DB, m *placement.Map, nowMS int64) *scratchCluster {
-	c := &scratchCluster{db: db, view: coldView{Reader: pebblekv.Reader{R: db}}, shards: m.Shards, nowMS: nowMS}
+func newScratchCluster(view coldView, write writer, m *placement.Map, nowMS int64) *scratchCluster {
+	c := &scratchCluster{view: view, write: write, shards: m.Shards, nowMS: nowMS}
 	c.stored = func(cold.Ref) ([]byte, error) { return nil, ErrNoTier }
 	for _, s := range m.Shards {
 		c.states = append(c.states, state.New(s.First, s.Last))
@@ -122,22 +120,21 @@ func (c *scratchCluster) run(one fanout.Call) ([]byte, error) {
 }
 
 // apply runs a write. If it returns a miss, the write was undone.
-func (c *scratchCluster) apply(s *state.State, one fanout.Call) ([]byte, *cold.Miss, error) {
-	b := c.db.NewIndexedBatch()
-	defer b.Close()
-	batch := pebblekv.NewBatch(b)
-	replies, refusal, err := s.Apply(batch, c.nowMS, one.Cmds)
+func (c *scratchCluster) apply(s *state.State, one fanout.Call) (reply []byte, miss *cold.Miss, err error) {
+	err = c.write(func(b kv.Batch) error {
+		replies, refusal, err := s.Apply(b, c.nowMS, one.Cmds)
+		if err != nil {
+			return err
+		}
+		reply, miss = encodeReply(one, replies, refusal), s.Missed()
+		return s.Flush(b)
+	})
 	if err != nil {
 		return nil, nil, err
 	}
-	reply, miss := encodeReply(one, replies, refusal), s.Missed()
-	if err := s.Flush(batch); err != nil {
-		return nil, nil, err
-	}
-	err = b.Commit(pebble.NoSync)
 	s.Committed()
 	s.Touched()
-	return reply, miss, err
+	return reply, miss, nil
 }
 
 func encodeReply(one fanout.Call, replies []resp.Value, refusal *resp.Value) []byte {

@@ -42,9 +42,13 @@ func restoreOn(t *testing.T, r *Repository, p *Point, change func(*pebble.DB, *p
 	return n.start()
 }
 
+func scratchOf(db *pebble.DB, m *placement.Map) *scratchCluster {
+	return newScratchCluster(coldView{Reader: pebblekv.Reader{R: db}}, writerOf(db), m, time.Now().UnixMilli())
+}
+
 // leaveOpen begins a transaction and the creation of a group, and drives neither.
 func leaveOpen(db *pebble.DB, m *placement.Map) error {
-	c := newScratchCluster(db, m, time.Now().UnixMilli())
+	c := scratchOf(db, m)
 	in := new(intent.Intent)
 	for _, key := range []string{"a", "b"} {
 		in.Parts = append(in.Parts, intent.Part{Slot: kv.Slot([]byte(key)), Cmds: [][][]byte{fanouttest.Words("XADD " + key + " * f open")}})
@@ -116,7 +120,7 @@ func TestPartitionsAndIntents(t *testing.T) {
 	t.Run("export", func(t *testing.T) {
 		db, m := must(pebble.Open(t.TempDir(), nil)), must(a.Map(t.Context(), p))
 		defer db.Close()
-		if err := cmp.Or(a.Rebuild(t.Context(), p, db), leaveOpen(db, m), newScratchCluster(db, m, time.Now().UnixMilli()).settle(t.Context())); err != nil {
+		if err := cmp.Or(a.Rebuild(t.Context(), p, db), leaveOpen(db, m), scratchOf(db, m).settle(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		streams := exportOf(t, db)

@@ -150,18 +150,19 @@ func (c *client) overview(ctx context.Context) (overview, error) {
 
 // view is the state of a shard after one record, which a node keeps open.
 type view struct {
-	shard   uint32
-	node    string
-	index   int64 // of that record
-	clockMS int64 // of the shard at that record
+	shard       uint32
+	first, last uint16 // slots
+	node        string
+	index       int64 // of that record
+	clockMS     int64 // of the shard at that record
 }
 
-func (c *client) open(ctx context.Context, shard uint32) (view, error) {
-	reply, err := c.ask(ctx, "OPEN", c.token, shard)
+func (c *client) open(ctx context.Context, s placement.Shard) (view, error) {
+	reply, err := c.ask(ctx, "OPEN", c.token, s.ID)
 	if err != nil {
 		return view{}, err
 	}
-	return view{shard: shard, node: string(reply[0].Str), index: reply[1].Int, clockMS: reply[2].Int}, nil
+	return view{shard: s.ID, first: s.First, last: s.Last, node: string(reply[0].Str), index: reply[1].Int, clockMS: reply[2].Int}, nil
 }
 
 // keep renews the lease of all views. It returns no error, because a lost view fails the next read.

@@ -6,11 +6,13 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"slices"
 	"time"
 
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/internal/format/database"
+	"millrace/internal/lang/glob"
 	machine "millrace/internal/state"
 	"millrace/internal/state/streams"
 	"millrace/kv"
@@ -47,31 +49,53 @@ func ExportShortRDB(ctx context.Context, r *backup.Repository, p *backup.Point, 
 func exportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format fileFormat, w io.Writer) ([]Count, error) {
 	var t Tally
 	var file io.Closer
-	var export func(state kv.Reader, first, last uint16) error
+	var write func(*rdb.Key, *streams.Partitioning) error
 	asRDB := format != formatLines
 	nowMS := min(p.ByClocks().UnixMilli(), time.Now().UnixMilli()) // an older tool's backup may lie ahead without saying so
-	wanted := func(name []byte) bool {
-		return ctx.Err() == nil && match.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
-	}
 	if asRDB {
 		snapshot := rdb.NewFileWriter(w)
 		snapshot.ShortForm, file = format == formatShortRDB, snapshot
-		export = func(state kv.Reader, first, last uint16) error {
-			return machine.Export(state, first, last, nowMS, wanted, func(k *rdb.Key) error { return cmp.Or(t.exportRDB(snapshot, k), ctx.Err()) })
-		}
+		write = func(k *rdb.Key, _ *streams.Partitioning) error { return t.exportRDB(snapshot, k) }
 	} else {
 		lines := beginLines(w, &t)
 		file = lines
-		export = func(state kv.Reader, first, last uint16) error {
-			return machine.ExportPartitions(state, first, last, nowMS, wanted, func(k *rdb.Key, parts *streams.Partitioning) error {
-				return cmp.Or(t.exportLines(lines, k, parts), ctx.Err())
-			})
-		}
+		write = func(k *rdb.Key, parts *streams.Partitioning) error { return t.exportLines(lines, k, parts) }
 	}
-	if err := cmp.Or(r.VisitSettled(ctx, p, export), ctx.Err()); err != nil {
+	err := r.VisitKeys(ctx, p, match.selection(), func(view kv.Reader, shard *machine.State, name []byte) error {
+		return shard.ExportKey(view, nowMS, name, !asRDB, write)
+	})
+	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return t.Counts(), err // without the end mark, so that nobody takes the file for a whole one
 	}
 	return t.Counts(), file.Close()
+}
+
+// selection returns the keys that an export with p takes. A pattern without wildcards is one name, and a whole
+// hash tag before the first wildcard is one slot. Unless p names a database, it holds for each.
+func (p Pattern) selection() backup.Selection {
+	sel := backup.Selection{Wanted: func(name []byte) bool {
+		return p.has(string(name)) && !bytes.HasPrefix(database.Of(name).Name(name), []byte(positionPrefix))
+	}}
+	pattern := []byte(p)
+	db, prefix := database.Of(pattern), glob.Prefix(pattern)
+	sel.Most = string(db.Name(pattern)) == "*"
+	starts := [][]byte{prefix}
+	for n := database.Number(1); db == 0 && n < database.Count; n++ {
+		starts = append(starts, n.Key(prefix))
+	}
+	_, afterBrace, _ := bytes.Cut(prefix, []byte("{"))
+	hasTag := bytes.IndexByte(afterBrace, '}') > 0
+	switch {
+	case glob.IsLiteral(pattern):
+		sel.Names = starts
+	case hasTag:
+		for _, start := range starts {
+			if slot := kv.Slot(start); !slices.Contains(sel.Slots, slot) {
+				sel.Slots = append(sel.Slots, slot)
+			}
+		}
+	}
+	return sel
 }
 
 // exportRDB writes a key to an RDB file, and counts it.

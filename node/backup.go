@@ -13,6 +13,7 @@ import (
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/tick"
+	"millrace/internal/state/keyspace"
 	"millrace/placement"
 	"millrace/resp"
 	"millrace/shard"
@@ -24,6 +25,8 @@ import (
 //	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
+//	RANGE token shard node lo hi n   about n bytes from the start of [lo, hi), or with -n from its end, their size, the key where the rest begins
+//	NAMES token shard node lo hi     the first keys of metadata in [lo, hi) without their values, the size, the next key
 //	LOG shard after until            a piece of records, its last index, 1 if it reaches the time
 //	KEEP|CLOSE token                 renews or ends the views of a token on all nodes
 //	ARCHIVED until every             see archiveReport
@@ -128,13 +131,24 @@ func (b *backups) records(ctx context.Context, argv []string) resp.Value {
 // integers, or is an error, so it suits both protocol versions.
 func (b *backups) piece(form string) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
-		ctx, cancel := context.WithTimeout(ctx, partTimeout)
-		defer cancel()
-		if reply := b.gatherer.askPartEncoded(ctx, argv[2], []string{"piece", argv[0], argv[1], argv[3], form}); reply != nil {
-			return resp.Raw(reply)
-		}
-		return errNoAnswer(argv[2])
+		return b.askView(ctx, argv[2], "piece", argv[0], argv[1], argv[3], form)
 	}
+}
+
+// span returns RANGE or NAMES, which answer as those do.
+func (b *backups) span(part string) runFunc {
+	return func(ctx context.Context, argv []string) resp.Value {
+		return b.askView(ctx, argv[2], append([]string{part, argv[0], argv[1]}, argv[3:]...)...)
+	}
+}
+
+func (b *backups) askView(ctx context.Context, node string, request ...string) resp.Value {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if reply := b.gatherer.askPartEncoded(ctx, node, request); reply != nil {
+		return resp.Raw(reply)
+	}
+	return errNoAnswer(node)
 }
 
 // lease returns KEEP or CLOSE.
@@ -182,24 +196,54 @@ func (b *backups) openPart(_ context.Context, argv []string) resp.Value {
 	return resp.Array(resp.BulkString(b.members.id), resp.Int(int64(v.Index)), resp.Int(v.ClockMS))
 }
 
-func (b *backups) piecePart(_ context.Context, argv []string) resp.Value {
+// readView answers with a piece that read takes from a view, its size, and a key. argv begins with the token and the shard.
+func (b *backups) readView(argv []string, onlySum bool, read func(v *shard.BackupView, buf []byte) (piece, key []byte, err error)) resp.Value {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	set := b.sets[argv[0]]
 	if set == nil || set.views[argv[1]] == nil {
 		return operated(nil, errNoView)
 	}
-	piece, next, err := set.views[argv[1]].Piece([]byte(argv[2]), set.buf)
+	piece, key, err := read(set.views[argv[1]], set.buf)
 	if err != nil {
 		return operated(nil, err)
 	}
 	set.buf = piece
 	size := resp.Int(int64(len(piece)))
-	if argv[3] == "sum" {
-		return resp.Array(resp.Bulk(fmt.Appendf(nil, "%x", sha256.Sum256(piece))), size, resp.Bulk(next))
+	if onlySum {
+		return resp.Array(resp.Bulk(fmt.Appendf(nil, "%x", sha256.Sum256(piece))), size, resp.Bulk(key))
 	}
 	// It is encoded under the lock, because the next piece overwrites this one.
-	return resp.Raw(resp.Encode(resp.Array(resp.Bulk(piece), size, resp.Bulk(next)), 2))
+	return resp.Raw(resp.Encode(resp.Array(resp.Bulk(piece), size, resp.Bulk(key)), 2))
+}
+
+func (b *backups) piecePart(_ context.Context, argv []string) resp.Value {
+	return b.readView(argv, argv[3] == "sum", func(v *shard.BackupView, buf []byte) ([]byte, []byte, error) {
+		return v.Piece([]byte(argv[2]), buf)
+	})
+}
+
+func (b *backups) rangePart(_ context.Context, argv []string) resp.Value {
+	size, err := strconv.ParseInt(argv[4], 10, 31)
+	if err != nil {
+		return command.ErrNotInteger
+	}
+	return b.readView(argv, false, func(v *shard.BackupView, buf []byte) ([]byte, []byte, error) {
+		if size < 0 {
+			return v.RangeBack([]byte(argv[2]), []byte(argv[3]), int(-size), buf)
+		}
+		return v.Range([]byte(argv[2]), []byte(argv[3]), int(size), buf)
+	})
+}
+
+func (b *backups) namesPart(_ context.Context, argv []string) resp.Value {
+	isHead := func(key []byte) bool {
+		_, ok := keyspace.ParseMetaKey(key)
+		return ok
+	}
+	return b.readView(argv, false, func(v *shard.BackupView, buf []byte) ([]byte, []byte, error) {
+		return v.Keys([]byte(argv[2]), []byte(argv[3]), isHead, buf)
+	})
 }
 
 func (b *backups) logPart(_ context.Context, argv []string) resp.Value {

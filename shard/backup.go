@@ -105,6 +105,67 @@ func (v *BackupView) Piece(from, buf []byte) (piece, next []byte, err error) {
 	return piece, nil, v.it.Error()
 }
 
+// Range returns a piece with the keys in [lo, hi). It ends with the key that takes it to size bytes, or to the size of any piece.
+// Then next is the following key, and otherwise empty. The piece uses the memory of buf, as far as that reaches.
+func (v *BackupView) Range(lo, hi []byte, size int, buf []byte) (piece, next []byte, err error) {
+	piece = buf[:0]
+	for ok := v.it.SeekGE(lo); ok && bytes.Compare(v.it.Key(), hi) < 0; ok = v.it.Next() {
+		if len(piece) > 0 && len(piece) >= min(size, maxPiece) {
+			return piece, bytes.Clone(v.it.Key()), nil
+		}
+		value, err := v.it.ValueAndErr()
+		if err != nil {
+			return nil, nil, err
+		}
+		piece = appendPair(piece, v.it.Key(), value)
+	}
+	return piece, nil, v.it.Error()
+}
+
+// RangeBack is Range for the last keys in [lo, hi). first is the key at which the piece begins, or empty if it has all.
+func (v *BackupView) RangeBack(lo, hi []byte, size int, buf []byte) (piece, first []byte, err error) {
+	var pairs [][]byte
+	left := min(size, maxPiece)
+	for ok := v.it.SeekLT(hi); ok && first == nil && bytes.Compare(v.it.Key(), lo) >= 0; ok = v.it.Prev() {
+		value, err := v.it.ValueAndErr()
+		if err != nil {
+			return nil, nil, err
+		}
+		pair := appendPair(nil, v.it.Key(), value)
+		pairs = append(pairs, pair)
+		if left -= len(pair); left <= 0 {
+			first = bytes.Clone(v.it.Key())
+		}
+	}
+	piece = buf[:0]
+	for _, pair := range slices.Backward(pairs) {
+		piece = append(piece, pair...)
+	}
+	return piece, first, v.it.Error()
+}
+
+// Keys is Range for the keys that wanted accepts, without their values. At any other key, it goes on with the next slot.
+func (v *BackupView) Keys(lo, hi []byte, wanted func(key []byte) bool, buf []byte) (piece, next []byte, err error) {
+	const maxSeeks = 256 // each may read the disk
+	piece, seeks := buf[:0], 0
+	for ok := v.it.SeekGE(lo); ok && bytes.Compare(v.it.Key(), hi) < 0; {
+		key := v.it.Key()
+		switch {
+		case len(piece) >= meanPiece || seeks == maxSeeks:
+			return piece, bytes.Clone(key), nil
+		case wanted(key):
+			piece = appendPair(piece, key, nil)
+			ok = v.it.Next()
+		default:
+			slot := binary.BigEndian.Uint16(key)
+			_, nextSlot := kv.SlotBounds(slot, slot)
+			seeks++
+			ok = v.it.SeekGE(nextSlot)
+		}
+	}
+	return piece, nil, v.it.Error()
+}
+
 // Close releases the files and the memory of v.
 func (v *BackupView) Close() error { return v.it.Close() }
 
@@ -184,8 +245,51 @@ func (r *Rebuilder) State(piece []byte) error {
 
 // Records applies a piece of records. The first one that is stamped later than untilMS ends all.
 func (r *Rebuilder) Records(piece []byte, untilMS int64) error {
-	var logs []*raft.Log
-	err := eachPair(piece, func(place, data []byte) error {
+	logs, err := r.logsOf(piece, untilMS)
+	for n := 0; err == nil && len(logs) > 0; logs = logs[n:] {
+		n, err = r.replica.applier.applySome(logs)
+	}
+	return err
+}
+
+// RecordsOn is Records for a state that only b shows, in place of the database. The caller commits b before the next call.
+func (r *Rebuilder) RecordsOn(b kv.Batch, piece []byte, untilMS int64) error {
+	logs, err := r.logsOf(piece, untilMS)
+	if err != nil || len(logs) == 0 {
+		return err
+	}
+	stored, _, err := b.Get(r.replica.appliedKey)
+	if err != nil {
+		return err
+	}
+	at, err := format.DecodePosition(stored)
+	if err != nil {
+		return err
+	}
+	a := r.replica.applier
+	for _, l := range logs {
+		if l.Index <= at.Index {
+			continue
+		}
+		at.Index, at.Term = l.Index, l.Term
+		if _, err := a.applyRecord(b, &at, l); err != nil {
+			return fmt.Errorf("record at index %d: %w", l.Index, err)
+		}
+	}
+	if err := a.cfg.Machine.Flush(b); err != nil {
+		return err
+	}
+	if err := b.Set(r.replica.appliedKey, at.Encode()); err != nil {
+		return err
+	}
+	err = a.committed(at)
+	a.cfg.Machine.Touched()
+	return err
+}
+
+// logsOf returns the records of a piece that come before the first one that is stamped later than untilMS.
+func (r *Rebuilder) logsOf(piece []byte, untilMS int64) (logs []*raft.Log, err error) {
+	err = eachPair(piece, func(place, data []byte) error {
 		if len(place) != placeLen {
 			return ErrRecord
 		}
@@ -196,10 +300,7 @@ func (r *Rebuilder) Records(piece []byte, untilMS int64) error {
 		}
 		return nil
 	})
-	for n := 0; err == nil && len(logs) > 0; logs = logs[n:] {
-		n, err = r.replica.applier.applySome(logs)
-	}
-	return err
+	return logs, err
 }
 
 // Adopt makes this node the only voter of a shard whose state is in cfg.State, and whose log is empty. The state

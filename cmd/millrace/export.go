@@ -36,36 +36,20 @@ func exportCommand() *cobra.Command {
 		case from == "" && at != "latest":
 			return usageError("--at needs --from-backup: the cluster has only its present state")
 		}
-		cleanUp := func() {}
-		if from == "" {
-			release, err := holdForExport(ctx, cmd)
-			if err != nil {
-				return err
-			}
-			dir, err := o.temporaryBackup(ctx, cmd)
-			cleanUp = func() { _ = os.RemoveAll(dir); release() }
-			defer cleanUp()
-			if err != nil {
-				return err
-			}
-			from = dir
-		}
-		r, err := openRepository(ctx, cmd, from)
-		if err != nil {
-			return err
-		}
-		exit := r.Fatal
-		r.Fatal = func(err error) { cleanUp(); exit(err) }
-		p, err := findMoment(ctx, cmd, r, at)
-		if err != nil {
-			return err
-		}
 		var counts []migrate.Count
-		if err := writeExport(cmd, args[0], func(w io.Writer) (err error) {
-			ofDatabase := database.Number(o.database).Key([]byte(match))
-			counts, err = export(ctx, r, p, migrate.Pattern(ofDatabase), w)
-			return err
-		}); err != nil {
+		write := func(ctx context.Context, r *backup.Repository, p *backup.Point) error {
+			return writeExport(cmd, args[0], func(w io.Writer) (err error) {
+				ofDatabase := database.Number(o.database).Key([]byte(match))
+				counts, err = export(ctx, r, p, migrate.Pattern(ofDatabase), w)
+				return err
+			})
+		}
+		if from == "" {
+			err = o.atPresent(ctx, cmd, write)
+		} else {
+			err = atMoment(ctx, cmd, from, at, write)
+		}
+		if err != nil {
 			return adviseOnLostSegment(cmd, err)
 		}
 		defer warnOfNoKeys(cmd, counts, migrate.Pattern(match))
@@ -79,7 +63,7 @@ func exportCommand() *cobra.Command {
 		return leavingRoom(ctx, vfs.Default, func(ctx context.Context) error { return run(ctx, cmd, args) })
 	})))))
 	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nThe FILE - is the standard output, which gets JSON lines, or with --target an RDB file."+
-		"\nTMPDIR needs room for up to two copies of the data. The exit code is 10 if the file cannot hold everything.", nil
+		"\nThe exit code is 10 if the file cannot hold everything.", nil
 	atFlag(cmd, &at)
 	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")
 	cmd.Flags().StringVar(&match, "match", "*", "`pattern` for the keys")
@@ -134,22 +118,49 @@ func exporterFor(file, target string) (exporter, error) {
 	return nil, usageError("--target: %.40q is not %s; take the newest that is not newer than the server", target, exportTargets)
 }
 
-// temporaryBackup backs the cluster up to a new directory, which the caller removes.
-func (o *operator) temporaryBackup(ctx context.Context, cmd *cobra.Command) (dir string, err error) {
+// A pointReader reads a moment of a repository or a cluster.
+type pointReader func(context.Context, *backup.Repository, *backup.Point) error
+
+// atMoment lets read work on a moment of a repository.
+func atMoment(ctx context.Context, cmd *cobra.Command, address, at string, read pointReader) error {
+	r, err := openRepository(ctx, cmd, address)
+	if err != nil {
+		return err
+	}
+	p, err := findMoment(ctx, cmd, r, at)
+	if err != nil {
+		return err
+	}
+	return read(ctx, r, p)
+}
+
+// atPresent lets read work on the cluster as it is now.
+func (o *operator) atPresent(ctx context.Context, cmd *cobra.Command, read pointReader) error {
 	source, err := o.source(ctx, cmd)
 	if err != nil {
-		return "", err
+		return err
 	}
-	if dir, err = os.MkdirTemp("", "millrace-export-"); err != nil {
-		return "", err
+	release, err := holdForExport(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "millrace-export-")
+	cleanUp := func() { _ = os.RemoveAll(dir); release() }
+	defer cleanUp()
+	if err != nil {
+		return err
 	}
 	store, _ := backup.OpenStore(dir) // cannot fail for a path
-	r, err := backup.Init(ctx, store, nil)
-	if err == nil {
-		r.Progress, r.Temporary = byteProgress(), true
-		_, err = r.Create(ctx, source)
+	if _, err := backup.Init(ctx, store, nil); err != nil {
+		return err
 	}
-	return dir, err
+	r, err := openRepository(ctx, cmd, dir)
+	if err != nil {
+		return err
+	}
+	exit := r.Fatal
+	r.Temporary, r.Fatal = true, func(err error) { cleanUp(); exit(err) }
+	return r.Present(ctx, source, func(ctx context.Context, p *backup.Point) error { return read(ctx, r, p) })
 }
 
 // warnOfNoKeys says why counts is empty, if it is.

@@ -41,7 +41,7 @@ func leavingRoom(ctx context.Context, fs vfs.FS, work func(context.Context) erro
 	watcher.Go(func() {
 		for tick.Sleep(ctx, roomInterval) {
 			if u, err := fs.GetDiskUsage(dir); err == nil && u.AvailBytes < roomToLeave(first) {
-				cancel(fmt.Errorf("%w: %s had %d MiB free. Give it a directory with room for two copies of the data", errNoRoom, dir, first.AvailBytes>>20))
+				cancel(fmt.Errorf("%w: %s had %d MiB free. Give it a directory with more room", errNoRoom, dir, first.AvailBytes>>20))
 			}
 		}
 	})

@@ -18,38 +18,45 @@ import (
 //
 // A partitioned stream comes as one stream with the slot of its root. So r must have the keys of all shards, and no change may be under way.
 func Export(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byte) bool, visit func(*rdb.Key) error) error {
-	return New(first, last).export(r, nowMS, wanted, false, func(k *rdb.Key, _ *streams.Partitioning) error { return visit(k) })
-}
-
-// ExportPartitions is Export, but a partitioned stream comes as its root and a Partitioning. That is nil for all other keys.
-func ExportPartitions(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byte) bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
-	return New(first, last).export(r, nowMS, wanted, true, visit)
-}
-
-func (s *State) export(r kv.Reader, nowMS int64, wanted func([]byte) bool, byPartition bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
+	s := New(first, last)
 	return s.reading(r, nowMS).EachKey(0, func(_ keyspace.Place, name []byte) (bool, error) {
 		if !wanted(name) {
 			return true, nil
 		}
-		tx := s.reading(r, nowMS) // one for each key, because it keeps the keys that it has read
-		k, err := tx.Key(name)
-		if err != nil || k == nil || k.Hidden {
-			return true, err
-		}
-		out := &rdb.Key{Name: name, ExpireAtMS: k.ExpireAtMS}
-		var walkErr error
-		var parts *streams.Partitioning
-		if h, isStream := k.Value.(*streams.Head); isStream && byPartition {
-			parts, err = h.ExportPartitions(tx.base(), out, &walkErr)
-		}
-		if parts == nil && err == nil {
-			err = k.Value.Export(tx.base(), out, &walkErr)
-		}
-		if err == nil {
-			err = visit(out, parts)
-		}
-		return true, keyspace.FirstError(err, walkErr)
+		return true, s.ExportKey(r, nowMS, name, false, func(k *rdb.Key, _ *streams.Partitioning) error { return visit(k) })
 	})
+}
+
+// ExportKey is Export for one name of the shard. With byPartition, a partitioned stream comes as its root and a Partitioning.
+// That is nil for all other keys.
+func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
+	tx := s.reading(r, nowMS) // one for each key, because it keeps the keys that it has read
+	k, err := tx.Key(name)
+	if err != nil || k == nil || k.Hidden {
+		return err
+	}
+	out := &rdb.Key{Name: name, ExpireAtMS: k.ExpireAtMS}
+	var walkErr error
+	var parts *streams.Partitioning
+	if h, isStream := k.Value.(*streams.Head); isStream && byPartition {
+		parts, err = h.ExportPartitions(tx.base(), out, &walkErr)
+	}
+	if parts == nil && err == nil {
+		err = k.Value.Export(tx.base(), out, &walkErr)
+	}
+	if err == nil {
+		err = visit(out, parts)
+	}
+	return keyspace.FirstError(err, walkErr)
+}
+
+// ValueNumber returns the number under which the records of a key are stored. metadata is the stored form of the key.
+func ValueNumber(name, metadata []byte) (uint64, error) {
+	k, err := types.DecodeKey(name, metadata)
+	if err != nil {
+		return 0, err
+	}
+	return k.Number, nil
 }
 
 // Load is the reverse of Export for a string, or a stream with only the features of Redis: it creates a key that does

@@ -72,6 +72,19 @@ func Prefix(pattern []byte) (prefix []byte) {
 	return prefix
 }
 
+// IsLiteral reports whether pattern has no wildcard, so that it matches only its Prefix.
+func IsLiteral(pattern []byte) bool {
+	for p := 0; p < len(pattern); p++ {
+		switch pattern[p] {
+		case '*', '?', '[':
+			return false
+		case '\\':
+			p++
+		}
+	}
+	return true
+}
+
 // matchByte matches b against the element at pattern[p], which is not a star, and returns
 // the index of the next element.
 func matchByte(pattern []byte, p int, b byte) (next int, ok bool) {

@@ -1,0 +1,184 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"millrace/admin"
+	"millrace/kv"
+	"millrace/placement"
+)
+
+func noise(n int) string {
+	b := make([]byte, n/2)
+	rand.Read(b)
+	return hex.EncodeToString(b)
+}
+
+// times runs n commands in transactions of per commands. In line, # stands for the number of
+// the transaction, % for that of the command, and @ for size random bytes.
+func times(c *admin.Conn, n, per, size int, line string) {
+	for i := range n {
+		if i%per == 0 {
+			do(c, "MULTI")
+		}
+		do(c, strings.NewReplacer("#", fmt.Sprint(i/per), "%", fmt.Sprint(i), "@", noise(size)).Replace(line))
+		if i%per == per-1 {
+			do(c, "EXEC")
+		}
+	}
+}
+
+func sizeOf(dir directory) (bytes, files int64) {
+	filepath.WalkDir(string(dir), func(_ string, e fs.DirEntry, _ error) error {
+		if !e.IsDir() {
+			bytes, files = bytes+must(e.Info()).Size(), files+1
+		}
+		return nil
+	})
+	return bytes, files
+}
+
+// createNext takes a backup with an ID of its own.
+func createNext(t *testing.T, r *Repository, source Source) *Manifest {
+	time.Sleep(2 * time.Millisecond)
+	return must(r.Create(t.Context(), source))
+}
+
+// digest returns a function for Visit, which hashes all records except the positions of the shards.
+func digest(sum *[]byte) func(kv.Reader, uint16, uint16) error {
+	return func(state kv.Reader, first, last uint16) error {
+		lo, hi := kv.SlotBounds(first, last)
+		return scan(state, keyRange{lo, hi}, func(key, value []byte) error {
+			if !bytes.Equal(key, kv.SystemKey(first, kv.SystemApplied)) {
+				next := sha256.Sum256(fmt.Appendf(*sum, "%x %s", key, value))
+				*sum = next[:]
+			}
+			return nil
+		})
+	}
+}
+
+// Each change touches all pieces of about 10 MB, and adds little to the repository.
+func TestLaterBackupStoresTheChanges(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	key, store := must(age.GenerateX25519Identity()), directory(t.TempDir())
+	r := must(Init(t.Context(), store, []string{key.Recipient().String()}))
+	times(c, 4000, 20, 1500, "XADD s# * f @")
+	times(c, 200, 1, 0, "XGROUP CREATE s# g 0")
+	times(c, 2000, 100, 1000, "HSET h# f% @")
+	times(c, 2000, 100, 1000, "RPUSH l# @")
+	createNext(t, r, source)
+	for _, change := range []struct {
+		n    int
+		line string
+	}{
+		{200, "XADD s# * f @"},
+		{200, "XTRIM s# MAXLEN 19"},
+		{200, "XREADGROUP GROUP g ann COUNT 3 STREAMS s# >"},
+		{20, "HSET h# f#50 @"},
+		{20, "LPOP l# 3"},
+		{20, "RPUSH l# @"},
+		{100, "DEL s#"},
+	} {
+		bytesBefore, filesBefore := sizeOf(store)
+		times(c, change.n, 1, 100, change.line)
+		createNext(t, r, source)
+		if bytes, files := sizeOf(store); bytes-bytesBefore > int64(change.n)*1000+30_000 || files-filesBefore > 20 {
+			t.Errorf("%s: %d more bytes in %d files", change.line, bytes-bytesBefore, files-filesBefore)
+		}
+	}
+	r.Identities = []age.Identity{key}
+	must(0, r.VerifyDeep(t.Context(), must(r.Find(t.Context(), "latest"))))
+}
+
+// Layers do not pile up, and the room of deleted data comes back.
+func TestManyBackups(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	source, c := startNode(t)
+	r := must(Init(ctx, store, nil))
+	times(c, 400, 20, 5000, "XADD s# * f @")
+	first, stored := createNext(t, r, source), int64(0)
+	for range 3 * maxLayers {
+		times(c, 20, 1, 500, "XADD s# * f @")
+		m := createNext(t, r, source)
+		if stored += m.NewBytes; len(m.Spans[1][0].Layers) > maxLayers {
+			t.Fatalf("%d layers", len(m.Spans[1][0].Layers))
+		}
+	}
+	if stored > first.Bytes*3/4 {
+		t.Errorf("appends of a fifth of %d bytes have stored %d", first.Bytes, stored)
+	}
+	before, _ := sizeOf(store)
+	times(c, 19, 1, 0, "DEL s#")
+	createNext(t, r, source)
+	createNext(t, r, source)
+	must(r.Prune(ctx, Expired(must(r.Backups(ctx)), 1, 0)))
+	if after, _ := sizeOf(store); after > before/8 {
+		t.Errorf("a twentieth of the data keeps %d of %d bytes", after, before)
+	}
+	must(0, r.VerifyDeep(ctx, must(r.Find(ctx, "latest"))))
+}
+
+// The next backup is whole after any one file of the layers was deleted, as the manual advises for a damaged one.
+func TestBackupAfterALostFile(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	source, c := startNode(t)
+	r := must(Init(ctx, store, nil))
+	times(c, 20, 20, 1000, "XADD b * f @")
+	for kind := range 3 {
+		add(c, "b")
+		layers := createNext(t, r, source).Spans[1][0].Layers
+		must(0, os.Remove(store.path(layers[len(layers)-1].files()[kind].File)))
+		must(0, r.VerifyDeep(ctx, createNext(t, r, source).point()))
+	}
+}
+
+// Release 1.2 reads only format 1. So the format rises with the first layers, and not before.
+func TestFormatRisesWithLayers(t *testing.T) {
+	t.Parallel()
+	source, _ := startNode(t)
+	r := must(Init(t.Context(), directory(t.TempDir()), nil))
+	for i, layered := range []bool{false, true} {
+		must(r.create(t.Context(), source, func(b *run) { b.layered = layered }))
+		var s settings
+		if must(0, r.getJSON(t.Context(), settingsFile, &s)); s.Format != i+1 {
+			t.Errorf("with layers: %v, the format is %d", layered, s.Format)
+		}
+	}
+}
+
+func TestHashKeyOutlivesNodes(t *testing.T) {
+	a, b, c := placement.Node{ID: "a", Joined: 1}, placement.Node{ID: "b", Joined: 2}, placement.Node{ID: "c", Joined: 3}
+	key := hashKeyOf(nil, []placement.Node{a, b})
+	sealed := key.seal([]placement.Node{a, b})
+	if *hashKeyOf(sealed, []placement.Node{c, b}) != *key || *hashKeyOf(sealed, []placement.Node{c}) == *key {
+		t.Error("exactly the nodes of the last backup must unseal its key")
+	}
+}
+
+func FuzzTable(f *testing.F) {
+	f.Add((&table{chunks: []chunk{{anchor: 1, bytes: 9}}, pieces: []recipe{{extents: []extent{{0, 16, 9}}}}}).encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		span := Span{Bytes: 9, Layers: []Layer{{Table: Piece{File: "table"}, Data: Piece{File: "data"}}}}
+		_, _ = span.assemble(map[string][]byte{"table": b, "data": make([]byte, 25)}) // it must not panic
+		if one, err := decodeTable(b); err == nil && !reflect.DeepEqual(must(decodeTable(one.encode())), one) {
+			t.Errorf("%+v changes when it is written again", one)
+		}
+	})
+}
