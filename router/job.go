@@ -121,9 +121,7 @@ func (j *job) Complete(res call.Result) {
 	if j.done || p.dead {
 		return // calls that are under way keep the connection's requests, so they must keep no replies
 	}
-	if j.leavesOut(res.Reply) {
-		res.Reply = encode(resp.NullArray(), j.Proto)
-	}
+	res.Reply = j.fitted(res.Reply)
 	if !j.pipelined && len(res.Reply) > 0 && p.mem.gathered+len(res.Reply) > p.mostReply(q) {
 		res = call.Result{Err: errOutput}
 	}

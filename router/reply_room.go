@@ -1,12 +1,14 @@
 package router
 
 import (
+	"bytes"
 	"slices"
 
 	"millrace/call"
 	"millrace/command"
 	"millrace/internal/base/sizes"
 	"millrace/internal/state/streams"
+	"millrace/resp"
 )
 
 // Some commands end their replies by themselves, and their callers ask again for the rest. If such a reply were refused, its
@@ -55,20 +57,56 @@ func (p *pipeline) mostReply(q *request) int {
 	return hard
 }
 
-// leavesOut reports whether an answer to one part of an XREAD is dropped, because large entries of other shards have filled
-// the reply. The next call reads these entries again. The pipeline's mutex is held.
-func (j *job) leavesOut(answer []byte) bool {
+// fitted returns a shard's answer as far as the client can take it. Only that to an XREAD is ever cut, because the next call
+// reads the same entries again. The pipeline's mutex is held.
+func (j *job) fitted(answer []byte) []byte {
 	q, p := j.req, j.req.c.pipe
-	if len(answer) <= sizes.Large || !isXReadPart(j.Cmds[0][0]) {
-		return false
+	if len(answer) <= sizes.Large || !isXRead(j.Cmds[0]) {
+		return answer
 	}
 	others := p.mem.gathered
 	if j.pipelined {
 		others = q.outBytes()
 	}
-	return others > p.outputHard()/2
+	a := p.mem.budget.account
+	switch {
+	case others > p.outputHard()/2: // large entries of other shards have filled the reply
+		return encode(resp.NullArray(), j.Proto)
+	case a.Used()+int64(len(answer)) > a.Limit()/8*7: // a leader on another node cannot know that
+		return firstEntries(answer, sizes.Bulk)
+	}
+	return answer
 }
 
-func isXReadPart(name []byte) bool {
-	return command.IsWord(name, "XREAD") || command.IsWord(name, "_XREADON")
+func isXRead(sent [][]byte) bool {
+	cmd := openEnvelopes(sent).cmd
+	return cmd != nil && (cmd.Name == "xread" || cmd.Name == "_xreadon")
+}
+
+// firstEntries returns a copy of a reply of XREAD in which the streams share about so many bytes. Each keeps its first entry.
+// A reply of another shape is returned as it is.
+func firstEntries(reply []byte, most int) []byte {
+	pairs, err := elements(reply)
+	if err != nil {
+		return reply
+	}
+	out := slices.Clone(reply[:len(reply)-words(pairs)])
+	for _, pair := range pairs {
+		list, err := skipValues(bytes.TrimPrefix(pair, []byte("*2\r\n")), 1) // RESP2 has an array for each pair
+		if err != nil {
+			return reply
+		}
+		n, entries, err := openArray(list)
+		kept, rest := 0, entries
+		for ; err == nil && kept < n && len(entries)-len(rest) <= most/len(pairs); kept++ {
+			rest, err = skipValues(rest, 1)
+		}
+		if err != nil {
+			return reply
+		}
+		out = append(out, pair[:len(pair)-len(list)]...)
+		out = resp.AppendArrayLen(out, kept)
+		out = append(out, entries[:len(entries)-len(rest)]...)
+	}
+	return out
 }

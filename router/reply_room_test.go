@@ -179,3 +179,26 @@ func testEntryAboveOutputLimit(t *testing.T) {
 	c.reply()
 	c.want("XREAD _ROOM 5 STREAMS "+keys[0]+" 0", "-ERR syntax error")
 }
+
+// An answer that arrives while other clients hold the memory is cut, and its client is not closed.
+func TestXReadWhileMemoryIsScarce(t *testing.T) { onFakeClock(t, testXReadWhileMemoryIsScarce) }
+
+func testXReadWhileMemoryIsScarce(t *testing.T) {
+	for _, hello := range []string{"HELLO 2", "HELLO 3"} {
+		g, c, keys := smallRig(t, 1, level.RepliesFit)
+		keys = append(keys, g.cl.key(0, 1))
+		addSized(c, keys, 10, 100<<10)
+		c.do(hello)
+		g.cl.hold(0, true)
+		c.send("XREAD STREAMS " + strings.Join(keys, " ") + " 0 0")
+		g.underWay(1)
+		var others account.Share
+		others.Set(g.r.budget.account, 3<<20)
+		g.cl.hold(0, false)
+		if n, _ := streams.ReadTaken(c.reply()); n != 6 {
+			t.Errorf("%s: the reply has %d entries", hello, n)
+		}
+		others.Set(g.r.budget.account, 0)
+		c.want("PING", "+PONG")
+	}
+}

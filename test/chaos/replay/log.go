@@ -99,6 +99,9 @@ func readRecord(l *raft.Log, keep func(words []string) bool) (Record, error) {
 				words[i] = string(w)
 			}
 			words[0] = strings.ToUpper(words[0]) // a router that writes a call anew uses lower case
+			if last := len(words) - 1; words[0] == "XTRIM" && words[last] == "_STEP" { // a player's trim needs only this first step
+				words = words[:last]
+			}
 			kept = kept || keep(words)
 			call.Commands = append(call.Commands, words)
 		}
