@@ -112,6 +112,28 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
+// RecordBytes returns the size of a record without reading it. It returns 0 if no segment has the record.
+func (s *Store) RecordBytes(index uint64) int64 {
+	if s.db.enter() != nil {
+		return 0
+	}
+	defer s.db.leave()
+	return s.db.segments.RecordBytes(s.shard, index)
+}
+
+// Bytes returns about the room that the records from lo to hi take on the disk.
+func (s *Store) Bytes(lo, hi uint64) int64 {
+	if lo > hi || s.db.enter() != nil {
+		return 0
+	}
+	defer s.db.leave()
+	if s.db.segmented.Load() {
+		return s.db.segments.Bytes(s.shard, lo, hi)
+	}
+	bytes, _ := s.db.pebble.EstimateDiskUsage(recordKey(s.shard, lo), recordKey(s.shard, hi)) // fails only if lo is above hi
+	return int64(bytes)
+}
+
 // readFromPebble returns a copy of a record, or pebble.ErrNotFound.
 func (s *Store) readFromPebble(index uint64) ([]byte, error) {
 	var buf [recordKeyLen]byte

@@ -126,6 +126,32 @@ func (s *Store) ResetLog() error {
 	defer s.write.Unlock()
 	b := s.db.pebble.NewBatch()
 	defer b.Close()
+	s.deleteRecordsLocked(b)
+	return nil
+}
+
+// ResetLogAndMarker is ResetLog, and deletes the marker in the same atomic step. Raft must not run during the call.
+func (s *Store) ResetLogAndMarker() error {
+	if err := s.db.enter(); err != nil {
+		return err
+	}
+	defer s.db.leave()
+	s.write.Lock()
+	defer s.write.Unlock()
+	s.markerMu.Lock()
+	defer s.markerMu.Unlock()
+	b := s.db.pebble.NewBatch()
+	defer b.Close()
+	if err := b.Delete(appendPrefix(nil, s.shard, kindMarker), nil); err != nil {
+		s.db.fail(s.shard, "build a batch", err)
+	}
+	s.deleteRecordsLocked(b)
+	s.marker.Store(nil)
+	return nil
+}
+
+// deleteRecordsLocked commits b with a sync, and atomically with it deletes all records.
+func (s *Store) deleteRecordsLocked(b *pebble.Batch) {
 	err := errors.Join(
 		b.DeleteRange(recordKey(s.shard, 0), recordsEnd(s.shard), nil),
 		b.Delete(appendPrefix(nil, s.shard, kindFloor), nil))
@@ -136,7 +162,6 @@ func (s *Store) ResetLog() error {
 	s.floor = 0
 	s.setBounds(0, 0)
 	s.db.cache.dropFrom(s.shard, 0)
-	return nil
 }
 
 // Remove deletes all keys of the shard. They are gone from disk on return, and the
@@ -156,10 +181,7 @@ func (s *Store) Remove() error {
 	if err := b.DeleteRange(shardStart(s.shard), shardEnd(s.shard), nil); err != nil {
 		s.db.fail(s.shard, "build a batch", err)
 	}
-	s.commitDeletion(b, 0, math.MaxUint64, pebble.Sync)
-	s.floor = 0
-	s.setBounds(0, 0)
-	s.db.cache.dropFrom(s.shard, 0)
+	s.deleteRecordsLocked(b)
 	s.stable.forget()
 	s.marker.Store(nil)
 	return nil

@@ -34,7 +34,8 @@ const (
 	kindSerial  = 'n'
 	kindSegment = 's'
 
-	cutLen = 28
+	cutLen         = 28
+	segmentHeadLen = 9 // salt and sealed
 )
 
 func cutsKey(shard uint32) []byte {
@@ -161,6 +162,18 @@ func (c *catalog) nextNumber() uint64 {
 	return c.serial + 1
 }
 
+// listing calls visit for each record of a sealed segment. It ends the process if it cannot.
+func (c *catalog) listing(number uint64, visit func(shard uint32, p place)) {
+	v, closer, err := c.db.Get(segmentKey(number))
+	if err == nil {
+		_, err = readListing(v[segmentHeadLen:], number, visit)
+		err = errors.Join(err, closer.Close())
+	}
+	if err != nil {
+		c.db.Fail(segmentError(number, err))
+	}
+}
+
 // must ends the process if a batch could not be built.
 func (c *catalog) must(err error) {
 	if err != nil {
@@ -187,8 +200,8 @@ func (c *catalog) load(all map[uint32]cuts, segment func(number, salt uint64, se
 		case len(k) == 2 && k[1] == kindSerial && len(v) == 8:
 			c.serial = be.Uint64(v)
 			c.durable.Store(c.serial)
-		case len(k) == 10 && k[1] == kindSegment && len(v) >= 9:
-			err = segment(be.Uint64(k[2:]), be.Uint64(v), v[8] != 0, v[9:])
+		case len(k) == 10 && k[1] == kindSegment && len(v) >= segmentHeadLen:
+			err = segment(be.Uint64(k[2:]), be.Uint64(v), v[8] != 0, v[segmentHeadLen:])
 		default:
 			err = fmt.Errorf("%w: key %x of the catalog, with a value of %d bytes", disk.ErrCorrupt, k, len(v))
 		}

@@ -181,6 +181,18 @@ func (l *Log) Edges(shard uint32, lo, hi uint64) (first, last uint64) {
 	return l.index.edges(shard, lo, hi)
 }
 
+// RecordBytes returns the size of a record without reading it, or 0 if there is none.
+func (l *Log) RecordBytes(shard uint32, index uint64) int64 {
+	p, ok := l.index.get(shard, index)
+	if !ok {
+		return 0
+	}
+	return int64(p.size - headerLen)
+}
+
+// Bytes returns about the room that the records of a shard from lo to hi take.
+func (l *Log) Bytes(shard uint32, lo, hi uint64) int64 { return l.index.bytes(shard, lo, hi) }
+
 // Shards returns the shards that have records, in ascending order.
 func (l *Log) Shards() []uint32 { return l.index.shardList() }
 

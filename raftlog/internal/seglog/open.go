@@ -38,11 +38,12 @@ func Open(o Options) (*Log, error) {
 		segmentBytes: min(o.SegmentBytes, MaxSegmentBytes),
 		cuts:         make(map[uint32]cuts),
 	}
-	r := recovery{files: l.files, catalog: &l.catalog, witness: w, cuts: l.cuts, places: make(map[uint32][]place)}
+	l.index = newIndex(&l.catalog)
+	r := recovery{files: l.files, catalog: &l.catalog, witness: w, cuts: l.cuts, index: l.index}
 	if err := r.read(); err != nil {
 		return nil, err
 	}
-	l.index, l.found, l.lost, l.heard = newIndex(r.places), r.position(), r.lost, r.testimony
+	l.found, l.lost, l.heard = r.position(), r.lost, r.testimony
 	l.records.Store(l.found.Records)
 	if o.ReadOnly {
 		return l, nil
@@ -67,8 +68,8 @@ type recovery struct {
 	catalog *catalog
 	witness *witness
 	cuts    map[uint32]cuts
+	index   *index
 
-	places    map[uint32][]place // of the records that no cut covers, in the order of their writing
 	newest    *segment
 	unsealed  *contents // of the newest segment, if a crash has left it unsealed or it has lost its end
 	unlisted  []uint64  // spares, and files whose creation or removal a crash has interrupted
@@ -133,8 +134,10 @@ func (r *recovery) addNewest(s *listed) error {
 
 func (r *recovery) addSegment(s *listed) error {
 	end, err := readListing(s.listing, s.number, func(shard uint32, p place) {
-		if !r.cuts[shard].cover(p) {
-			r.places[shard] = append(r.places[shard], p)
+		if r.cuts[shard].cover(p) {
+			r.index.skip(shard, p)
+		} else {
+			r.index.put(shard, p)
 		}
 	})
 	if err != nil {
