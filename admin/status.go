@@ -105,6 +105,8 @@ type ReplicaStatus struct {
 	DiffersAt uint64 `json:"differs_at,omitempty"`
 	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
 	Snapshot *call.SnapshotProgress `json:"snapshot,omitempty"`
+	// Setback tells how often the replica was copied without catching up, and why its node refuses data.
+	Setback call.Setback `json:"setback,omitzero"`
 }
 
 // Needed returns what the cluster would lose if a node that leaves were stopped now, or "".
@@ -123,12 +125,14 @@ func (ns *NodeStatus) Needed() string {
 // majority until this voter has caught up.
 const HealthyLag = 1024
 
-// healthyLagBytes is the greatest LagBytes of such a voter: a quarter of the log that a leader keeps for it.
+// healthyLagBytes is the greatest LagBytes of such a voter.
 const healthyLagBytes = 128 << 20
 
 // Healthy reports whether a replica answers and, if it votes, has caught up.
 func (r *ReplicaStatus) Healthy() bool {
-	return r.Reached && (!r.Voter || r.Lag <= HealthyLag && r.LagBytes <= healthyLagBytes && r.Snapshot == nil)
+	near := r.Lag <= HealthyLag && r.LagBytes <= healthyLagBytes
+	unhindered := r.Snapshot == nil && r.Setback.Refusal == "" && r.Setback.Copies <= 1
+	return r.Reached && (!r.Voter || near && unhindered)
 }
 
 // Survives reports whether a majority of the shard's voters is healthy without node id.

@@ -8,7 +8,7 @@ import (
 // SnapshotProgress tells how far a leader is with a snapshot for one replica.
 type SnapshotProgress struct {
 	SentBytes  int64   `json:"sent_bytes"`
-	TotalBytes int64   `json:"total_bytes"` // 0 until the leader has written the files
+	TotalBytes int64   `json:"total_bytes"` // an estimate until all is sent; 0 while the leader prepares the snapshot
 	Rate       float64 `json:"rate"`        // bytes a second, in the last seconds; 0 at first
 }
 
@@ -25,4 +25,10 @@ func (p SnapshotProgress) String() string {
 	}
 	left := time.Duration(float64(p.TotalBytes-p.SentBytes)/p.Rate+1) * time.Second
 	return fmt.Sprintf("%s, %.1f MiB/s, %v left", sent, p.Rate/(1<<20), left)
+}
+
+// Setback tells what a leader has met since one of its replicas was last up to date.
+type Setback struct {
+	Copies  int    `json:"copies,omitempty"`  // snapshots that the replica has begun to receive
+	Refusal string `json:"refusal,omitempty"` // why its node takes no snapshot or no records now
 }

@@ -77,7 +77,7 @@ type Config struct {
 	ShardsGiven, ReplicasGiven bool
 
 	// LogRecords is the number of records at which a shard truncates its log to a quarter.
-	// A replica that needs an older record receives a snapshot instead.
+	// Older records stay for a replica that needs them, while they are cheaper than a snapshot.
 	LogRecords int
 
 	// MemoryBytes is the budget that caches, memtables and the Go heap share.

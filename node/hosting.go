@@ -84,6 +84,9 @@ func (h *hosting) reconcile(ctx context.Context) error {
 		return nil
 	}
 	h.meet(m)
+	if err := h.dropOutdated(); err != nil {
+		return err
+	}
 	if err := h.hostEnded(ctx, m); err != nil {
 		return err
 	}
@@ -119,6 +122,25 @@ func (h *hosting) reconcile(ctx context.Context) error {
 				return fmt.Errorf("remove the replica of shard %d: %w", s.ID, err)
 			}
 		}
+	}
+	return nil
+}
+
+// dropOutdated closes and empties the replicas that need their own room for a copy. The round then opens them again.
+func (h *hosting) dropOutdated() error {
+	for id, r := range h.replicas.all() {
+		if !r.Outdated() {
+			continue
+		}
+		first, last := r.Slots()
+		h.replicas.put(id, nil)
+		if err := r.Close(); err != nil {
+			return err
+		}
+		if err := h.withRoom(func() error { return shard.DropState(h.config(id, first, last, nil)) }); err != nil {
+			return err
+		}
+		h.log.Warn("an outdated replica was dropped to make room for its copy", "shard", id)
 	}
 	return nil
 }
@@ -183,7 +205,7 @@ func (h *hosting) open(s *placement.Shard) error {
 	sm.ShareLargeCalls(&h.limits.largeCall)
 	replicas := func() int { return len(h.replicas.all()) }
 	cfg := h.config(s.ID, s.First, s.Last, machine.New(sm, h.limits.memoryBytes, replicas, func() bool { return h.space.lacking(s.ID) }, &h.space.headroom))
-	cfg.Founders, cfg.Born = h.founders(s), s.Parent != 0
+	cfg.Founders, cfg.Born, cfg.OnOutdated = h.founders(s), s.Parent != 0, h.notify
 	old, err := h.onDisk(s.ID)
 	if err != nil {
 		return err
@@ -231,7 +253,7 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 	c.ID, c.FirstSlot, c.LastSlot, c.Machine = id, first, last, m
 	c.Log, c.State, c.Flusher, c.FS = h.disks.log.Store(id), h.disks.state.DB, h.disks.state.Flusher, h.space.fs
 	c.Transport = func() raft.Transport {
-		room := func(leader string, bytes int64, snapshot bool) error { return h.room(id, leader, bytes, snapshot) }
+		room := func(leader string, bytes int64) error { return h.room(id, leader, bytes) }
 		return h.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: room})
 	}
 	c.MovesPaused = func() bool { return id != placement.MetaShard && h.members.maps.Table().Map().Settings.MovesPaused }
@@ -241,11 +263,8 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 	return c
 }
 
-// room returns why this node does not take bytes of a shard from the leader on another node, or nil.
-func (h *hosting) room(id uint32, leader string, bytes int64, snapshot bool) error {
-	if snapshot {
-		return h.space.takes(bytes, nil)
-	}
+// room returns why this node does not take records of a shard from the leader on another node, or nil.
+func (h *hosting) room(id uint32, leader string, bytes int64) error {
 	return h.space.takes(bytes, func() bool {
 		if h.space.fullShard(id) != room.Enough {
 			return true
@@ -489,6 +508,14 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 	if err := datadir.WriteFile(path, append(b, '\n')); err != nil {
 		return err
 	}
+	if err := h.withRoom(remove); err != nil {
+		return err
+	}
+	return datadir.RemoveFile(path)
+}
+
+// withRoom runs a removal that needs a flush, and gives the ballast up if the disk is too full for that.
+func (h *hosting) withRoom(remove func() error) (err error) {
 	done := make(chan struct{})
 	go func() { // waited for below, because the slots must not be used before it has ended
 		defer close(done)
@@ -497,10 +524,8 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 	if !h.space.await(done) {
 		h.space.dropBallast()
 	}
-	if <-done; err != nil {
-		return err
-	}
-	return datadir.RemoveFile(path)
+	<-done
+	return err
 }
 
 // finishRetiring repeats the removals that a crash has interrupted. It runs before any

@@ -119,6 +119,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
 	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() })
 	n.replicas = newReplicas(n.members, n.space)
+	n.space.logsHeld = n.replicas.logsHeld
 	n.logs = &logWitness{members: n.members, replicas: n.replicas}
 	n.gate = newGate(n)
 	n.shards = &shardClient{log: n.log, members: n.members, replicas: n.replicas, leaders: placement.NewLeaders()}
@@ -333,7 +334,8 @@ func (n *Node) shardConfig() shard.Config {
 		},
 		Witness: n.logs.Witness, AskLog: n.peers.LogView, Started: time.Now(),
 		Timing: shard.Timing{Heartbeat: n.cfg.leaderTimeout()}, Lost: n.peers.Lost,
-		Scarce: n.space.low.Load, OnDue: func(names int64) { counts.expired.Add(names) },
+		Tight: n.space.tight.Load, Scarce: n.space.low.Load, CopyRoom: shard.NewCopyRoom(n.space.forCopies),
+		OnDue:  func(names int64) { counts.expired.Add(names) },
 		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
 	}
 	if n.tier != nil {

@@ -67,6 +67,14 @@ func newReplicas(ms *members, s *space) *replicas {
 	return r
 }
 
+// logsHeld returns the bytes that the logs hold only for other replicas and for backups.
+func (r *replicas) logsHeld() (bytes int64) {
+	for _, s := range r.all() {
+		bytes += s.HeldBytes()
+	}
+	return bytes
+}
+
 // get returns this node's replica of a shard, or nil.
 func (r *replicas) get(id uint32) *shard.Shard { return (*r.byID.Load())[id] }
 

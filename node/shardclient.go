@@ -173,7 +173,7 @@ func (sc *shardClient) placementStatus(ctx context.Context, id uint32) (placemen
 		if p, ok := st.Sending[s.ID]; ok {
 			s.Snapshot = &p
 		}
-		s.DiffersAt = st.Differing[s.ID]
+		s.DiffersAt, s.Setback = st.Differing[s.ID], st.Setbacks[s.ID]
 		wg.Go(func() {
 			p, err := sc.delivery.Probe(ctx, s.ID, id)
 			if s.Halted = p.Halted; err == nil && p.Hosted && !p.Halted {
@@ -210,7 +210,7 @@ func (sc *shardClient) shardStatuses(ctx context.Context, t *placement.Table) []
 			out[i].OpenIntents, out[i].OldestIntentMS, out[i].AheadMS = st.OpenIntents, st.OldestIntentMS, st.AheadMS
 			out[i].Stalls = st.Stalls
 			for _, r := range st.Servers {
-				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Halted: r.Halted, DiffersAt: r.DiffersAt, Snapshot: r.Snapshot}
+				rs := admin.ReplicaStatus{Node: r.ID, Voter: r.Voter, Reached: r.Answered, Halted: r.Halted, DiffersAt: r.DiffersAt, Snapshot: r.Snapshot, Setback: r.Setback}
 				if r.Answered {
 					rs.Applied, rs.Lag = r.Applied, st.Commit-min(st.Commit, r.Applied)
 					rs.LagBytes = rs.Lag * st.RecordBytes

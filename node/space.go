@@ -19,6 +19,7 @@ import (
 	"millrace/internal/service/tier/keeper"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
+	"millrace/shard"
 )
 
 const (
@@ -34,6 +35,10 @@ const (
 	// grow by 1/slackShare of the reserve on each leader, so that three leaders leave the reserve alone.
 	shortReserves = 3
 	slackShare    = 2
+	// tightReserves sets the free space below which the logs give back what they hold for other replicas: twice the reserve.
+	// It rises by what the disk would lose in tightChecks further checks, because giving back takes a moment.
+	tightReserves = 2
+	tightChecks   = 2
 	// spaceInterval is the time between two checks of the free space.
 	spaceInterval = time.Second
 	// fullFor is the time for which the disk counts as nearly full after a flush or a
@@ -65,10 +70,14 @@ type space struct {
 	// flusher is that of the state, and ballastBytes is Config.BallastBytes. Both are set before the node takes calls.
 	flusher      flusher
 	ballastBytes int64
-	lent         bool // whether makeRoomForFlush has given the ballast up; it belongs to the goroutine that checks
-	ledger       room.Ledger
-	headroom     room.Headroom
+	// logsHeld returns the sum of shard.Shard.HeldBytes. It is set like them; nil stands for 0.
+	logsHeld func() int64
+	lent     bool // whether makeRoomForFlush has given the ballast up; it belongs to the goroutine that checks
+	ledger   room.Ledger
+	headroom room.Headroom
 
+	tight     atomic.Bool                           // whether the logs must give room back; see tightReserves
+	spare     atomic.Uint64                         // logsHeld at the last check
 	short     atomic.Bool                           // whether room is short; see shortReserves
 	shorts    atomic.Pointer[map[uint32]bool]       // the shards with a replica on another node whose room is short
 	wasted    waste                                 // of refused calls since the last check
@@ -90,17 +99,22 @@ func reserveOf(total uint64) uint64 {
 	return max(min(total/reserveShare, maxReserve), min(total/minReserveShare, minReserve))
 }
 
-// check reads the free space and sets short, low, scarce and exhausted. It reports whether low has changed.
+// check reads the free space and sets tight, short, low, scarce and exhausted. It reports whether low has changed.
 func (s *space) check(now time.Time) (changed bool, err error) {
 	u, err := s.fs.GetDiskUsage(s.dir)
 	if err != nil {
 		return false, err
 	}
-	s.free.Store(u.AvailBytes)
+	before := s.free.Swap(u.AvailBytes)
 	s.total.Store(u.TotalBytes)
 	s.last.Store(min(u.TotalBytes/lastRoomShare, maxLastRoom))
 	s.taken.Store(0)
 	reserve := reserveOf(u.TotalBytes)
+	lost := before - min(before, u.AvailBytes)
+	s.tight.Store(u.AvailBytes < tightReserves*reserve+tightChecks*lost)
+	if s.logsHeld != nil {
+		s.spare.Store(uint64(s.logsHeld()))
+	}
 	s.wasted.reset()
 	disk := room.Disk{FreeBytes: u.AvailBytes, UnflushedBytes: s.makeRoomForFlush(u), ReserveBytes: reserve}
 	s.headroom.Measure(disk)
@@ -117,7 +131,7 @@ func (s *space) check(now time.Time) (changed bool, err error) {
 	full := now.Sub(time.Unix(0, s.fullAt.Load())) < fullFor
 	low := u.AvailBytes < reserve || full
 	s.scarce.Store(held || full)
-	s.short.Store(u.AvailBytes < shortBelow || low)
+	s.short.Store(u.AvailBytes+s.spare.Load() < shortBelow || low)
 	s.low.Store(low)
 	return low != was, nil
 }
@@ -152,10 +166,20 @@ func (s *space) makeRoomForFlush(u vfs.DiskUsage) (bytes uint64) {
 	return bytes
 }
 
-// disk returns the disk as far as it matters for this node's data: room that it cannot use is taken.
+// disk returns the disk as far as it matters for this node's data: room that it cannot use is taken, and room that
+// the logs hold for other replicas is free. So a node that is away neither moves replicas nor stops a user with a limit.
 func (s *space) disk() placement.Disk {
 	total := s.total.Load()
-	return placement.Disk{Used: total - min(total, s.free.Load()), Total: total}
+	return placement.Disk{Used: total - min(total, s.free.Load()+s.spare.Load()), Total: total}
+}
+
+// forCopies returns the room on the disk now, or at the last check if it cannot be read.
+func (s *space) forCopies() shard.Space {
+	free := s.free.Load()
+	if u, err := s.fs.GetDiskUsage(s.dir); err == nil {
+		free = u.AvailBytes
+	}
+	return shard.Space{Free: int64(free), Held: int64(s.spare.Load()), Reserve: int64(reserveOf(s.total.Load())), Last: int64(s.last.Load())}
 }
 
 // diskFull records that a flush or a compaction met a full disk.
@@ -179,23 +203,23 @@ func (s *space) await(done <-chan struct{}) bool {
 	}
 }
 
-// errLastRoom refuses records and snapshots of other replicas.
-var errLastRoom = errors.New("the disk has only the room left that this node needs to start; it takes no more data until there is room")
+// errLastRoom refuses records of other replicas.
+var errLastRoom = fmt.Errorf("%w: only the room is left that this node needs to start", shard.ErrNoRoom)
 
 // takes returns errLastRoom if bytes that another replica sends would go into the last room.
 // A leader rations growth if its own disk or those of most replicas are nearly full, which
 // leaderLow tells. So its records are taken: they are deletions, lead to some, or keep a job.
-// They may go into the last room, but not beyond. leaderLow is nil for a snapshot, which is no deletion.
+// They may go into the last room, but not beyond.
 func (s *space) takes(bytes int64, leaderLow func() bool) error {
 	const copies = 2 // the log and the state
 	need := copies * uint64(max(bytes, 0))
 	free := s.free.Load()
-	if bytes <= smallAppend || free >= s.last.Load()+s.taken.Load()+need || leaderLow != nil && free >= s.taken.Load()+need && leaderLow() {
+	if bytes <= smallAppend || free >= s.last.Load()+s.taken.Load()+need || free >= s.taken.Load()+need && leaderLow() {
 		s.taken.Add(need)
 		return nil
 	}
 	s.held.Store(true)
-	return errLastRoom
+	return fmt.Errorf("%w; the next records need %d bytes, and %d are free", errLastRoom, s.last.Load()+need, free)
 }
 
 // fullShard returns the stage that the disks of most replicas of a shard have reached.

@@ -203,8 +203,25 @@ func TestLastRoom(t *testing.T) {
 			t.Errorf("%d: %d bytes: %v", i, tc.bytes, err)
 		}
 	}
-	if err := s.takes(mib, nil); err == nil {
-		t.Error("a snapshot goes into the last room")
+}
+
+// The logs give their room back well before a write is refused, and the sooner the faster the disk fills. Until
+// then, that room counts as free for all that slows writers or moves replicas.
+func TestHeldLogsGiveWay(t *testing.T) {
+	const gib = 1 << 30
+	fs := &sizedFS{FS: vfs.NewMem(), total: 100 * gib} // the reserve is 2 GiB
+	s := &space{fs: fs, dir: "/", logsHeld: func() int64 { return 30 * gib }}
+	for _, tc := range []struct {
+		free  uint64
+		tight bool
+	}{{7 * gib, false}, {5 * gib, true}, {5 * gib, false}, {4*gib - 1, true}, {4*gib - 1, true}, {20 * gib, false}} {
+		fs.free = tc.free
+		if _, err := s.check(time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if s.tight.Load() != tc.tight || s.short.Load() || s.low.Load() || s.disk().Used != 70*gib-tc.free {
+			t.Errorf("%d bytes free: tight %v, short %v, low %v, %+v", tc.free, s.tight.Load(), s.short.Load(), s.low.Load(), s.disk())
+		}
 	}
 }
 

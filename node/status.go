@@ -256,6 +256,10 @@ func shardProblems(s *admin.ShardStatus, t *placement.Table, self string, logs l
 		case !r.Reached && (!r.Voter || slices.Contains(t.Replicas(placement.MetaShard), r.Node)):
 		case !r.Reached: // this node's map lacks that node
 			to.Add(admin.ReplicaSilent, admin.OfShard(s.ID), "shard %d: the replica on %.8s does not answer", s.ID, r.Node)
+		case r.Setback.Refusal != "":
+			to.Add(admin.ReplicaRefused, admin.OfShard(s.ID), "shard %d: the replica on %.8s cannot catch up: %s", s.ID, r.Node, r.Setback.Refusal)
+		case r.Setback.Copies > 1:
+			to.Add(admin.ReplicaRecopied, admin.OfShard(s.ID), "shard %d was sent to %.8s %d times, and that replica has not caught up", s.ID, r.Node, r.Setback.Copies)
 		case !r.Healthy():
 			to.Add(admin.ReplicaBehind, admin.OfShard(s.ID), "shard %d: the replica on %.8s is %d records behind", s.ID, r.Node, r.Lag)
 		}

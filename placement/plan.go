@@ -36,6 +36,7 @@ type Server struct {
 	DiffersAt uint64
 	// Snapshot tells how far the leader is with a snapshot for this replica; nil if it sends none.
 	Snapshot *call.SnapshotProgress
+	Setback  call.Setback // what keeps it from catching up
 }
 
 // ShardStatus is the report of a shard's leader.

@@ -323,13 +323,14 @@ func (p *planner) prefer(s *Shard, id, why string) {
 }
 
 // moveBack hands the leadership to the preferred replica once that replica has been caught
-// up for a while.
+// up for a while. It waits while the leader copies the shard, because the next one would begin again.
 func (p *planner) moveBack(s *Shard, v *ShardView) {
 	id := s.Preferred
 	if id == "" || id == v.Status.Leader || !v.PreferredSteady || !p.w.Alive[id] {
 		return
 	}
-	if v.Status.CanTakeOver(id) {
+	copies := slices.ContainsFunc(v.Status.Servers, func(o Server) bool { return o.Snapshot != nil })
+	if v.Status.CanTakeOver(id) && (!copies || !p.mayLead(v.Status.Leader)) {
 		p.transfer(s.ID, v, id, "the preferred leader is healthy again")
 	}
 }

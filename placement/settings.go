@@ -258,6 +258,8 @@ func (m *Map) Waits(id uint32, st *ShardStatus) string {
 			why += ", but moves are paused"
 		case o != nil && o.Snapshot != nil:
 			why += ": " + o.Snapshot.String()
+		case o != nil && o.Setback.Refusal != "":
+			why += ", but " + o.Setback.Refusal
 		}
 		return why
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -84,7 +85,11 @@ type LogStore interface {
 	StoreLogsSoon(logs []*raft.Log, synced func()) error
 	Marker() (raftlog.Marker, bool, error)
 	PutMarker(raftlog.Marker) error
+	// Bytes returns about the room that some records take. RecordBytes returns the size of one, or 0 if it has to be read for that.
+	Bytes(lo, hi uint64) int64
+	RecordBytes(index uint64) int64
 	ResetLog() error
+	ResetLogAndMarker() error
 	Remove() error
 }
 
@@ -122,8 +127,8 @@ type Config struct {
 	State *pebble.DB
 	// Flusher forces the flushes of State for all shards of the node. Default: this shard has its own.
 	Flusher *disk.Flusher
-	// StagingDir, on FS, is where this node's shards keep snapshots on their way out and
-	// in. Each shard uses a directory of its own below it. It should be on State's file
+	// StagingDir, on FS, is where this node's shards keep the snapshots that they
+	// receive. Each shard uses a directory of its own below it. It should be on State's file
 	// system, so that files can be linked.
 	StagingDir string
 	FS         vfs.FS
@@ -135,6 +140,8 @@ type Config struct {
 	// shards that share the channel count together. If nil, the shard makes one for
 	// itself, of SendsDefault.
 	SnapshotSlots chan struct{}
+	// CopyRoom shares the disk among the snapshots that the shards of a node receive. Default: the disk has no end.
+	CopyRoom *CopyRoom
 
 	// Transport returns a new endpoint for each Raft instance. The endpoint must
 	// implement raft.WithPreVote; if it implements raft.WithClose it is closed when its
@@ -181,11 +188,11 @@ type Config struct {
 	Limits Limits // zero fields: defaults
 	Timing Timing // zero fields: defaults
 
-	// Scarce, if set, reports whether the disk is nearly full. While it is, the log keeps
-	// nothing beyond the general bounds for replicas that lag behind. It must not block.
-	Scarce func() bool
+	// Tight, if set, reports whether the disk will soon be nearly full, and Scarce whether it is. Then the log holds
+	// few records for others, or none. They must not block.
+	Tight, Scarce func() bool
 	// MovesPaused, if set, reports whether replicas without a vote have to wait for their snapshots. One that
-	// is under way is given up, so that it holds neither files nor a place that a voter may need. It must not block.
+	// is under way is given up, so that it does not hold a place that a voter may need. It must not block.
 	MovesPaused func() bool
 
 	// Lost, if set, reports whether there is evidence that a node has died; see Shard.Suspect. It must not block.
@@ -199,6 +206,8 @@ type Config struct {
 	OnDue func(n int64)
 	// OnEnd, if set, hears of the end of the shard's log; see Shard.Ended. It must not block.
 	OnEnd func()
+	// OnOutdated hears that Shard.Outdated has become true. It must not block. If it is nil, that never happens; otherwise Witness must be set.
+	OnOutdated func()
 	// OnFatal, if set, hears of a failure that this node cannot survive: a failing or
 	// corrupt disk. It is called at most once, and must not call the Shard.
 	OnFatal func(error)
@@ -237,8 +246,8 @@ type Limits struct {
 	LogRecords      uint64 // 65,536
 	TrailingBytes   int64  // 16 MiB
 	TrailingRecords uint64 // 16,384
-	// HeldBytes and HeldRecords bound the log while replicas that are catching up need
-	// more of it. A replica that falls behind further starts again from a snapshot.
+	// HeldBytes and HeldRecords are how far a running replica or a backup may lag, however small the shard is. Beyond
+	// that, the log holds their records only while these are cheaper than a copy.
 	HeldBytes   int64  // 512 MiB
 	HeldRecords uint64 // 524,288
 	// CatchUpRecords is how many records a replica may be behind and still become a
@@ -366,6 +375,12 @@ func (c Config) check() (Config, error) {
 	}
 	if c.Scarce == nil {
 		c.Scarce = func() bool { return false }
+	}
+	if c.Tight == nil {
+		c.Tight = c.Scarce
+	}
+	if c.CopyRoom == nil {
+		c.CopyRoom = NewCopyRoom(func() Space { return Space{Free: math.MaxInt64 / 2} })
 	}
 	if c.MovesPaused == nil {
 		c.MovesPaused = func() bool { return false }

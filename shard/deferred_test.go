@@ -33,7 +33,7 @@ func testDeferredWritesAreSeen(t *testing.T) {
 			}
 		},
 		"export": func(int) {
-			e, err := newExport(n.shard.shared, "export", nil)
+			e, err := newExport(t.Context(), n.shard.shared)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -82,12 +82,14 @@
 //	raft_alone.go      asks the other nodes before a replica relies on the voters in its own log, above all an only voter
 //	raft_conflict.go   halts a replica whose leader lacks committed records; raft_epochs.go knows where the terms of a log begin
 //	raft_snapshot.go   Raft's snapshots: each only notes an index, until one is sent; raft_sending.go follows that one on its way
-//	raft_retain.go     knows which records other replicas still need, so that the log keeps them
+//	raft_incoming.go   accepts a snapshot if copyroom.go has room for it, or drops the outdated state first
+//	raft_retain.go     decides which records the log holds for other replicas, and raft_held.go holds them
+//	raft_setbacks.go   remembers which followers are copied again, or have no room
 //	raft_hclog.go      passes Raft's log lines on
 //
 // # The state on disk
 //
-//	export.go     writes the state to files for a snapshot, and receive.go checks and stages such files
+//	export.go     reads the state as the tables of a snapshot, and receive.go checks and stages such tables
 //	flushed.go    markers wait for a flush of the state, and stale reads for the replay after a crash
 //	recover.go    brings the state and the log into line at a start
 //	backup.go     hands out the state at one index, and the records after it, and rebuilds a state from both

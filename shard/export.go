@@ -1,16 +1,16 @@
 package shard
 
 import (
+	"bufio"
 	"bytes"
-	"crypto/sha256"
+	"context"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
+	"sync"
 
-	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/mutant"
 	"millrace/kv"
@@ -22,194 +22,164 @@ import (
 // index.
 var errNothing = errors.New("shard: no state to export")
 
-// export is the shard's state as files in a directory of their own, which are being read.
+// pieceBytes is the number of bytes of a snapshot that are handed on together, to the transport or to the disk.
+const pieceBytes = 256 << 10
+
+// export is the shard's state at one moment, which reads as a snapshot. It makes each table while that is read, and writes no file.
 type export struct {
-	io.Reader
-	header  format.SnapshotHeader
-	fs      vfs.FS
-	dir     string
-	table   *tableWriter // being written; nil between tables
-	files   []vfs.File   // of the complete export, open for reading
-	release func()       // called once by Close
+	*shared
+	header format.SnapshotHeader
+	bytes  int64            // that it reads as; an estimate unless measure was called
+	it     *pebble.Iterator // keeps its view even when the range is replaced
+	end    *End             // of a shard that was split; the keys may then be those of the heirs
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	out    *io.PipeReader // nil before the first Read
+	making sync.WaitGroup
 }
 
-// newExport writes the shard's range of keys, as it is at one moment, to tables in dir.
-// It stops early when stop is closed.
-func newExport(sh *shared, dir string, stop <-chan struct{}) (_ *export, err error) {
+// newExport takes a view of the state, which costs next to nothing. Reading fails once ctx has ended.
+func newExport(ctx context.Context, sh *shared) (*export, error) {
+	it, err := sh.newIter()
+	if err != nil {
+		return nil, err
+	}
 	cfg := sh.cfg
-	e := &export{fs: cfg.FS, dir: dir, release: func() {}}
-	if err := cfg.FS.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(fmt.Errorf("export: %w", err), e.Close())
-		}
-	}()
+	e := &export{shared: sh, it: it, end: sh.over.Load(), bytes: sh.stateBytes()}
 	e.header = format.SnapshotHeader{Level: cfg.Level(), Shard: cfg.ID, FirstSlot: cfg.FirstSlot, LastSlot: cfg.LastSlot}
-	if err := e.writeTables(sh, stop); err != nil {
-		return nil, err
+	if e.header.Applied, err = e.position(); err != nil {
+		return nil, errors.Join(fmt.Errorf("export: %w", err), it.Close())
 	}
-	readers := []io.Reader{bytes.NewReader(e.header.Encode())}
-	for i := range e.header.Files {
-		f, err := cfg.FS.Open(cfg.FS.PathJoin(dir, tableName(i)))
-		if err != nil {
-			return nil, err
-		}
-		e.files = append(e.files, f)
-		readers = append(readers, f)
-	}
-	e.Reader = io.MultiReader(readers...)
+	e.ctx, e.cancel = context.WithCancel(ctx)
 	return e, nil
 }
 
-func tableName(i int) string { return fmt.Sprintf("%06d.sst", i) }
-
-// size returns the number of bytes that the export reads as.
-func (e *export) size() int64 { return int64(e.header.Len()) + e.header.ContentBytes() }
-
-// Close implements io.Closer. It removes the files.
-func (e *export) Close() error {
-	var err error
-	if e.table != nil {
-		_ = e.table.w.Close() // it was cut short, and goes with the directory
-		e.table = nil
+func (e *export) position() (format.Position, error) {
+	if e.end != nil {
+		return format.Position{Index: e.end.Index, Term: e.end.Term, Shard: e.cfg.ID}, nil
 	}
-	for _, f := range e.files {
-		err = errors.Join(err, f.Close())
+	if !e.it.SeekGE(e.appliedKey) || !bytes.Equal(e.it.Key(), e.appliedKey) {
+		return format.Position{}, errors.Join(errNothing, e.it.Error())
 	}
-	e.files = nil
-	err = errors.Join(err, e.fs.RemoveAll(e.dir))
-	e.release()
-	e.release = func() {}
-	return err
-}
-
-// stopEvery is the number of keys after which an export checks whether it has to stop.
-const stopEvery = 1024
-
-var errExportStopped = errors.New("the shard's Raft instance ends")
-
-// writeTables writes the shard's keys to tables. One iterator sees them all at one moment,
-// the applied index among them; it keeps its view even when the range is replaced.
-func (e *export) writeTables(sh *shared, stop <-chan struct{}) (err error) {
-	it, err := sh.newIter()
+	v, err := e.it.ValueAndErr()
 	if err != nil {
-		return err
+		return format.Position{}, err
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	if end := sh.over.Load(); end != nil { // the keys may be those of the heirs
-		return e.writeEnd(sh.cfg, end)
-	}
-	found := false // the applied index
-	n := 0
-	for ok := it.First(); ok; ok = it.Next() {
-		if n++; n%stopEvery == 0 {
-			select {
-			case <-stop:
-				return errExportStopped
-			default:
-			}
-		}
-		v, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		if !found && string(it.Key()) == string(sh.appliedKey) {
-			if e.header.Applied, err = format.DecodePosition(v); err != nil {
-				return err
-			}
-			found = true
-		}
-		if mutant.SnapshotWithoutPending && sh.can.Mutable != nil && sh.can.Mutable.IsPending(it.Key()) {
-			continue
-		}
-		if err := e.writeKey(sh.cfg, it.Key(), v); err != nil {
-			return err
-		}
-	}
-	if err := it.Error(); err != nil {
-		return err
-	}
-	if !found {
-		return errNothing
-	}
-	return e.finishTable()
+	return format.DecodePosition(v)
 }
 
-// writeEnd writes the snapshot of a shard that was split: the end of its log, and no other key. See end.go.
-func (e *export) writeEnd(cfg *Config, end *End) error {
-	e.header.Applied = format.Position{Index: end.Index, Term: end.Term, Shard: cfg.ID}
-	if err := e.writeKey(cfg, kv.SystemKey(cfg.FirstSlot, kv.SystemEnd), format.EncodeEnd(cfg.ID, end)); err != nil {
-		return err
+// measure makes all tables once without keeping them, so that the header can list them. It comes before the first Read.
+func (e *export) measure() (err error) {
+	if e.header.Files, err = e.write(io.Discard); err != nil {
+		return fmt.Errorf("export: %w", err)
 	}
-	return e.finishTable()
-}
-
-// writeKey adds a key to the table being written. It begins a table where there is none,
-// and finishes one that is large enough.
-func (e *export) writeKey(cfg *Config, key, value []byte) (err error) {
-	if e.table == nil {
-		if e.table, err = newTableWriter(cfg, cfg.FS.PathJoin(e.dir, tableName(len(e.header.Files)))); err != nil {
-			return err
-		}
-	}
-	if err := e.table.w.Set(key, value); err != nil {
-		return err
-	}
-	if e.table.w.Raw().EstimatedSize() >= cfg.Limits.TableBytes {
-		return e.finishTable()
-	}
+	e.bytes = int64(e.header.Len()) + e.header.ContentBytes()
 	return nil
 }
 
-// finishTable completes the table being written, if there is one, and lists it in the
-// header.
-func (e *export) finishTable() error {
-	t := e.table
-	if t == nil {
-		return nil
+// Read implements io.Reader.
+func (e *export) Read(b []byte) (int, error) {
+	if e.out == nil {
+		var in *io.PipeWriter
+		e.out, in = io.Pipe()
+		e.making.Go(func() {
+			_, err := e.write(in)
+			in.CloseWithError(err)
+		})
 	}
-	e.table = nil
-	if err := t.w.Close(); err != nil {
-		return err
-	}
-	if len(e.header.Files) >= format.MaxSnapshotFiles {
-		return fmt.Errorf("more than %d files", format.MaxSnapshotFiles)
-	}
-	f := format.SnapshotFile{Size: t.out.size}
-	t.out.hash.Sum(f.Sum[:0])
-	e.header.Files = append(e.header.Files, f)
-	return nil
+	return e.out.Read(b)
 }
 
-type tableWriter struct {
-	w   *sstable.Writer
-	out *hashedFile
+// Close implements io.Closer.
+func (e *export) Close() error {
+	e.cancel()
+	if e.out != nil {
+		_ = e.out.Close() // never fails
+	}
+	e.making.Wait()
+	return e.it.Close()
 }
 
-// newTableWriter begins a table. It holds its values itself, and has the format of level 2 at every level,
-// because the node that receives it may not have raised its state yet.
-func newTableWriter(cfg *Config, path string) (*tableWriter, error) {
-	f, err := cfg.FS.Create(path, vfs.WriteCategoryUnspecified)
+// write writes the snapshot, and returns the description of its tables.
+func (e *export) write(to io.Writer) ([]format.SnapshotFile, error) {
+	buffered := bufio.NewWriterSize(to, pieceBytes)
+	out, err := format.NewSnapshotWriter(buffered, &e.header)
 	if err != nil {
 		return nil, err
 	}
-	out := &hashedFile{File: f, hash: sha256.New()}
-	w := sstable.NewWriter(objstorageprovider.NewFileWritable(out), sstable.WriterOptions{TableFormat: disk.Format.MaxTableFormat()})
-	return &tableWriter{w: w, out: out}, nil
+	tables := tableWriter{out: out, tableBytes: e.cfg.Limits.TableBytes}
+	if e.end != nil { // the end of the log, and no other key; see end.go
+		err = tables.set(kv.SystemKey(e.cfg.FirstSlot, kv.SystemEnd), format.EncodeEnd(e.cfg.ID, e.end))
+	} else {
+		err = e.writeKeys(&tables)
+	}
+	if err := errors.Join(err, tables.finish()); err != nil {
+		return nil, err
+	}
+	if err := out.End(); err != nil {
+		return nil, err
+	}
+	return out.Files, buffered.Flush()
 }
 
-// hashedFile is a file that hashes the bytes written to it. It is of no use after a
-// failed write.
-type hashedFile struct {
-	vfs.File
-	hash hash.Hash
-	size uint64
+func (e *export) writeKeys(to *tableWriter) error {
+	for ok := e.it.First(); ok; ok = e.it.Next() {
+		if err := e.ctx.Err(); err != nil { // Pebble reports a failed write only at the end of the table
+			return err
+		}
+		if mutant.SnapshotWithoutPending && e.can.Mutable != nil && e.can.Mutable.IsPending(e.it.Key()) {
+			continue
+		}
+		v, err := e.it.ValueAndErr()
+		if err != nil {
+			return err
+		}
+		if err := to.set(e.it.Key(), v); err != nil {
+			return err
+		}
+	}
+	return e.it.Error()
 }
 
-func (h *hashedFile) Write(p []byte) (int, error) {
-	h.hash.Write(p) // first, because a file may spoil the bytes that it is given
-	h.size += uint64(len(p))
-	return h.File.Write(p)
+// tableWriter cuts keys into tables. These hold their values themselves, and have the format of level 2 at every level,
+// because the node that receives them may not have raised its state yet.
+type tableWriter struct {
+	out        *format.SnapshotWriter
+	tableBytes uint64
+	table      *sstable.Writer // nil between tables
 }
+
+func (t *tableWriter) set(key, value []byte) error {
+	if t.table == nil {
+		t.table = sstable.NewWriter(streamedTable{t.out}, sstable.WriterOptions{TableFormat: disk.Format.MaxTableFormat()})
+	}
+	if err := t.table.Set(key, value); err != nil {
+		return err
+	}
+	if t.table.Raw().EstimatedSize() >= t.tableBytes {
+		return t.finish()
+	}
+	return nil
+}
+
+// finish completes the present table, if there is one.
+func (t *tableWriter) finish() error {
+	table := t.table
+	if table == nil {
+		return nil
+	}
+	t.table = nil
+	return table.Close()
+}
+
+// streamedTable is the objstorage.Writable of a table in a snapshot.
+type streamedTable struct{ out *format.SnapshotWriter }
+
+func (s streamedTable) Write(p []byte) error {
+	_, err := s.out.Write(p)
+	return err
+}
+
+func (s streamedTable) Finish() error { return s.out.EndTable() }
+func (streamedTable) Abort()          {}

@@ -74,7 +74,7 @@ func (s *snapshotStore) awaitFlush(index uint64) error {
 		}
 		select {
 		case <-poll.C:
-		case <-s.stop:
+		case <-s.ctx.Done():
 			return s.forceFlush(poll.C)
 		}
 	}
@@ -84,7 +84,7 @@ func (s *snapshotStore) awaitFlush(index uint64) error {
 // the log that needs no flush. It gives up shutdownPatience after the Raft instance has begun to end.
 func (s *snapshotStore) forceFlush(poll <-chan time.Time) error {
 	done, wait := s.cfg.Flusher.Start()
-	stop := s.stop
+	stop := s.ctx.Done()
 	var giveUp <-chan time.Time
 	for {
 		select {

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/service/witness"
 )
 
@@ -29,6 +31,7 @@ type testNet struct {
 	cutProbe  map[[2]string]bool
 	draining  map[string]bool   // nodes that take no leadership
 	starts    map[string]uint64 // how often each node was started or stopped
+	previous  []string          // nodes that run version 1.2
 	installs  int
 	// onInstall, if set, may change or refuse a snapshot on its way.
 	onInstall func(to string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
@@ -169,6 +172,13 @@ func (e *testEndpoint) Connections(id raft.ServerID) uint64 {
 	return e.net.starts[string(id)]
 }
 
+// Serves lets the nodes in net.previous serve all levels but the newest.
+func (e *testEndpoint) Serves(id raft.ServerID, l uint8) bool {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	return l < level.Seven || !slices.Contains(e.net.previous, string(id))
+}
+
 func (e *testEndpoint) rpc(target raft.ServerAddress, args any, r io.Reader, timeout time.Duration) (any, error) {
 	if !e.net.travel(e.closed) {
 		return nil, errCut
@@ -266,7 +276,10 @@ func (e *testEndpoint) InstallSnapshot(_ raft.ServerID, t raft.ServerAddress, a 
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
-		_, err := io.Copy(pw, data)
+		_, err := pw.Write(nil) // waits for the first read, as the transport does
+		if err == nil {
+			_, err = io.Copy(pw, data)
+		}
 		_ = pw.CloseWithError(err)
 	}()
 	out, err := e.rpc(t, a, pr, 30*time.Second)

@@ -94,7 +94,7 @@ func testAnnouncement(t *testing.T) {
 	sh := newShared(&cfg)
 	far := &toldTransport{told: make(chan *raft.AppendEntriesRequest, 4)}
 	news := newAnnouncer(sh)
-	e, err := newEndpoint(far, newRetention(newStopwatch(), time.Second), news, nil)
+	e, err := newEndpoint(far, news, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,6 +86,13 @@ func (e *epochs) all() epoch.List {
 	return e.list.Clone()
 }
 
+// at returns the record at index, and false if the list does not reach it.
+func (e *epochs) at(index uint64) (epoch.Position, bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.list.At(index)
+}
+
 // leadingTo returns a copy of the list, or nil if the log does not have the record p.
 func (e *epochs) leadingTo(p epoch.Position) *epoch.List {
 	list := e.all()

@@ -42,6 +42,7 @@ type inbox struct {
 
 // run hands the requests that may pass from one channel to the other, until the instance ends.
 func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
+	defer in.cfg.CopyRoom.release(in.cfg.ID)
 	for {
 		var rpc raft.RPC
 		select {
@@ -103,6 +104,7 @@ func (in *inbox) passes(rpc *raft.RPC) bool {
 		err = in.checkAppend(m)
 	case *raft.InstallSnapshotRequest:
 		err = in.checkSnapshot(m)
+		in.receive(rpc, m)
 	case *raft.RequestPreVoteRequest:
 		if ok, _ := in.supports(in.ctx, preBallot(m)); !ok {
 			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: header, Term: in.raft.CurrentTerm()}, nil)
@@ -160,9 +162,20 @@ func ballotOf(m *raft.RequestVoteRequest) votes.Ballot {
 	return votes.Ballot{Candidate: string(m.ID), Term: m.Term, End: epoch.Position{Index: m.LastLogIndex, Term: m.LastLogTerm}}
 }
 
-func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
+// closed returns why the replica follows no leader any more, or nil.
+func (in *inbox) closed() error {
 	if err := in.haltErr.Load(); err != nil {
 		return *err
+	}
+	if in.outdated.Load() {
+		return errOutdated
+	}
+	return nil
+}
+
+func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
+	if err := in.closed(); err != nil {
+		return err
 	}
 	d := in.doubt()
 	known := m.Term == in.term && string(m.ID) == in.leader && in.connections(in.leader) == in.connection
@@ -174,13 +187,16 @@ func (in *inbox) checkAppend(m *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// checkSnapshot also stores the epochs of the leader, because the snapshot takes the place of their records.
+// checkSnapshot also claims room, and stores the epochs of the leader, because the snapshot takes the place of their records.
 func (in *inbox) checkSnapshot(m *raft.InstallSnapshotRequest) error {
-	if err := in.haltErr.Load(); err != nil {
-		return *err
+	if err := in.closed(); err != nil {
+		return err
 	}
 	v, err := in.checkLeader(string(m.ID), m.Term)
 	if err != nil || v.Log == nil || m.Term != in.term || m.LastLogIndex <= in.gate.index.Load() {
+		return err
+	}
+	if err := in.claimRoom(m, v.Voters); err != nil {
 		return err
 	}
 	return in.cfg.Log.Set(epochsKey, v.Log.Encode(m.LastLogIndex))

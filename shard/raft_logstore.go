@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,7 +42,6 @@ type watchedLog struct {
 	inflight *inflight
 	epochs   *epochs
 	needs    *retention
-	scarce   func() bool // Config.Scarce
 	observer logObserver
 	mayCut   func(first uint64) error // shared.mayCut
 	mayVote  func(term uint64) error  // solo.mayVote
@@ -57,14 +55,16 @@ type watchedLog struct {
 	// applied returns the last index that this log's Raft has handed to the state machine. It is nil until Raft has started.
 	applied atomic.Pointer[func() uint64]
 
-	mu       sync.Mutex
-	segments []segment // guarded by mu, as all below; the part of the log that has been seen, oldest first
-	bytes    int64     // of the segments
-	records  uint64
-	unmarked segment // records written since the last snapshot of our own
-	busyNS   int64   // when the newest segment began or quiet last looked, on the stopwatch
-	replay   uint64  // the record that Raft, while it starts, reads next
-	seen     func(*raft.Log)
+	mu         sync.Mutex
+	segments   []segment // guarded by mu, as all below; the part of the log that has been seen, oldest first
+	bytes      int64     // of the segments
+	records    uint64
+	unmarked   segment // records written since the last snapshot of our own
+	unsurveyed segment // records written since the other replicas were asked how far they are
+	due        uint64  // Raft has truncated the log up to here; the records that are still there are held, and not in the account
+	busyNS     int64   // when the newest segment began or quiet last looked, on the stopwatch
+	replay     uint64  // the record that Raft, while it starts, reads next
+	seen       func(*raft.Log)
 
 	backupIndex   uint64 // a backup has the records up to here
 	backupUntilNS int64  // until when that counts, on the stopwatch
@@ -73,7 +73,7 @@ type watchedLog struct {
 func newWatchedLog(sh *shared, needs *retention, o logObserver) *watchedLog {
 	return &watchedLog{
 		LogStore: sh.cfg.Log, limits: &sh.cfg.Limits, watch: sh.watch, inflight: sh.inflight,
-		epochs: sh.epochs, needs: needs, scarce: sh.cfg.Scarce, observer: o, mayCut: sh.mayCut,
+		epochs: sh.epochs, needs: needs, observer: o, mayCut: sh.mayCut,
 		leads: func() bool { r := sh.roles(); return r != nil && r.State() == raft.Leader },
 	}
 }
@@ -84,12 +84,10 @@ type segment struct {
 	last    uint64 // index of its last record
 	bytes   int64
 	records uint64
-	// largeTerm is the term of its last record if that alone has segmentBytes, and otherwise 0. See stub.
-	largeTerm uint64
 }
 
 func (s *segment) add(index uint64, size int64) {
-	s.last, s.largeTerm = index, 0
+	s.last = index
 	s.bytes += size
 	s.records++
 }
@@ -168,17 +166,14 @@ func (w *watchedLog) addLocked(l *raft.Log) {
 		n++
 	}
 	w.segments[n-1].add(index, size)
-	if size >= segmentBytes {
-		w.segments[n-1].largeTerm = l.Term
-	}
+	w.unsurveyed.add(index, size)
 	w.unmarked.add(index, size)
 	w.bytes += size
 	w.records++
 }
 
 // fullLocked reports whether the log is over its bound and a snapshot is worth its cost.
-// It is when truncating would free something, which is not so while a replica needs the
-// records beyond the bound, or while the last minTrailing records alone fill the log. It is
+// It is when truncating would free something, which is not so while the last minTrailing records alone fill the log. It is
 // also when much was written since the last snapshot, because a start would have to go
 // through all of that.
 func (w *watchedLog) fullLocked() bool {
@@ -265,25 +260,13 @@ func (w *watchedLog) trailing() uint64 {
 	return records
 }
 
-// keptLocked returns the records and bytes that stay at the end of the log when it is
-// truncated: some for a replica that is away for a moment, and those that a replica which
-// is catching up still needs.
+// keptLocked returns the records and bytes that stay at the end of the log when it is truncated, whether anybody is known to need them or not.
 func (w *watchedLog) keptLocked() (records uint64, bytes int64) {
-	needed := uint64(math.MaxUint64)
-	if !w.scarce() {
-		needed = w.needs.needed()
-	}
-	for i, s := range slices.Backward(w.segments) {
-		b, r := bytes+s.bytes, records+s.records
-		trails := b <= w.limits.TrailingBytes && r <= w.limits.TrailingRecords
-		// The record at a replica's own index is needed too, to show that the logs agree.
-		// In the newest segment it stays in any case: see minTrailing.
-		owed := (s.last > needed || s.last == needed && i < len(w.segments)-1) &&
-			b <= w.limits.HeldBytes && r <= w.limits.HeldRecords
-		if !trails && !owed {
+	for _, s := range slices.Backward(w.segments) {
+		if bytes+s.bytes > w.limits.TrailingBytes || records+s.records > w.limits.TrailingRecords {
 			break
 		}
-		records, bytes = r, b
+		records, bytes = records+s.records, bytes+s.bytes
 	}
 	return records, bytes
 }
@@ -299,14 +282,11 @@ func (w *watchedLog) SetUint64(key []byte, v uint64) error {
 }
 
 // DeleteRange implements raft.LogStore. At the end of the log it refuses to delete a committed record. At the head of the log
-// it may delete less than it is told to. Raft was told how many records to keep before the state was flushed, and it
-// counts them from the end that the log has now. By then a replica may need more.
+// it may delete less than it is told to, because others need the records. Also, Raft was told how many records to keep before
+// the state was flushed, and counts them from the end that the log has now.
 func (w *watchedLog) DeleteRange(lo, hi uint64) error {
-	if keep, head := w.keepsFrom(hi); head && keep <= hi {
-		if keep <= lo {
-			return nil
-		}
-		hi = keep - 1
+	if keep, head := w.keepsFrom(hi); head {
+		return w.truncate(min(hi, keep-1))
 	}
 	if err := w.checkCut(lo, hi); err != nil {
 		return err
@@ -316,11 +296,7 @@ func (w *watchedLog) DeleteRange(lo, hi uint64) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.segments); n > 0 && hi < w.segments[n-1].last {
-		w.forgetHeadLocked(hi)
-	} else {
-		w.forgetTailLocked(lo)
-	}
+	w.forgetTailLocked(lo)
 	return nil
 }
 
@@ -336,15 +312,16 @@ func (w *watchedLog) checkCut(lo, hi uint64) error {
 	return w.mayCut(lo)
 }
 
-// forgetHeadLocked takes the records up to hi out of the account. A later record must be there.
+// forgetHeadLocked takes the records up to hi out of the account.
 func (w *watchedLog) forgetHeadLocked(hi uint64) {
 	n := 0
-	for ; w.segments[n].last <= hi; n++ {
+	for ; n < len(w.segments) && w.segments[n].last <= hi; n++ {
 		w.shrinkLocked(&w.segments[n], 0, 0)
 	}
-	w.segments = slices.Delete(w.segments, 0, n)
-	s := &w.segments[0]
-	w.shrinkLocked(s, s.last-hi, s.bytes)
+	if w.segments = slices.Delete(w.segments, 0, n); len(w.segments) > 0 {
+		s := &w.segments[0]
+		w.shrinkLocked(s, s.last-hi, s.bytes)
+	}
 }
 
 // forgetTailLocked takes the records from lo on out of the account.
@@ -353,7 +330,7 @@ func (w *watchedLog) forgetTailLocked(lo uint64) {
 		s := &w.segments[n-1]
 		if deleted := s.last - lo + 1; deleted < s.records {
 			w.shrinkLocked(s, s.records-deleted, segmentBytes)
-			s.last, s.largeTerm = lo-1, 0
+			s.last = lo - 1
 			return
 		}
 		w.shrinkLocked(s, 0, 0)
@@ -416,6 +393,6 @@ func (w *watchedLog) ResetLog() error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.segments, w.bytes, w.records, w.unmarked = nil, 0, 0, segment{}
+	w.segments, w.bytes, w.records, w.unmarked, w.due = nil, 0, 0, segment{}, 0
 	return nil
 }

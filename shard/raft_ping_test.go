@@ -40,7 +40,7 @@ func TestRecordHurriesPing(t *testing.T) {
 		runOnFakeClock(t, c.name, func(t *testing.T) {
 			lazy := &lazyTransport{held: make(chan struct{}, 1), release: make(chan struct{})}
 			defer close(lazy.release)
-			e, err := newEndpoint(lazy, newRetention(newStopwatch(), time.Second), nil, func(string, uint64) bool { return false })
+			e, err := newEndpoint(lazy, nil, func(string, uint64) bool { return false })
 			if err != nil {
 				t.Fatal(err)
 			}

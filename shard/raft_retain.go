@@ -1,82 +1,186 @@
 package shard
 
 import (
+	"context"
 	"math"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/hashicorp/raft"
+	"millrace/internal/service/votes"
 )
 
-// retention knows which records of the log other replicas still need. If a snapshot or a
-// truncation disregards them, the replica needs another snapshot. Where a shard is
-// written faster than its snapshot travels, that would never end.
+// A replica that has missed records gets them from the log, if the log still has them, and otherwise a copy of the whole shard.
+// So the log holds records for other replicas as long as they are cheaper than a copy, and the disk has room:
 //
-// A replica counts while it answers, or while a snapshot is on its way to it. A replica
-// that cannot be reached does not count, because the log would grow for as long as it is
-// away.
+//	first ─────── needed ─────── due ─────── last
+//	└─ deleted ──┘└─── held ────┘└─ trailing ─┘
+//
+// Raft truncates up to due. Followers hold records too, because any of them may lead when the absent replica returns. They get
+// no answers to appends, so every replica asks the others how far they are.
+
+// retention knows which records other replicas and backups still need.
 type retention struct {
-	watch  stopwatch
-	recent time.Duration // how long a replica counts after its last answer
+	cfg *Config
+	// nodes returns the other nodes with a replica, and stateBytes about the size of a copy.
+	nodes      func() []string
+	stateBytes func() int64
 
-	mu    sync.Mutex
-	peers map[raft.ServerID]progress // guarded by mu, as all below
-	pins  []uint64                   // indexes of the snapshots that are being sent
+	mu       sync.Mutex
+	replicas map[string]need // by node; guarded by mu, as all below
+	pins     []uint64        // the indexes from which backups need the log
 }
 
-// progress is how far a replica's log is known to agree with the leader's.
-type progress struct {
-	index uint64
-	atNS  int64 // when it answered that, on the stopwatch
-	asked int   // messages under way to it; it counts until they are answered
+// need is what a replica or a backup needs of the log.
+type need struct {
+	// from is the first record. The reader has it already, but it shows that the logs agree.
+	from    uint64
+	absent  bool // it did not answer the last survey
+	copying bool // a snapshot as of from is on its way to it
+	// graceBytes is the cost of the records that were written during its last copy. Another copy would leave it as far behind.
+	graceBytes int64
 }
 
-func newRetention(w stopwatch, recent time.Duration) *retention {
-	return &retention{watch: w, recent: recent, peers: map[raft.ServerID]progress{}}
+func newRetention(sh *shared) *retention {
+	return &retention{cfg: sh.cfg, nodes: sh.otherNodes, stateBytes: sh.stateBytes, replicas: map[string]need{}}
 }
 
-// has notes that a replica has the log up to index.
-func (r *retention) has(id raft.ServerID, index uint64) {
+// otherNodes returns the nodes of the shard's other replicas.
+func (sh *shared) otherNodes() (nodes []string) {
+	for _, s := range sh.configs.last().Servers {
+		if string(s.ID) != sh.cfg.NodeID {
+			nodes = append(nodes, string(s.ID))
+		}
+	}
+	return nodes
+}
+
+// stateBytes returns about the size of the state on disk. That of a shard that was split belongs to its heirs.
+func (sh *shared) stateBytes() int64 {
+	if sh.over.Load() != nil {
+		return 0
+	}
+	bytes, _ := sh.cfg.State.EstimateDiskUsage(sh.lo, sh.hi) // fails only if lo is above hi
+	return int64(bytes)
+}
+
+// holdFacts has the facts that decide whether the log holds the records of one need.
+type holdFacts struct {
+	need
+	records       uint64
+	bytes         int64
+	stateBytes    int64
+	tight, scarce bool // see Config
+}
+
+// cost returns the effort of sending records, in bytes of a copy. Each record counts with at least the size at which both
+// bounds of the log meet, 1 KiB by default, because Raft sends only a few of them in a round trip.
+func (l *Limits) cost(records uint64, bytes int64) int64 {
+	return max(bytes, int64(records)*(l.LogBytes/int64(l.LogRecords)))
+}
+
+// holds decides whether the log holds the records.
+func (l *Limits) holds(h holdFacts) bool {
+	cheaperThanCopy := l.cost(h.records, h.bytes) <= h.stateBytes+h.graceBytes
+	// A reader that is at work soon needs less, even if the shard is small.
+	lagsLittle := !h.absent && h.bytes <= l.HeldBytes && h.records <= l.HeldRecords
+	switch {
+	case h.scarce:
+		return false
+	case h.tight && h.bytes > l.LogBytes: // every log may take that much
+		return false
+	}
+	return h.copying || cheaperThanCopy || lagsLittle
+}
+
+// needed returns the first record that the log must hold, or MaxUint64 if there is none. It also counts the further pins.
+func (r *retention) needed(pins ...uint64) uint64 {
+	first, last := r.bounds()
+	least := uint64(math.MaxUint64)
+	if first == 0 {
+		return least
+	}
+	h := holdFacts{stateBytes: r.stateBytes(), tight: r.cfg.Tight(), scarce: r.cfg.Scarce()}
+	for _, n := range r.needs(first, pins) {
+		if n.from < first || n.from > last { // the log cannot help it, or it needs nothing
+			continue
+		}
+		h.need, h.records, h.bytes = n, last-n.from, r.cfg.Log.Bytes(n.from+1, last)
+		if r.cfg.Limits.holds(h) {
+			least = min(least, n.from)
+		}
+	}
+	return least
+}
+
+// bounds returns the ends of the log. Both are 0 if it is empty or closed.
+func (r *retention) bounds() (first, last uint64) {
+	first, _ = r.cfg.Log.FirstIndex()
+	last, _ = r.cfg.Log.LastIndex()
+	return first, last
+}
+
+// needs returns the needs of all replicas and pins. A replica of which nothing is known may need the log from its first record.
+func (r *retention) needs(first uint64, pins []uint64) (all []need) {
+	nodes := r.nodes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.peers[id] = progress{index, r.watch.now(), r.peers[id].asked}
+	known := r.replicas
+	r.replicas = make(map[string]need, len(nodes))
+	for _, node := range nodes {
+		n, ok := known[node]
+		if !ok {
+			n.from = first
+		}
+		r.replicas[node] = n
+		all = append(all, n)
+	}
+	for _, index := range slices.Concat(r.pins, pins) {
+		if index+1 >= first { // a backup compares no logs
+			all = append(all, need{from: max(index, first)})
+		}
+	}
+	return all
 }
 
-// lacks notes that a replica's log ends at last, or differs from the leader's before
-// that.
-func (r *retention) lacks(id raft.ServerID, last uint64) {
+// learn notes how far the replicas are that have answered a survey, and that the others are absent.
+func (r *retention) learn(s votes.Survey) {
+	first, _ := r.bounds()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p, ok := r.peers[id]
-	if ok {
-		last = min(last, p.index)
+	for node, n := range r.replicas {
+		i := slices.IndexFunc(s.Answers, func(a votes.Answer) bool { return a.Node == node && !a.Halted })
+		n.absent = i < 0
+		switch {
+		case n.absent, n.copying:
+		case s.Answers[i].Applied >= first:
+			n.from = s.Answers[i].Applied
+		default: // it gets a copy, and then needs the records after that; only the leader knows which those are
+			n.from = max(n.from, first)
+		}
+		r.replicas[node] = n
 	}
-	r.peers[id] = progress{last, r.watch.now(), p.asked}
 }
 
-// asks notes that a message is under way to a replica, until the returned function is
-// called. The replica's disk may take longer to answer than a replica counts after an
-// answer.
-func (r *retention) asks(id raft.ServerID) (answered func()) {
-	if !r.addAsked(id, 1) {
-		return func() {} // its position is unknown
+// beginCopy holds the records from index on for a node, however many follow. end reports whether the node has got its snapshot.
+func (r *retention) beginCopy(node string, index uint64) (end func(installed bool)) {
+	set := func(n need) {
+		first, _ := r.bounds()
+		n.from = max(index, first) // the log may begin right after its marker
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.replicas[node] = n
 	}
-	return func() { r.addAsked(id, -1) }
+	set(need{copying: true})
+	return func(installed bool) {
+		var n need
+		if _, last := r.bounds(); installed && last > index {
+			n.graceBytes = r.cfg.Limits.cost(last-index, r.cfg.Log.Bytes(index+1, last))
+		}
+		set(n)
+	}
 }
 
-func (r *retention) addAsked(id raft.ServerID, n int) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p, ok := r.peers[id]
-	if ok {
-		p.asked += n
-		r.peers[id] = p
-	}
-	return ok
-}
-
-// pin keeps the records after index until the returned function is called.
+// pin holds the records after index for a backup, until the returned function is called.
 func (r *retention) pin(index uint64) (unpin func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,22 +194,25 @@ func (r *retention) pin(index uint64) (unpin func()) {
 	}
 }
 
-// needed returns the index after which some replica still needs records, or MaxUint64
-// when none does.
-func (r *retention) needed() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	least := uint64(math.MaxUint64)
-	for _, index := range r.pins {
-		least = min(least, index)
+// reviewLog asks the other replicas how far they are, and deletes the held records that nobody needs any more. It does so
+// in a goroutine of its own, and one at a time.
+func (s *supervisor) reviewLog(inst *instance) {
+	if !inst.reviewing.CompareAndSwap(false, true) {
+		return
 	}
-	now := r.watch.now()
-	for id, p := range r.peers {
-		if p.asked == 0 && time.Duration(now-p.atNS) > r.recent {
-			delete(r.peers, id)
-			continue
+	inst.bg.Go(func() {
+		defer inst.reviewing.Store(false)
+		if err := s.review(inst.ctx, inst.log); err != nil {
+			s.cfg.Logger.Warn("held records were not deleted", "shard", s.cfg.ID, "error", err)
 		}
-		least = min(least, p.index)
+	})
+}
+
+func (s *supervisor) review(ctx context.Context, log *watchedLog) error {
+	log.surveyed()
+	if err := log.releaseForReview(); err != nil { // room must not wait for a silent node
+		return err
 	}
-	return least
+	log.needs.learn(s.guard.survey(ctx, s.otherNodes()))
+	return log.releaseForReview()
 }

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"io"
-	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,108 +9,183 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/service/votes"
+	"millrace/internal/service/witness"
 )
 
-// The records that the least advanced replica needs are kept while it answers, and so are
-// those after a snapshot on its way.
-func TestRetention(t *testing.T) {
-	const recent = time.Minute
-	r := newRetention(newStopwatch(), recent)
-	r.lacks("z", 90)
-	if got := r.needed(); got != 90 {
-		t.Errorf("one that is new and lacks records after 90 needs those after %d", got)
-	}
-	r = newRetention(newStopwatch(), recent)
-	want := func(what string, index uint64) {
-		t.Helper()
-		if got := r.needed(); got != index {
-			t.Errorf("%s: records after %d are needed, want %d", what, got, index)
+func TestHolds(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	away, running, copying := need{absent: true}, need{}, need{copying: true}
+	for _, tc := range []struct {
+		name string
+		holdFacts
+		want bool
+	}{
+		{"away, and a copy is larger", holdFacts{need: away, records: 1000, bytes: 30 * gib, stateBytes: 32 * gib}, true},
+		{"away, and a copy is smaller", holdFacts{need: away, records: 1000, bytes: 100 * mib, stateBytes: 90 * mib}, false},
+		{"away, and tiny records take longer than a copy", holdFacts{need: away, records: 1 << 20, bytes: 100 * mib, stateBytes: 900 * mib}, false},
+		{"running, beside a small state", holdFacts{need: running, records: 1000, bytes: 500 * mib}, true},
+		{"running, and too slow", holdFacts{need: running, records: 1000, bytes: 600 * mib}, false},
+		{"running, and as far behind as its copy has left it", holdFacts{need: need{graceBytes: 3 * gib}, records: 1000, bytes: 3 * gib, stateBytes: gib}, true},
+		{"copying, however long that takes", holdFacts{need: copying, records: 1 << 30, bytes: 50 * gib, stateBytes: gib}, true},
+		{"a tight disk has room for an ordinary log", holdFacts{need: copying, records: 1000, bytes: 60 * mib, tight: true}, true},
+		{"but not for more", holdFacts{need: copying, records: 1000, bytes: 70 * mib, stateBytes: gib, tight: true}, false},
+		{"a nearly full disk", holdFacts{need: copying, records: 1, bytes: 1, stateBytes: gib, tight: true, scarce: true}, false},
+	} {
+		if got := new(Limits{}.withDefaults()).holds(tc.holdFacts); got != tc.want {
+			t.Errorf("%s: %v", tc.name, got)
 		}
-	}
-	want("nobody", math.MaxUint64)
-	r.has("b", 30)
-	r.has("c", 40)
-	want("two", 30)
-	r.has("b", 50)
-	want("one went on", 40)
-	r.lacks("c", 90)
-	want("one was refused what it should have had", 40)
-	r.lacks("c", 7)
-	want("one begins again", 7)
-	unpin, again := r.pin(5), r.pin(5)
-	unpin()
-	want("a snapshot is under way", 5)
-	again()
-	want("it has arrived", 7)
-	r.watch.start = r.watch.start.Add(-recent - time.Second)
-	r.has("b", 60)
-	want("one has not answered for long", 60)
-	answered := r.asks("b")
-	r.asks("c")()
-	r.watch.start = r.watch.start.Add(-recent - time.Second)
-	want("a message has been under way for long", 60)
-	r.has("b", 70)
-	r.watch.start = r.watch.start.Add(-recent - time.Second)
-	want("another message is still under way", 70)
-	answered()
-	want("it was not answered", math.MaxUint64)
-}
-
-// While replicas need more than the log's bound, the log stays, up to another bound.
-func TestLogHolds(t *testing.T) {
-	const each = segmentRecords // records between two looks
-	l := Limits{LogRecords: 4 * each, TrailingRecords: each, HeldRecords: 12 * each}.withDefaults()
-	needs := newRetention(newStopwatch(), time.Hour)
-	low := false
-	w := &watchedLog{limits: &l, needs: needs, scarce: func() bool { return low }}
-	add := func() bool {
-		logs := make([]*raft.Log, each)
-		for i := range logs {
-			logs[i] = &raft.Log{Index: w.records + uint64(i) + 1}
-		}
-		return w.account(logs)
-	}
-	needs.has("b", 10)
-	for n := uint64(1); n <= 12; n++ {
-		// All records are needed. The log is full all the same when so many were written
-		// since the last snapshot that a start would take long.
-		unmarked := n % 4
-		if full := add(); full != (unmarked == 0) {
-			t.Fatalf("full: %v, with %d records after the last snapshot", full, unmarked*each)
-		}
-		if unmarked == 0 {
-			w.marked(w.records)
-		}
-		if kept := w.trailing(); kept != n*each {
-			t.Fatalf("%d of %d records kept", kept, n*each)
-		}
-	}
-	if w.full() {
-		t.Error("full with a snapshot of all of it")
-	}
-	if !add() {
-		t.Error("a log beyond what it may hold is not full")
-	}
-	if kept := w.trailing(); kept != l.HeldRecords {
-		t.Errorf("%d records kept, want %d", kept, l.HeldRecords)
-	}
-	low = true
-	if kept := w.trailing(); kept != each {
-		t.Errorf("%d records kept on a disk without room, want %d", kept, each)
-	}
-	low = false
-	needs.has("b", w.records)
-	if kept := w.trailing(); !w.full() || kept != each {
-		t.Errorf("full %v, %d records kept, when the replica has all", w.full(), kept)
 	}
 }
 
-// A log below its bound is truncated once it has ceased to grow, unless a replica or a backup needs its records.
+// rangeLog is a log of which only the ends are known. Each record takes 1 MiB.
+type rangeLog struct {
+	LogStore
+	first, last uint64
+}
+
+func (l *rangeLog) FirstIndex() (uint64, error) { return l.first, nil }
+func (l *rangeLog) LastIndex() (uint64, error)  { return l.last, nil }
+func (l *rangeLog) Bytes(lo, hi uint64) int64   { return int64(hi+1-lo) << 20 }
+
+func (l *rangeLog) DeleteRange(lo, hi uint64) error {
+	if hi >= l.last {
+		l.last = lo - 1
+	} else {
+		l.first = hi + 1
+	}
+	return nil
+}
+
+// testedLog is a watchedLog on a rangeLog.
+type testedLog struct {
+	*watchedLog
+	below    *rangeLog
+	nodes    []string // of the other replicas
+	stateMiB int64
+	tight    bool
+}
+
+func newTestedLog(l Limits) *testedLog {
+	w := &testedLog{below: &rangeLog{first: 1}}
+	cfg := &Config{Log: w.below, Limits: l.withDefaults(), Tight: func() bool { return w.tight }, Scarce: func() bool { return false }}
+	needs := &retention{cfg: cfg, nodes: func() []string { return w.nodes }, stateBytes: func() int64 { return w.stateMiB << 20 }, replicas: map[string]need{}}
+	w.watchedLog = &watchedLog{LogStore: w.below, limits: &cfg.Limits, watch: newStopwatch(), needs: needs}
+	return w
+}
+
+// write appends records with size bytes of data.
+func (w *testedLog) write(records uint64, size int) {
+	data := make([]byte, size)
+	for range records {
+		w.below.last++
+		w.account([]*raft.Log{{Index: w.below.last, Data: data}})
+	}
+}
+
+// grow writes records of 1 MiB, and lets Raft truncate.
+func (w *testedLog) grow(t *testing.T, records uint64) {
+	t.Helper()
+	w.write(records, 1<<20)
+	if err := w.DeleteRange(w.below.first, w.below.last-minTrailing); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// review lets the replicas with these applied indexes answer a survey, and no others.
+func (w *testedLog) review(t *testing.T, applied map[string]uint64) {
+	t.Helper()
+	var s votes.Survey
+	for node, index := range applied {
+		s.Answers = append(s.Answers, votes.Answer{Node: node, View: witness.View{Hosted: true, Applied: index}})
+	}
+	w.needs.learn(s)
+	if err := w.releaseForReview(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (w *testedLog) begins(t *testing.T, what string, first uint64) {
+	t.Helper()
+	if w.below.first != first {
+		t.Errorf("%s: the log begins at %d, want %d", what, w.below.first, first)
+	}
+}
+
+func TestLogIsHeldForAbsentReplica(t *testing.T) {
+	w := newTestedLog(Limits{})
+	w.nodes, w.stateMiB = []string{"b", "c"}, 2000
+	w.grow(t, 100)
+	w.begins(t, "nothing is known of the others", 1)
+	w.review(t, map[string]uint64{"b": 100, "c": 50})
+	w.begins(t, "one lags", 50)
+	w.review(t, map[string]uint64{"b": 100})
+	w.grow(t, 1900)
+	w.review(t, map[string]uint64{"b": 2000})
+	w.begins(t, "it is away", 50)
+	if records, bytes := w.held(); records != 2000-minTrailing-49 || bytes != int64(records)<<20 || len(w.segments) > minTrailing || w.full() {
+		t.Errorf("%d records with %d bytes are held, and %d are in the account", records, bytes, len(w.segments))
+	}
+	w.review(t, map[string]uint64{"b": 2000, "c": 700})
+	w.begins(t, "it catches up", 700)
+	w.review(t, map[string]uint64{"b": 2000})
+	w.grow(t, 800)
+	w.review(t, map[string]uint64{"b": 2800})
+	w.begins(t, "it has missed more than a copy has", 2801-minTrailing)
+	w.grow(t, 100)
+	w.review(t, map[string]uint64{"b": 2900})
+	w.begins(t, "later records are of no use to it", 2901-minTrailing)
+	w.review(t, map[string]uint64{"b": 2900, "c": 700})
+	w.grow(t, 100)
+	w.review(t, map[string]uint64{"b": 3000, "c": 700})
+	w.begins(t, "it is back, and another replica copies it", 2901-minTrailing)
+	w.tight = true
+	w.review(t, map[string]uint64{"b": 3000, "c": 700})
+	w.begins(t, "the disk needs the room", 3001-minTrailing)
+	w.tight, w.nodes = false, []string{"b"}
+	w.grow(t, 100)
+	w.review(t, map[string]uint64{"b": 3100})
+	w.begins(t, "it was removed", 3101-minTrailing)
+}
+
+// The records that are written during a copy stay until the replica has them, even if they are more than the shard.
+func TestLogIsHeldForCopy(t *testing.T) {
+	w := newTestedLog(Limits{})
+	w.stateMiB = 100
+	w.grow(t, 100)
+	w.nodes = []string{"b"}
+	end := w.needs.beginCopy("b", 100)
+	w.grow(t, 3000)
+	w.review(t, nil)
+	w.begins(t, "during the copy", 100)
+	end(true)
+	w.grow(t, 50)
+	w.review(t, map[string]uint64{"b": 0}) // an answer from before the end
+	w.begins(t, "after the copy", 100)
+	w.grow(t, 100)
+	w.begins(t, "it falls further behind", 3251-minTrailing)
+}
+
+// A long log that a start finds goes when the others are up to date, without any write.
+func TestHeldLogAfterStart(t *testing.T) {
+	for marker, first := range map[uint64]uint64{50: 1, 1000: 1001 - minTrailing} {
+		w := newTestedLog(Limits{})
+		w.nodes, w.stateMiB, w.below.last = []string{"b"}, 2000, marker
+		if err := w.adopt(marker); err != nil {
+			t.Fatal(err)
+		}
+		w.review(t, nil)
+		w.begins(t, "b is away", 1)
+		w.review(t, map[string]uint64{"b": marker})
+		w.begins(t, "b is up to date", first)
+	}
+}
+
+// A log below its bound is truncated once it has ceased to grow, unless a backup needs its records.
 func TestQuietLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := Limits{}.withDefaults()
-		needs := newRetention(newStopwatch(), time.Hour)
-		w := &watchedLog{LogStore: &deletedTo{}, limits: &l, watch: newStopwatch(), needs: needs, scarce: func() bool { return false }}
+		w := newTestedLog(l)
 		want := func(what string, after time.Duration, quiet bool) {
 			t.Helper()
 			if time.Sleep(after); w.quiet() != quiet {
@@ -119,17 +193,12 @@ func TestQuietLog(t *testing.T) {
 			}
 		}
 		const last = 48
-		data := make([]byte, 1<<20)
-		for i := range uint64(last) {
-			w.account([]*raft.Log{{Index: i + 1, Data: data}})
+		for range last {
+			w.write(1, 1<<20)
 			want("it grows", quietAfter/2, false)
 		}
 		want("it has ceased to grow", quietAfter/2, true)
 		want("a snapshot has just failed", quietAfter/2, false)
-		unpin := needs.pin(1)
-		want("its records are needed", quietAfter, false)
-		unpin()
-		want("they are no longer needed", quietAfter, true)
 		w.backedUp(1)
 		want("an archive is away", backupPatience/2, false)
 		want("it has not come back", backupPatience/2, true)
@@ -189,14 +258,11 @@ func TestTruncatedLogIsNotFull(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := Limits{LogRecords: tc.bound, TrailingRecords: tc.bound / 4}.withDefaults()
-			needs := newRetention(newStopwatch(), time.Hour)
-			w := &watchedLog{LogStore: &deletedTo{}, limits: &l, needs: needs, scarce: func() bool { return false }}
-			data, first, last := make([]byte, tc.size), uint64(1), uint64(0)
+			w := newTestedLog(l)
+			first, last := uint64(1), uint64(0)
 			for range 3 {
-				for range tc.written {
-					last++
-					w.account([]*raft.Log{{Index: last, Data: data}})
-				}
+				w.write(tc.written, tc.size)
+				last += tc.written
 				if !w.full() {
 					t.Fatalf("the log from %d to %d is not full", first, last)
 				}
@@ -214,66 +280,24 @@ func TestTruncatedLogIsNotFull(t *testing.T) {
 	}
 }
 
-// A replica that had to delete the end of its log may lead later. Then it keeps what another
-// replica needs from before that place.
+// A replica that had to delete the end of its log may lead later. Then it keeps what a backup needs from before that place.
 func TestDeletedTailLeavesNoGap(t *testing.T) {
-	l := Limits{LogRecords: 1000, TrailingRecords: 1}.withDefaults()
-	needs, below := newRetention(newStopwatch(), time.Hour), &deletedTo{}
-	w := &watchedLog{LogStore: below, limits: &l, needs: needs, scarce: func() bool { return false }}
-	write := func(first, last uint64, size int) {
-		for i := first; i <= last; i++ {
-			w.account([]*raft.Log{{Index: i, Data: make([]byte, size)}})
-		}
-	}
-	write(1, 500, 1)
-	write(501, 502, call.MaxBytes)
+	w := newTestedLog(Limits{LogRecords: 1000, TrailingRecords: 1})
+	w.stateMiB = 1000
+	w.write(500, 1)
+	w.write(2, call.MaxBytes)
 	if err := w.DeleteRange(491, 502); err != nil {
 		t.Fatal(err)
 	}
 	if records, bytes := w.size(); records != 490 || bytes > 490+segmentBytes {
 		t.Errorf("%d records and %d bytes counted, want 490 of one byte", records, bytes)
 	}
-	write(491, 1000, 1)
-	needs.pin(300)
-	if err := w.DeleteRange(1, 990); err != nil || below.hi != segmentRecords {
-		t.Errorf("deleted up to %d, want the first segment: %v", below.hi, err)
+	w.write(510, 1)
+	w.needs.pin(300)
+	if err := w.DeleteRange(1, 990); err != nil {
+		t.Fatal(err)
 	}
-}
-
-// deletedTo is a log that notes the end of the last deletion.
-type deletedTo struct {
-	LogStore
-	hi uint64
-}
-
-func (d *deletedTo) DeleteRange(_, hi uint64) error { d.hi = hi; return nil }
-
-// The records needed at the moment of the deletion count, not those that were needed when
-// Raft was told how much to keep. The record at a replica's index is needed, too.
-func TestCutIsLookedAtAgain(t *testing.T) {
-	l := Limits{LogRecords: 8, TrailingRecords: 2}.withDefaults()
-	needs, below := newRetention(newStopwatch(), time.Hour), &deletedTo{}
-	w := &watchedLog{LogStore: below, limits: &l, needs: needs, scarce: func() bool { return false }}
-	for i := range uint64(100) {
-		w.account([]*raft.Log{{Index: i + 1, Data: make([]byte, segmentBytes)}}) // a segment each
-	}
-	unpin := needs.pin(40)
-	for _, tc := range []struct{ hi, want uint64 }{{90, 39}, {30, 30}} {
-		if err := w.DeleteRange(1, tc.hi); err != nil || below.hi != tc.want {
-			t.Errorf("told to delete up to %d: up to %d, want %d: %v", tc.hi, below.hi, tc.want, err)
-		}
-	}
-	below.hi = 0
-	if err := w.DeleteRange(40, 90); err != nil || below.hi != 0 {
-		t.Errorf("deleted up to %d of what is needed: %v", below.hi, err)
-	}
-	if err := w.DeleteRange(95, 100); err != nil || below.hi != 100 {
-		t.Errorf("a suffix that is another one: deleted up to %d: %v", below.hi, err)
-	}
-	unpin()
-	if err := w.DeleteRange(40, 90); err != nil || below.hi != 90 {
-		t.Errorf("nobody needs anything: deleted up to %d: %v", below.hi, err)
-	}
+	w.begins(t, "a backup is at 300", 300)
 }
 
 // A snapshot that travels for longer than it takes to fill the log is the last one,
@@ -283,7 +307,10 @@ func TestOneSnapshotIsEnough(t *testing.T) { onFakeClock(t, testOneSnapshotIsEno
 func testOneSnapshotIsEnough(t *testing.T) {
 	const records = 60
 	c := newTestCluster(t, "a", "b", "c")
-	c.tune = smallLogs(records)
+	c.tune = func(id string, cfg *Config) {
+		smallLogs(records)(id, cfg)
+		cfg.Limits.HeldRecords = records
+	}
 	c.startAll()
 	away := c.others(c.leader().id)[0]
 	rest := c.others(away)
@@ -315,19 +342,27 @@ func testOneSnapshotIsEnough(t *testing.T) {
 	})
 }
 
-// The log keeps its records for a backup that has asked for them, and lets them go if the backup does not ask again.
+// The log keeps its records for a backup that has asked for them. If the backup does not ask again, the next truncation
+// takes them, and a quiet log waits longer.
 func TestBackupPinEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, needs := &Shard{shared: &shared{}}, newRetention(newStopwatch(), time.Minute)
-		s.current.Store(&instance{log: &watchedLog{needs: needs}})
+		s, w := &Shard{shared: &shared{}}, newTestedLog(Limits{})
+		s.current.Store(&instance{log: w.watchedLog})
 		s.keepRecords(5)
 		time.Sleep(20 * time.Second)
 		s.keepRecords(9)
-		for _, want := range []uint64{5, 9, math.MaxUint64} { // after 20, 40 and 60 s
-			if got := needs.needed(); got != want {
-				t.Errorf("the records after %d are kept, want %d", got, want)
-			}
+		for _, want := range []uint64{5, 9, 151 - minTrailing} { // after 20, 40 and 60 s
+			w.grow(t, 50)
+			w.begins(t, "writes go on", want)
 			time.Sleep(20 * time.Second)
 		}
+		s.keepRecords(150)
+		w.grow(t, 100)
+		time.Sleep(backupPatience / 2)
+		w.review(t, nil)
+		w.begins(t, "the backup is away", 150)
+		time.Sleep(backupPatience / 2)
+		w.review(t, nil)
+		w.begins(t, "it has not come back", 251-minTrailing)
 	})
 }

@@ -1,18 +1,22 @@
 package shard
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/mutant"
 	"millrace/raftlog"
+	"millrace/shard/internal/format"
 )
 
 // stagedPrefix begins the ID of a snapshot that was received, to tell it from our own.
@@ -24,7 +28,7 @@ var errMarker = errors.New("shard: a newer snapshot is there")
 // snapshots keeps the shard's snapshots. Taking one of our own copies nothing, because the
 // data is in Pebble already: it waits until the state is flushed, and writes a marker with index, term and
 // configuration into the log's database. Only when another replica needs the snapshot is the
-// state exported to files. A received snapshot lies in a staging directory, and the marker
+// state read. A received snapshot lies in a staging directory, and the marker
 // holds its name until it is installed.
 type snapshots struct {
 	*shared
@@ -49,7 +53,7 @@ type snapshotStore struct {
 	*snapshots
 	log   *watchedLog
 	needs *retention
-	stop  <-chan struct{} // closed when the instance ends
+	ctx   context.Context // ends with the instance
 }
 
 // Snapshot implements raft.FSM: it notes the state's position.
@@ -126,8 +130,8 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	}}, nil
 }
 
-// Create implements raft.SnapshotStore, for our own snapshots and for received ones. The
-// first write tells which it is.
+// Create implements raft.SnapshotStore, for our own snapshots and for received ones. Only
+// into a received one does Raft copy anything.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	return &sink{
@@ -152,70 +156,6 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return o.meta, o, nil
 }
 
-// offer is a snapshot that Raft means to send. The files and the description are made at
-// the last moment. When the receiver has the snapshot, Raft reads its index again.
-type offer struct {
-	store   *snapshotStore
-	meta    *raft.SnapshotMeta
-	*export // nil until it is made
-}
-
-// make exports the state and describes it in args. It waits until a slot for sending is
-// free. The snapshot is sent as of the state's applied index, although the marker's index
-// is lower: then the receiver's log begins exactly after the last record that its state
-// has applied. make calls begin when it has a slot, and gives up if that fails.
-func (o *offer) make(args *raft.InstallSnapshotRequest, begin func() error) error {
-	s := o.store
-	select {
-	case s.cfg.SnapshotSlots <- struct{}{}:
-	case <-s.stop:
-		return raft.ErrRaftShutdown
-	}
-	if err := begin(); err != nil {
-		<-s.cfg.SnapshotSlots
-		return err
-	}
-	// The receiver needs the records after this one when it has the snapshot.
-	unpin := s.needs.pin(s.gate.index.Load())
-	release := func() { unpin(); <-s.cfg.SnapshotSlots }
-	dir := s.cfg.FS.PathJoin(s.dir, fmt.Sprintf("send-%d", s.serial.Add(1)))
-	e, err := newExport(s.shared, dir, s.stop)
-	if err != nil {
-		release()
-		return fmt.Errorf("shard %d: %w", s.cfg.ID, err)
-	}
-	s.sending.Add(1)
-	e.release = func() { s.sending.Add(-1); release() }
-	o.export = e
-	at := e.header.Applied
-	conf, ok := s.configs.at(at.Index)
-	if !ok {
-		return fmt.Errorf("shard %d: the configuration at index %d is unknown", s.cfg.ID, at.Index)
-	}
-	o.meta.Index, o.meta.Term, o.meta.Size = at.Index, at.Term, e.size()
-	o.meta.Configuration, o.meta.ConfigurationIndex = conf.Configuration, conf.index
-	args.LastLogIndex, args.LastLogTerm, args.Size = at.Index, at.Term, e.size()
-	args.Configuration, args.ConfigurationIndex = raft.EncodeConfiguration(conf.Configuration), conf.index
-	s.cfg.Logger.Info("sending a snapshot", "shard", s.cfg.ID, "index", at.Index, "bytes", e.size())
-	return nil
-}
-
-// Read implements io.Reader.
-func (o *offer) Read(b []byte) (int, error) {
-	if o.export == nil {
-		return 0, errNothing
-	}
-	return o.export.Read(b)
-}
-
-// Close implements io.Closer.
-func (o *offer) Close() error {
-	if o.export == nil {
-		return nil
-	}
-	return o.export.Close()
-}
-
 // sink takes a snapshot. For one of our own nothing is written, because Persist puts the
 // marker. For a received one it takes the files.
 type sink struct {
@@ -225,7 +165,8 @@ type sink struct {
 	configuration      raft.Configuration
 	configurationIndex uint64
 	name               string
-	recv               *receiver // nil until the first write
+	received           bool                   // ReadFrom was called
+	header             *format.SnapshotHeader // of the staged files, once they are complete
 }
 
 // ErrStaleSnapshot refuses a received snapshot that is not ahead of our own state.
@@ -233,60 +174,63 @@ var ErrStaleSnapshot = errors.New("shard: the snapshot is older than the state")
 
 // ID implements raft.SnapshotSink.
 func (s *sink) ID() string {
-	if s.recv != nil {
+	if s.received {
 		return stagedPrefix + s.name
 	}
 	return fmt.Sprintf("marker:%d-%d", s.term, s.index)
 }
 
-// Write implements raft.SnapshotSink. Raft calls it for received snapshots only, on its
-// main goroutine.
-func (s *sink) Write(p []byte) (int, error) {
-	if s.recv == nil {
-		// Raft would set its applied index, and its configuration, back to the
-		// snapshot's. But a log that has lost its end may need the snapshot to begin anew.
-		_, short := s.store.epochs.end()
-		needed := short && s.store.epochs.all().Last < s.index
-		if at := s.store.gate.index.Load(); s.index <= at && !needed && !mutant.StaleSnapshots {
-			return 0, fmt.Errorf("%w: snapshot at %d, applied %d", ErrStaleSnapshot, s.index, at)
-		}
-		recv, err := newReceiver(s.store.cfg, s.store.cfg.FS.PathJoin(s.store.dir, s.name))
-		if err != nil {
-			return 0, err
-		}
-		s.recv = recv
+// Write implements raft.SnapshotSink. Raft fills a sink with io.Copy, which calls ReadFrom instead.
+func (s *sink) Write([]byte) (int, error) { return 0, errors.ErrUnsupported }
+
+// ReadFrom stages a received snapshot, on Raft's main goroutine.
+func (s *sink) ReadFrom(r io.Reader) (int64, error) {
+	s.received = true
+	// Raft would set its applied index, and its configuration, back to the
+	// snapshot's. But a log that has lost its end may need the snapshot to begin anew.
+	_, short := s.store.epochs.end()
+	needed := short && s.store.epochs.all().Last < s.index
+	if at := s.store.gate.index.Load(); s.index <= at && !needed && !mutant.StaleSnapshots {
+		return 0, fmt.Errorf("%w: snapshot at %d, applied %d", ErrStaleSnapshot, s.index, at)
 	}
-	return s.recv.Write(p)
+	counted := &io.LimitedReader{R: r, N: math.MaxInt64}
+	var err error
+	s.header, err = stageFiles(s.store.cfg, s.dir(), counted)
+	if errors.Is(err, syscall.ENOSPC) {
+		err = fmt.Errorf("%w for a copy of the shard: %w", ErrNoRoom, err)
+	}
+	return math.MaxInt64 - counted.N, err
 }
+
+func (s *sink) dir() string { return s.store.cfg.FS.PathJoin(s.store.dir, s.name) }
 
 // Cancel implements raft.SnapshotSink. It removes all that was received.
 func (s *sink) Cancel() error {
-	if s.recv == nil {
+	if !s.received {
 		return nil
 	}
-	return s.recv.discard()
+	return s.store.cfg.FS.RemoveAll(s.dir())
 }
 
 // Close implements raft.SnapshotSink. When it returns nil, a received snapshot is
 // complete, checked and certain to be installed: by Raft in a moment, or at the next
 // start.
 func (s *sink) Close() error {
-	if s.recv == nil {
+	if !s.received {
 		return nil
 	}
-	h, err := s.recv.finish()
-	if err == nil && h.Applied.Index != s.index {
-		err = fmt.Errorf("%w: sent as of index %d, its state is of %d", ErrSnapshot, s.index, h.Applied.Index)
-	}
-	if err == nil {
+	var err error
+	if at := s.header.Applied.Index; at != s.index {
+		err = fmt.Errorf("%w: sent as of index %d, its state is of %d", ErrSnapshot, s.index, at)
+	} else {
 		err = s.store.stage(raftlog.Marker{
-			Index: s.index, Term: s.term, Applied: h.Applied.Index,
+			Index: s.index, Term: s.term, Applied: at,
 			Configuration: s.configuration, ConfigurationIndex: s.configurationIndex,
-			Staged: s.name, StagedBytes: h.ContentBytes(), Version: s.version,
+			Staged: s.name, StagedBytes: s.header.ContentBytes(), Version: s.version,
 		})
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("shard %d: snapshot at %d: %w", s.store.cfg.ID, s.index, err), s.recv.discard())
+		return errors.Join(fmt.Errorf("shard %d: snapshot at %d: %w", s.store.cfg.ID, s.index, err), s.Cancel())
 	}
 	s.store.installs.Add(1)
 	return nil

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -291,13 +292,10 @@ func testDamagedSnapshot(t *testing.T) {
 	var bad atomic.Int64
 	const attempts = 6 // Raft waits up to ten seconds after each
 	c.net.mu.Lock()
-	c.net.onInstall = func(_ string, req *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
+	c.net.onInstall = func(_ string, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 		b, err := io.ReadAll(data)
 		if err != nil {
 			return nil, err
-		}
-		if int64(len(b)) != req.Size {
-			t.Errorf("%d bytes sent, %d announced", len(b), req.Size)
 		}
 		k := bad.Add(1)
 		switch {
@@ -307,7 +305,6 @@ func testDamagedSnapshot(t *testing.T) {
 		case k%3 == 1:
 			b[rng.IntN(len(b))] ^= 1 << rng.IntN(8)
 		default:
-			req.Size += 5
 			b = append(b, "extra"...)
 		}
 		return bytes.NewReader(b), nil
@@ -349,15 +346,12 @@ func testForeignSnapshot(t *testing.T) {
 	c.startAll()
 	n := c.leader()
 	n.mustDo(t, call.Write, "APPEND", "k", "v")
-	e, err := newExport(n.shard.shared, "staging/7/x", nil)
+	e, err := newExport(t.Context(), n.shard.shared)
 	if err != nil {
 		t.Fatal(err)
 	}
 	b, err := io.ReadAll(e)
-	if err != nil || int64(len(b)) != e.size() {
-		t.Fatalf("%d bytes, %d announced, %v", len(b), e.size(), err)
-	}
-	if err := e.Close(); err != nil {
+	if err := errors.Join(err, e.Close()); err != nil {
 		t.Fatal(err)
 	}
 	for name, change := range map[string]func(*Config){
@@ -365,36 +359,12 @@ func testForeignSnapshot(t *testing.T) {
 	} {
 		cfg := *n.shard.cfg
 		change(&cfg)
-		r, err := newReceiver(&cfg, "staging/7/y")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := r.Write(b); !errors.Is(err, ErrSnapshot) {
+		if _, err := stageFiles(&cfg, "staging/7/y", bytes.NewReader(b)); !errors.Is(err, ErrSnapshot) {
 			t.Errorf("another %s: %v", name, err)
 		}
-		if err := r.discard(); err != nil {
-			t.Fatal(err)
-		}
 	}
-	// The result is the same in pieces of any size.
-	for _, size := range []int{1, 7, 41, 1000} {
-		r, err := newReceiver(n.shard.cfg, "staging/7/z")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for rest := bytes.Clone(b); len(rest) > 0; { // a clone, because files spoil the bytes that they are given
-			k := min(size, len(rest))
-			if _, err := r.Write(rest[:k]); err != nil {
-				t.Fatal(err)
-			}
-			rest = rest[k:]
-		}
-		if h, err := r.finish(); err != nil || h.Applied != e.header.Applied {
-			t.Fatalf("pieces of %d: %v, %v", size, &h, err)
-		}
-		if err := r.discard(); err != nil {
-			t.Fatal(err)
-		}
+	if h, err := stageFiles(n.shard.cfg, "staging/7/z", iotest.OneByteReader(bytes.NewReader(b))); err != nil || h.Applied != e.header.Applied {
+		t.Fatalf("its own: %v, %v", h, err)
 	}
 }
 

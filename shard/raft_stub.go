@@ -1,10 +1,8 @@
 package shard
 
 import (
-	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -19,29 +17,20 @@ import (
 // logStub is the type of a stub, which has the index and the term of its record, and no data.
 const logStub raft.LogType = math.MaxUint8
 
+// stubBytes is the size from which a record has a stub. A whole message of smaller ones fits into mostWindow.
+const stubBytes = mostWindow / maxAppendEntries
+
 // stub makes l a stub and returns true if the record at index is large, and Raft has applied it.
 func (w *watchedLog) stub(index uint64, l *raft.Log) bool {
 	applied := w.applied.Load()
-	if applied == nil || index > (*applied)() {
+	if applied == nil || index > (*applied)() || w.RecordBytes(index) < stubBytes {
 		return false
 	}
-	s := w.segmentEndingAt(index)
-	if s.largeTerm == 0 {
-		return false
+	at, ok := w.epochs.at(index)
+	if ok {
+		*l = raft.Log{Index: index, Term: at.Term, Type: logStub}
 	}
-	*l = raft.Log{Index: index, Term: s.largeTerm, Type: logStub}
-	return true
-}
-
-// segmentEndingAt returns the segment whose last record is at index, or the zero segment.
-func (w *watchedLog) segmentEndingAt(index uint64) segment {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	i, ok := slices.BinarySearchFunc(w.segments, index, func(s segment, index uint64) int { return cmp.Compare(s.last, index) })
-	if !ok {
-		return segment{}
-	}
-	return w.segments[i]
+	return ok
 }
 
 // recordFraming is more than a transport adds to the data of a record.
@@ -55,7 +44,7 @@ func (w *watchedLog) load(m *raft.AppendEntriesRequest) error {
 	for i, l := range m.Entries {
 		size := int64(len(l.Data))
 		if l.Type == logStub {
-			size = w.segmentEndingAt(l.Index).bytes
+			size = w.RecordBytes(l.Index)
 		}
 		if bytes += size + recordFraming; i > 0 && bytes > mostWindow {
 			m.Entries = m.Entries[:i]

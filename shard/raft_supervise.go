@@ -29,9 +29,6 @@ const (
 	loopInstalls = 2
 	// minTrailing is the number of records that stay in the log however large they are.
 	minTrailing = 16
-	// recentTerms is the number of heartbeat timeouts after its last answer for which the
-	// records that a replica needs are kept.
-	recentTerms = 4
 )
 
 // instance is one *raft.Raft and everything that ends with it.
@@ -42,12 +39,13 @@ type instance struct {
 	trans  *endpoint
 	events chan raft.Observation
 	obs    *raft.Observer
-	stop   <-chan struct{}    // closed when its end begins
-	cancel context.CancelFunc // closes stop
+	ctx    context.Context // ends when its end begins
+	cancel context.CancelFunc
 
-	snapping atomic.Bool
-	failed   atomic.Bool    // the last snapshot failed
-	bg       sync.WaitGroup // the goroutines that run the inbox, the takeover and solo, take a snapshot and call the first election
+	snapping  atomic.Bool
+	reviewing atomic.Bool
+	failed    atomic.Bool    // the last snapshot failed
+	bg        sync.WaitGroup // the goroutines that run the inbox, the takeover and solo, take a snapshot, review the log and call the first election
 
 	takeover  *takeover
 	solo      *solo
@@ -111,7 +109,7 @@ func (s *supervisor) overfull() { s.orders.logFull.Send() }
 // start starts a Raft instance on the data on disk.
 func (s *supervisor) start() (*instance, error) {
 	inst := &instance{events: make(chan raft.Observation, observerBuffer), transfers: newPool(s.cfg.Limits.AdminCalls)}
-	needs := newRetention(s.watch, recentTerms*s.cfg.Timing.Heartbeat)
+	needs := newRetention(s.shared)
 	inst.log, inst.solo = newWatchedLog(s.shared, needs, s), &solo{guard: s.guard, needed: wake.NewSignal()}
 	inst.log.mayVote = inst.solo.mayVote
 	begotten, err := s.beget(inst.log)
@@ -135,6 +133,9 @@ func (s *supervisor) start() (*instance, error) {
 	if err := s.epochs.start(inst.log, m); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", s.cfg.ID, err)
 	}
+	if err := inst.log.adopt(m.Index); err != nil {
+		return nil, fmt.Errorf("shard %d: %w", s.cfg.ID, err)
+	}
 	// Raft applies the records since the last snapshot once more, which takes a while. What the state
 	// already has is committed, and its configuration is needed from the start.
 	applied := s.applier.now.Index
@@ -147,7 +148,7 @@ func (s *supervisor) start() (*instance, error) {
 			s.applier.noteConfig(l)
 		}
 	})
-	if inst.trans, err = newEndpoint(s.cfg.Transport(), needs, s.parts.news, s.replicates); err != nil {
+	if inst.trans, err = newEndpoint(s.cfg.Transport(), s.parts.news, s.replicates); err != nil {
 		return nil, err
 	}
 	inst.trans.logEnd, inst.trans.load = &inst.log.end, inst.log.load
@@ -158,9 +159,9 @@ func (s *supervisor) start() (*instance, error) {
 // launch starts Raft and the goroutines of inst. calls says that this replica calls the shard's first election.
 func (s *supervisor) launch(inst *instance, needs *retention, calls bool) (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	inst.stop, inst.cancel, inst.trans.stand = ctx.Done(), cancel, &candidacy{s.guard, ctx}
+	inst.ctx, inst.cancel, inst.trans.stand = ctx, cancel, &candidacy{s.guard, ctx}
 	inst.fsm = newFSM(s, inst.log)
-	store := &snapshotStore{snapshots: s.snapshots, log: inst.log, needs: needs, stop: inst.stop}
+	store := &snapshotStore{snapshots: s.snapshots, log: inst.log, needs: needs, ctx: ctx}
 	conf, doubts := raftConfig(s.cfg), binds(s.guard.doubt())
 	if calls || doubts {
 		slacken(conf)
@@ -346,7 +347,8 @@ func (s *supervisor) watchOver(inst *instance) cause {
 }
 
 // examine looks for conditions that do not mend themselves, and returns the cause to end
-// inst when it finds one. It also takes a snapshot when the log is over its bound, or quiet.
+// inst when it finds one. It also takes a snapshot when the log is over its bound, or quiet, and
+// reviews the held records.
 func (s *supervisor) examine(inst *instance) (cause, bool) {
 	switch {
 	case s.lead.term != 0 && inst.log.stalled() > s.cfg.Timing.LogStall:
@@ -363,6 +365,9 @@ func (s *supervisor) examine(inst *instance) (cause, bool) {
 	}
 	if (inst.log.full() || inst.log.quiet()) && s.over.Load() == nil {
 		s.takeSnapshot(inst)
+	}
+	if inst.log.wantsReview() {
+		s.reviewLog(inst)
 	}
 	return 0, false
 }
@@ -387,6 +392,7 @@ func (s *supervisor) takeSnapshot(inst *instance) {
 		case err == nil:
 			s.counters.snapshots.Add(1)
 			inst.log.marked(holds)
+			s.reviewLog(inst)
 		case errors.Is(err, raft.ErrNothingNewToSnapshot), errors.Is(err, raft.ErrRaftShutdown):
 		default:
 			s.cfg.Logger.Warn("no snapshot was taken", "shard", s.cfg.ID, "error", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
 	"millrace/shard/internal/format"
 )
@@ -41,12 +42,12 @@ var errEnded = errors.New("shard: the raft instance has ended")
 // paused between reading the end of the log and reading the commit index.
 type endpoint struct {
 	raft.Transport
-	preVote raft.WithPreVote
-	reach   reacher // nil: nothing waits
-	needs   *retention
-	news    *announcer
-	logEnd  *logEnd
-	pings   sync.WaitGroup // those that the transport holds back; see raft_ping.go
+	preVote  raft.WithPreVote
+	reach    reacher // nil: nothing waits
+	setbacks setbacks
+	news     *announcer
+	logEnd   *logEnd
+	pings    sync.WaitGroup // those that the transport holds back; see raft_ping.go
 	// wanted reports whether this replica leads in a term and replicates to a node.
 	wanted func(node string, term uint64) bool
 	// onDisk returns the last index up to which this replica's log is on its disk. A message
@@ -87,6 +88,17 @@ func (e *endpoint) connections(node string) uint64 {
 	return 0
 }
 
+// versioned is a transport that knows the versions of other nodes.
+type versioned interface {
+	// Serves reports whether a connected node serves a feature level.
+	Serves(id raft.ServerID, level uint8) bool
+}
+
+func (e *endpoint) serves(id raft.ServerID, level uint8) bool {
+	v, ok := e.Transport.(versioned)
+	return !ok || v.Serves(id, level)
+}
+
 // reachFor is how long a message waits for a node before endpoint checks again whether
 // the message is still wanted.
 const reachFor = time.Second
@@ -102,7 +114,7 @@ const (
 	absentPauseMax = 640 * time.Millisecond
 )
 
-func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted func(node string, term uint64) bool) (*endpoint, error) {
+func newEndpoint(t raft.Transport, news *announcer, wanted func(node string, term uint64) bool) (*endpoint, error) {
 	p, ok := t.(raft.WithPreVote)
 	if !ok {
 		// Raft would go on without pre-votes, and let a replica that was away unseat the
@@ -111,7 +123,7 @@ func newEndpoint(t raft.Transport, needs *retention, news *announcer, wanted fun
 	}
 	r, _ := t.(reacher)
 	return &endpoint{
-		Transport: t, preVote: p, reach: r, needs: needs, news: news, wanted: wanted, checked: make(chan raft.RPC),
+		Transport: t, preVote: p, reach: r, news: news, wanted: wanted, checked: make(chan raft.RPC),
 		logEnd: new(logEnd),
 		onDisk: func() uint64 { return math.MaxUint64 },
 		load:   func(*raft.AppendEntriesRequest) error { return nil },
@@ -170,20 +182,12 @@ func (e *endpoint) AppendEntries(id raft.ServerID, target raft.ServerAddress, ar
 	if err := e.load(args); err != nil {
 		return err
 	}
-	began := time.Now()
-	err := e.patiently(id, args.Term, func() error {
-		defer e.needs.asks(id)()
-		err := e.append(id, target, args, resp)
-		switch {
-		case err == nil && resp.Success:
-			e.needs.has(id, shownBy(args))
-			e.news.stored(id, args.Term, shownBy(args), args.LeaderCommitIndex)
-		case err == nil:
-			e.needs.lacks(id, resp.LastLog)
-		}
-		return err
-	})
+	began, commit := time.Now(), args.LeaderCommitIndex
+	err := e.patiently(id, args.Term, func() error { return e.append(id, target, args, resp) })
+	e.setbacks.noteRefusal(args.Term, string(id), err, 0)
 	if err == nil && resp.Success {
+		e.news.stored(id, args.Term, shownBy(args), args.LeaderCommitIndex)
+		e.setbacks.noteStored(string(id), args, commit)
 		e.rest(args, time.Since(began))
 	}
 	if mutant.AckBeforeCommit && err != nil && len(args.Entries) > 0 {
@@ -258,15 +262,15 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 	if !ok {
 		return fmt.Errorf("%w: a snapshot is sent from a %T", ErrConfig, data)
 	}
-	out := &sending{offer: o, node: string(id)}
+	out := &sending{offer: o, node: string(id), term: args.Term, setbacks: &e.setbacks}
 	for out.paused() {
 		if !e.patient(id, args.Term) {
 			return errPaused
 		}
 		time.Sleep(pausedPoll)
 	}
-	// A snapshot writes the whole state to files. That is not done before the receiver is
-	// there to take it, nor by a leader that has been replaced.
+	// A snapshot takes a slot and a view of the state. That is not done before the receiver is
+	// there, nor by a leader that has been replaced.
 	var there raft.AppendEntriesResponse
 	err := e.patiently(id, args.Term, func() error {
 		return e.append(id, target, &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}, &there)
@@ -278,18 +282,14 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 		resp.RPCHeader, resp.Term = there.RPCHeader, there.Term
 		return nil
 	}
-	defer out.end()
-	if err := o.make(args, out.begin); err != nil {
-		return err
-	}
-	if e.closed.Load() {
-		return errEnded
-	}
-	err = e.Transport.InstallSnapshot(id, target, args, resp, out)
-	if err == nil && resp.Success {
-		e.needs.has(id, args.LastLogIndex)
-	}
-	return err
+	out.streamed = e.serves(id, level.StreamedSnapshots)
+	return out.send(args, func() (bool, error) {
+		if e.closed.Load() {
+			return false, errEnded
+		}
+		err := e.Transport.InstallSnapshot(id, target, args, resp, out)
+		return err == nil && resp.Success, err
+	})
 }
 
 // callElection sends TimeoutNow, which makes a node start an election without pre-votes.

@@ -51,6 +51,8 @@ func (f *farTransport) InstallSnapshot(_ raft.ServerID, _ raft.ServerAddress, ar
 
 var errAbsent = errors.New("no replica here")
 
+func (*farTransport) Serves(raft.ServerID, uint8) bool { return true }
+
 func (f *farTransport) Absent(err error) bool { return errors.Is(err, errAbsent) }
 
 // Records wait for a node that cannot be reached, as long as they are still to go there.
@@ -62,7 +64,7 @@ func testRecordsWaitForNode(t *testing.T) {
 	open := func() (*farTransport, *endpoint, *atomic.Bool) {
 		far, leads := &farTransport{up: make(chan struct{})}, new(atomic.Bool)
 		leads.Store(true)
-		e, err := newEndpoint(far, newRetention(newStopwatch(), time.Second), nil, func(node string, term uint64) bool { return leads.Load() && node == "b" && term == 3 })
+		e, err := newEndpoint(far, nil, func(node string, term uint64) bool { return leads.Load() && node == "b" && term == 3 })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,12 +127,12 @@ func testSnapshotWaitsForNode(t *testing.T) {
 	c.fill(30, 10)
 	n := c.nodes["a"]
 	open := func() (*farTransport, *endpoint, *raft.SnapshotMeta, *offer) {
-		far, needs := &farTransport{up: make(chan struct{})}, newRetention(newStopwatch(), time.Second)
-		e, err := newEndpoint(far, needs, nil, func(node string, term uint64) bool { return node == "b" && term == 3 })
+		far, needs := &farTransport{up: make(chan struct{})}, newRetention(n.shard.shared)
+		e, err := newEndpoint(far, nil, func(node string, term uint64) bool { return node == "b" && term == 3 })
 		if err != nil {
 			t.Fatal(err)
 		}
-		store := &snapshotStore{snapshots: n.shard.snapshots, needs: needs, stop: make(chan struct{})}
+		store := &snapshotStore{snapshots: n.shard.snapshots, needs: needs, ctx: t.Context()}
 		meta, rc, err := store.Open("marker:1-1")
 		if err != nil {
 			t.Fatal(err)
@@ -154,14 +156,11 @@ func testSnapshotWaitsForNode(t *testing.T) {
 		t.Fatalf("%v, %+v, after %d questions", err, resp, far.appended.Load())
 	}
 	at := n.shard.Applied()
-	if far.got.LastLogIndex != at || meta.Index != at || far.got.LastLogTerm != meta.Term || far.got.Size != far.bytes || far.bytes == 0 || slots() != 1 {
+	if far.got.LastLogIndex != at || meta.Index != at || far.got.LastLogTerm != meta.Term || far.bytes == 0 || slots() != 0 {
 		t.Errorf("sent %+v, %d bytes; Raft sees %+v; applied %d", far.got, far.bytes, meta, at)
 	}
 	if conf := raft.DecodeConfiguration(far.got.Configuration); len(conf.Servers) != 1 || far.got.ConfigurationIndex != 1 {
 		t.Errorf("configuration %+v of index %d", conf, far.got.ConfigurationIndex)
-	}
-	if err := o.Close(); err != nil || slots() != 0 {
-		t.Errorf("closed: %v, %d slots", err, slots())
 	}
 
 	far, e, _, o = open()
@@ -170,12 +169,6 @@ func testSnapshotWaitsForNode(t *testing.T) {
 	resp = raft.InstallSnapshotResponse{}
 	if err := e.InstallSnapshot("b", "b", &raft.InstallSnapshotRequest{Term: 3}, &resp, o); err != nil || resp.Term != 4 || resp.Success || far.got != nil {
 		t.Errorf("a receiver of a newer term: %v, %+v, sent %+v", err, resp, far.got)
-	}
-	if _, err := o.Read(make([]byte, 1)); err == nil {
-		t.Error("a snapshot that was not made was read")
-	}
-	if err := o.Close(); err != nil {
-		t.Error(err)
 	}
 }
 
@@ -194,7 +187,7 @@ func (e *eagerTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress
 
 func TestNoFastPathAndNoPipeline(t *testing.T) {
 	eager := new(eagerTransport)
-	e, err := newEndpoint(eager, nil, nil, nil)
+	e, err := newEndpoint(eager, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,12 @@
 package shard
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -19,69 +19,49 @@ import (
 // headerName is the file in which a staged snapshot keeps its header.
 const headerName = "header"
 
-// receiver stages a snapshot that arrives: it takes the stream apart into files and
-// checks every byte. One goroutine uses it.
-type receiver struct {
-	cfg    *Config
-	dir    string
-	head   []byte // of the header, until it is complete
-	header format.SnapshotHeader
-	parsed bool
-	next   int // number of the file to be written next
+// syncBytes is the number of bytes of a received table after which they are sent to the disk. Otherwise a sync of the whole
+// table would hold up those of the log.
+const syncBytes = 1 << 20
 
-	file vfs.File // being written; nil between files
-	hash hash.Hash
-	left uint64 // bytes of it that are missing
-}
+func tableName(i int) string { return fmt.Sprintf("%06d.sst", i) }
 
-func newReceiver(cfg *Config, dir string) (*receiver, error) {
+// stageFiles takes a snapshot apart into files in dir, checks every byte, and makes the files durable. The caller removes dir after a failure.
+func stageFiles(cfg *Config, dir string, from io.Reader) (*format.SnapshotHeader, error) {
+	in, err := format.NewSnapshotReader(from)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkOwner(&in.Header, cfg); err != nil {
+		return nil, err
+	}
 	if err := cfg.FS.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	return &receiver{cfg: cfg, dir: dir}, nil
-}
-
-// Write takes the next part of the stream.
-func (r *receiver) Write(p []byte) (int, error) {
-	total := len(p)
-	for len(p) > 0 {
-		var n int
-		var err error
-		if r.parsed {
-			n, err = r.writeFile(p)
-		} else {
-			n, err = r.writeHeader(p)
-		}
+	lo, hi := kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
+	for i := 0; ; i++ {
+		more, err := in.Next()
 		if err != nil {
-			return total - len(p), err
+			return nil, err
 		}
-		p = p[n:]
-	}
-	return total, nil
-}
-
-func (r *receiver) writeHeader(p []byte) (int, error) {
-	want := format.SnapshotFixedLen
-	if len(r.head) >= format.SnapshotFixedLen {
-		var err error
-		if want, err = format.SnapshotHeaderLen(r.head); err != nil {
-			return 0, err
+		if !more {
+			break
+		}
+		path := cfg.FS.PathJoin(dir, tableName(i))
+		if err := writeSynced(cfg.FS, path, in); err != nil {
+			return nil, err
+		}
+		if err := checkTable(cfg.FS, path, lo, hi); err != nil {
+			return nil, err
 		}
 	}
-	n := min(len(p), want-len(r.head))
-	r.head = append(r.head, p[:n]...)
-	if len(r.head) < want || want == format.SnapshotFixedLen {
-		return n, nil
+	if err := writeSynced(cfg.FS, cfg.FS.PathJoin(dir, headerName), bytes.NewBuffer(in.Header.Encode())); err != nil {
+		return nil, err
 	}
-	h, err := format.DecodeSnapshotHeader(r.head)
-	if err != nil {
-		return n, err
+	// The names of the files, and that of their directory in the one above.
+	if err := syncDir(cfg.FS, dir); err != nil {
+		return nil, err
 	}
-	if err := checkOwner(&h, r.cfg); err != nil {
-		return n, err
-	}
-	r.header, r.parsed = h, true
-	return n, writeSynced(r.cfg.FS, r.cfg.FS.PathJoin(r.dir, headerName), r.head)
+	return &in.Header, syncDir(cfg.FS, cfg.FS.PathDir(dir))
 }
 
 // checkOwner refuses a snapshot of another shard.
@@ -90,65 +70,6 @@ func checkOwner(h *format.SnapshotHeader, cfg *Config) error {
 		return fmt.Errorf("%w: %v, wanted shard %d, slots %d-%d", ErrSnapshot, h, cfg.ID, cfg.FirstSlot, cfg.LastSlot)
 	}
 	return nil
-}
-
-func (r *receiver) writeFile(p []byte) (int, error) {
-	if r.file == nil {
-		if r.next == len(r.header.Files) {
-			return 0, fmt.Errorf("%w: %d bytes after its end", ErrSnapshot, len(p))
-		}
-		f, err := r.cfg.FS.Create(r.cfg.FS.PathJoin(r.dir, tableName(r.next)), vfs.WriteCategoryUnspecified)
-		if err != nil {
-			return 0, err
-		}
-		r.file, r.hash, r.left = f, sha256.New(), r.header.Files[r.next].Size
-	}
-	n := int(min(uint64(len(p)), r.left))
-	r.hash.Write(p[:n]) // first, because a file may spoil the bytes that it is given
-	if _, err := r.file.Write(p[:n]); err != nil {
-		return 0, err
-	}
-	if r.left -= uint64(n); r.left > 0 {
-		return n, nil
-	}
-	err := errors.Join(r.file.Sync(), r.file.Close())
-	r.file = nil
-	if err != nil {
-		return n, err
-	}
-	if !bytes.Equal(r.hash.Sum(nil), r.header.Files[r.next].Sum[:]) {
-		return n, fmt.Errorf("%w: checksum of file %d", ErrSnapshot, r.next)
-	}
-	r.next++
-	return n, nil
-}
-
-// finish makes the received files durable, once they are complete and checked.
-func (r *receiver) finish() (format.SnapshotHeader, error) {
-	if !r.parsed || r.file != nil || r.next < len(r.header.Files) {
-		return format.SnapshotHeader{}, fmt.Errorf("%w: cut short at file %d of %d", ErrSnapshot, r.next, len(r.header.Files))
-	}
-	lo, hi := kv.SlotBounds(r.cfg.FirstSlot, r.cfg.LastSlot)
-	for i := range r.header.Files {
-		if err := checkTable(r.cfg.FS, r.cfg.FS.PathJoin(r.dir, tableName(i)), lo, hi); err != nil {
-			return format.SnapshotHeader{}, err
-		}
-	}
-	// The files, their directory, and its name in the directory above.
-	if err := syncDir(r.cfg.FS, r.dir); err != nil {
-		return format.SnapshotHeader{}, err
-	}
-	return r.header, syncDir(r.cfg.FS, r.cfg.FS.PathDir(r.dir))
-}
-
-// discard removes everything that was received.
-func (r *receiver) discard() error {
-	var err error
-	if r.file != nil {
-		err = r.file.Close()
-		r.file = nil
-	}
-	return errors.Join(err, r.cfg.FS.RemoveAll(r.dir))
 }
 
 // checkStaged reads a staged snapshot's header. With content it also checks all of its
@@ -224,12 +145,17 @@ func checkTable(fs vfs.FS, path string, lo, hi []byte) (err error) {
 	return nil
 }
 
-func writeSynced(fs vfs.FS, path string, b []byte) error {
+func writeSynced(fs vfs.FS, path string, content io.Reader) error {
 	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(b)
+	f = vfs.NewSyncingFile(f, vfs.SyncingFileOptions{BytesPerSync: syncBytes})
+	out := bufio.NewWriterSize(f, pieceBytes)
+	_, err = io.Copy(out, content)
+	if err == nil {
+		err = out.Flush()
+	}
 	if err == nil {
 		err = f.Sync()
 	}

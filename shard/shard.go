@@ -7,11 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/call"
 	"millrace/internal/service/witness"
-	"millrace/kv"
 	"millrace/raftlog/disk"
 )
 
@@ -220,11 +217,7 @@ func (s *Shard) settle() {
 // that does not open; then Destroy must be called again. Of cfg it uses ID, FirstSlot,
 // LastSlot, Log, State, Flusher, StagingDir and FS.
 func Destroy(cfg Config) error {
-	lo, hi := kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
-	err := cfg.State.Excise(context.Background(), pebble.KeyRange{Start: lo, End: hi})
-	if err == nil {
-		err = cfg.flush() // the excise may wait behind a memtable, and a state without its log does not open
-	}
+	err := cfg.exciseState() // first, because a state without its log does not open
 	if err == nil {
 		err = cfg.Log.Remove()
 	}

@@ -52,6 +52,8 @@ type shared struct {
 	over    atomic.Pointer[End]      // the end of the log; nil while it goes on
 	haltErr atomic.Pointer[error]    // why the shard does nothing any more; nil while it works
 
+	outdated atomic.Bool // see Shard.Outdated
+
 	replayTo atomic.Pointer[format.Position] // the end of the log at the start; nil once the state has reached it
 
 	noRestUntilNS atomic.Int64 // on the stopwatch; see wakeFollowers

@@ -39,6 +39,8 @@ type Status struct {
 	Stored map[string]uint64 `json:"stored,omitempty"`
 	// Sending is, on the leader, how far the snapshot for each node is.
 	Sending map[string]call.SnapshotProgress `json:"sending,omitempty"`
+	// Setbacks has, on the leader, what keeps the replica on each node from catching up.
+	Setbacks map[string]call.Setback `json:"setbacks,omitempty"`
 	// Differing maps, on the leader, each node whose replica has other data to the index of a record at which it had.
 	Differing map[string]uint64 `json:"differing,omitempty"`
 	// StateBytes is about the size of the state on disk. Writes of the last minutes may be missing.
@@ -127,9 +129,7 @@ func (r *reporter) status() Status {
 	open, oldest := r.openIntents()
 	st.OpenIntents, st.OldestIntentMS = open, oldest.Milliseconds()
 	st.QueueCalls, st.QueueBytes = r.parts.writes.lengths()
-	if st.End == nil {
-		st.StateBytes, _ = r.cfg.State.EstimateDiskUsage(r.lo, r.hi)
-	}
+	st.StateBytes = uint64(r.stateBytes())
 	if m, ok, err := r.cfg.Log.Marker(); ok && err == nil {
 		st.SnapshotIndex = m.Index
 	}
@@ -146,7 +146,9 @@ func (r *reporter) status() Status {
 		now := readRole(inst.raft)
 		st.Term, st.Leader = now.term, now.leader
 		st.LastIndex, st.Commit = inst.raft.LastIndex(), inst.raft.CommitIndex()
-		st.LogRecords, st.LogBytes = inst.log.size()
+		records, bytes := inst.log.size()
+		heldRecords, heldBytes := inst.log.held()
+		st.LogRecords, st.LogBytes = records+heldRecords, bytes+heldBytes
 		st.LogWriteMS = inst.log.stalled().Milliseconds()
 		switch inst.raft.State() {
 		case raft.Leader:
@@ -159,6 +161,7 @@ func (r *reporter) status() Status {
 		st.Ready = now.leads && r.parts.writes.isReady(now.term)
 		if now.leads {
 			st.Stored = r.parts.news.positions(now.term)
+			st.Setbacks = inst.trans.setbacks.of(now.term)
 			st.Stalls = r.stalls.reports()
 		}
 	}

@@ -29,7 +29,7 @@ func serverFlags(fs *pflag.FlagSet) {
 	fs.String("memory", input.FormatSize(d.MemoryBytes), "memory budget of the process, a `size` such as 512MiB, 1gb or 1.5G")
 	fs.String("large-rate", "0", "`size` per second that commands and replies above 64 KiB share, so that small ones stay fast; 0 means no limit")
 	fs.String("ballast", input.FormatSize(d.BallastBytes), "disk space to reserve as DIR/ballast, a `size` of at most 5 % of the disk; remove that file if the disk is full")
-	fs.Int("log-records", d.LogRecords, "`number` of records a shard's log may hold before it is truncated to a quarter; a replica further behind receives a snapshot")
+	fs.Int("log-records", d.LogRecords, "`number` of records a shard's log may hold before it is truncated to a quarter; more stay for a replica that is behind, while they are cheaper than a snapshot")
 	fs.String("cluster-secret-file", "", "`file` with the secret that every node of the cluster must know, and in a second line one that is accepted too; without it, nodes listen for each other on loopback only")
 	fs.String("requirepass", "", "`password` that clients must send; without it, only clients on loopback are served")
 	fs.String("requirepass-file", "", "`file` with that password, so that it stands neither in the arguments of the process nor in its environment")

@@ -51,6 +51,8 @@ const (
 	typeInstallGo   frameType = 0x07 // receiver to sender: start; empty
 	typeInstallWork frameType = 0x08 // receiver to sender: still working; empty
 	typeChunk       frameType = 0x09
+	typeStream      frameType = 0x0a // a typeInstall whose Size is an estimate; this and the next only on bulk connections, between nodes that serve level 7
+	typeStreamEnd   frameType = 0x0b // follows its last chunk; empty
 	typeCall        frameType = 0x10
 	typeCancel      frameType = 0x11 // request names the call to cancel; empty, no answer
 	typeProbe       frameType = 0x12
@@ -83,7 +85,7 @@ func maxPayload(t frameType) (int, bool) {
 		return 8, true
 	case typeWitness:
 		return witness.MessageLen, true
-	case typePing, typeLogView, typeReport, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork:
+	case typePing, typeLogView, typeReport, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork, typeStreamEnd:
 		return 0, true
 	case typeAppend:
 		return maxAppendPayload, true
@@ -93,7 +95,7 @@ func maxPayload(t frameType) (int, bool) {
 		return maxReplyPayload, true
 	case typeProbe, typeProbe | answer, typeLogView | answer, typeReport | answer:
 		return maxProbePayload, true
-	case typeInstall:
+	case typeInstall, typeStream:
 		return maxInstall, true
 	case typeChunk:
 		return maxChunkPayload, true

@@ -574,14 +574,14 @@ func TestTransportReplaced(t *testing.T) {
 	}
 }
 
-// A node without room takes no records and no snapshot. Its Raft hears of neither.
+// A node without room takes no records, and its Raft does not hear of them. A snapshot that the replica refuses is not read.
 func TestNoRoom(t *testing.T) {
 	from, to, id, n := pairOfTransports(t, nil)
 	if err := to.Close(); err != nil {
 		t.Fatal(err)
 	}
 	full := errors.New("no room")
-	to = n.nodes[1].Transport(1, TransportOptions{Room: func(node string, bytes int64, _ bool) error {
+	to = n.nodes[1].Transport(1, TransportOptions{Room: func(node string, bytes int64) error {
 		if node != n.nodes[0].id {
 			t.Errorf("asked about node %s", node)
 		}
@@ -590,7 +590,7 @@ func TestNoRoom(t *testing.T) {
 		}
 		return nil
 	}})
-	fakeRaft(t, to, raft.AppendEntriesResponse{Success: true}, func(raft.RPC) { t.Error("a snapshot has arrived") })
+	fakeRaft(t, to, raft.AppendEntriesResponse{Success: true}, func(rpc raft.RPC) { rpc.Respond(nil, full) })
 	args := &raft.AppendEntriesRequest{RPCHeader: headOf(n.nodes[0]), Entries: []*raft.Log{{Index: 1, Data: make([]byte, 100)}}}
 	if err := from.AppendEntries(id, "", args, new(raft.AppendEntriesResponse)); err != nil {
 		t.Errorf("a small append: %v", err)
@@ -599,8 +599,9 @@ func TestNoRoom(t *testing.T) {
 	if err := from.AppendEntries(id, "", args, new(raft.AppendEntriesResponse)); err == nil || !strings.Contains(err.Error(), full.Error()) {
 		t.Errorf("a large append: %v", err)
 	}
-	err := from.InstallSnapshot(id, "", installArgs(n.nodes[0], 9, 2000), new(raft.InstallSnapshotResponse), bytes.NewReader(make([]byte, 2000)))
-	if err == nil || !strings.Contains(err.Error(), full.Error()) {
-		t.Errorf("a snapshot: %v", err)
+	data := bytes.NewReader(make([]byte, 2000))
+	err := from.InstallSnapshot(id, "", installArgs(n.nodes[0], 9, 2000), new(raft.InstallSnapshotResponse), data)
+	if err == nil || !strings.Contains(err.Error(), full.Error()) || data.Len() != 2000 {
+		t.Errorf("a snapshot: %v, and %d bytes are unread", err, data.Len())
 	}
 }

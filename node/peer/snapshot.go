@@ -12,12 +12,15 @@ import (
 // The frames on a snapshot's connection, after a handshake with purposeBulk. The sender
 // of the snapshot has dialled. S is the sender, R the receiver.
 //
-//	S→R install    the InstallSnapshot request
+//	S→R stream     the InstallSnapshot request, with an estimate of the size
 //	R→S work       from time to time, while the snapshot waits for its turn
 //	R→S go         or, if R does not need the snapshot or refuses it, its answer; the end
-//	S→R chunk …    until the Size bytes of the request are sent
+//	S→R chunk …    the data
+//	S→R end
 //	R→S work       from time to time, while R receives and installs
 //	R→S answer     once; the end
+//
+// Version 1.2 knows only install in place of stream. Its request has the exact size, and no end follows the chunks.
 //
 // The payload of a chunk is | CRC-32C of the data u32 | data |. Each side gives up if
 // nothing arrives, or nothing can be written, for Limits.SnapshotProgress. The transfer

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -20,7 +21,7 @@ func (p *Peers) receiveSnapshot(nc net.Conn, who identity) {
 	in := &snapshotReceiver{p: p, nc: nc, from: who}
 	in.frames = newFrameReader(progressReader{nc, p.cfg.Limits.SnapshotProgress})
 	f, err := in.frames.next()
-	if err == nil && f.typ != typeInstall {
+	if err == nil && f.typ != typeInstall && f.typ != typeStream {
 		err = fmt.Errorf("%w: type 0x%02x begins a snapshot", ErrMalformed, uint8(f.typ))
 	}
 	if err == nil {
@@ -30,14 +31,14 @@ func (p *Peers) receiveSnapshot(nc net.Conn, who identity) {
 		p.refused("snapshot connection closed", nc, err, "peer", who.node)
 		return
 	}
-	in.shard, in.left = f.shard, in.args.Size
+	in.shard, in.streamed = f.shard, f.typ == typeStream
 	a := in.install()
 	level := slog.LevelInfo
 	if a.Error != nil {
 		level = slog.LevelWarn
 	}
 	p.cfg.Logger.Log(p.ctx, level, "snapshot from peer answered", "peer", who.node, "shard", in.shard,
-		"index", in.args.LastLogIndex, "bytes", in.args.Size, "err", a.Error)
+		"index", in.args.LastLogIndex, "bytes", in.read.Load(), "err", a.Error)
 	payload := appendRPCAnswer(nil, a)
 	b := appendHead(nil, typeInstall|answer, in.shard, 0, len(payload))
 	if err := p.writeFrame(nc, append(b, payload...)); err != nil {
@@ -54,18 +55,20 @@ func (p *Peers) receiveSnapshot(nc net.Conn, who identity) {
 // snapshotReceiver receives one snapshot. It is the io.Reader from which Raft reads the
 // snapshot's bytes.
 type snapshotReceiver struct {
-	p     *Peers
-	t     *Transport
-	nc    net.Conn
-	from  identity
-	shard uint32
-	args  *raft.InstallSnapshotRequest
+	p        *Peers
+	t        *Transport
+	nc       net.Conn
+	from     identity
+	shard    uint32
+	args     *raft.InstallSnapshotRequest
+	streamed bool         // a frame ends the snapshot, and not its size
+	read     atomic.Int64 // bytes that Raft has read
 
 	// Raft's main loop uses these fields from when it is handed the snapshot until it
 	// has answered.
 	frames *frameReader
 	chunk  []byte // the part of the last chunk that Raft has yet to read
-	left   int64  // bytes of the snapshot that Raft has yet to read
+	going  bool   // the sender was told to start
 	err    error  // the failure of an earlier Read, which every later one repeats
 }
 
@@ -143,14 +146,6 @@ func (in *snapshotReceiver) install() raft.RPCResponse {
 		}
 		return raft.RPCResponse{Error: fmt.Errorf("%w: it ends at %d, applied is %d", ErrStaleSnapshot, args.LastLogIndex, applied)}
 	}
-	if t.opts.Room != nil {
-		if err := t.opts.Room(in.from.node, args.Size, true); err != nil {
-			return raft.RPCResponse{Error: err}
-		}
-	}
-	if err := in.p.writeFrame(in.nc, appendHead(nil, typeInstallGo, in.shard, 0, 0)); err != nil {
-		return raft.RPCResponse{Error: err}
-	}
 	return in.ask(raft.RPC{Command: args, Reader: in})
 }
 
@@ -216,7 +211,8 @@ func (in *snapshotReceiver) working() error {
 	return in.p.writeFrame(in.nc, appendHead(nil, typeInstallWork, in.shard, 0, 0))
 }
 
-// Read reads the snapshot's bytes, for Raft. After an error, every further Read fails
+// Read reads the snapshot's bytes, for Raft. Only the first call tells the sender to start, so that the replica can
+// refuse the request at no cost. After an error, every further Read fails
 // with the same error, so that Raft reads the whole snapshot or sees an error.
 func (in *snapshotReceiver) Read(b []byte) (int, error) {
 	if in.err == nil {
@@ -227,7 +223,7 @@ func (in *snapshotReceiver) Read(b []byte) (int, error) {
 	}
 	n := copy(b, in.chunk)
 	in.chunk = in.chunk[n:]
-	in.left -= int64(n)
+	in.read.Add(int64(n))
 	return n, nil
 }
 
@@ -237,7 +233,14 @@ func (in *snapshotReceiver) fill() error {
 	if len(in.chunk) > 0 {
 		return nil
 	}
-	if in.left == 0 {
+	if !in.going {
+		in.going = true
+		if err := in.p.writeFrame(in.nc, appendHead(nil, typeInstallGo, in.shard, 0, 0)); err != nil {
+			return err
+		}
+	}
+	left := in.args.Size - in.read.Load()
+	if left == 0 && !in.streamed {
 		return io.EOF
 	}
 	f, err := in.frames.next()
@@ -245,14 +248,16 @@ func (in *snapshotReceiver) fill() error {
 	case in.t.ctx.Err() != nil:
 		return ErrTransportClosed
 	case errors.Is(err, io.EOF):
-		return fmt.Errorf("%w: %d of %d bytes are missing", io.ErrUnexpectedEOF, in.left, in.args.Size)
+		return fmt.Errorf("%w: after %d of %d bytes", io.ErrUnexpectedEOF, in.read.Load(), in.args.Size)
 	case err != nil:
 		return err
+	case f.typ == typeStreamEnd && in.streamed:
+		return io.EOF
 	case f.typ != typeChunk || f.shard != in.shard:
 		return fmt.Errorf("%w: type 0x%02x of shard %d in a snapshot of shard %d", ErrMalformed, uint8(f.typ), f.shard, in.shard)
 	}
 	in.chunk, err = decodeChunk(f.payload)
-	if err == nil && int64(len(in.chunk)) > in.left {
+	if err == nil && !in.streamed && int64(len(in.chunk)) > left {
 		err = fmt.Errorf("%w: the snapshot is longer than its %d bytes", ErrMalformed, in.args.Size)
 	}
 	return err

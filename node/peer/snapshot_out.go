@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,8 @@ import (
 
 // InstallSnapshot implements raft.Transport. It sends the snapshot on a connection of
 // its own. The node sends at most maxSnapshots at once, and Limits.SnapshotRate bytes a
-// second for all of them together; further snapshots wait for their turn.
+// second for all of them together; further snapshots wait for their turn. data is read only once the receiver has
+// accepted the request.
 func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if t.p.cfg.Stalled() {
 		return ErrStalled
@@ -26,6 +28,12 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 		return fmt.Errorf("snapshot of shard %d at %d to %.8s: %w", t.shard, args.LastLogIndex, id, err)
 	}
 	return nil
+}
+
+// streamer is the data of a snapshot whose size may be unknown.
+type streamer interface {
+	// Streamed reports whether the size in the request is an estimate. The receiver must then serve level.StreamedSnapshots.
+	Streamed() bool
 }
 
 // sendSnapshot sends the request, waits for the receiver's go, streams the data and
@@ -51,7 +59,13 @@ func (t *Transport) sendSnapshot(node string, args *raft.InstallSnapshotRequest,
 	if len(payload) > maxInstall {
 		return fmt.Errorf("%w: a request of %d bytes", ErrFrameTooLarge, len(payload))
 	}
-	if err := t.p.writeFrame(nc, append(appendHead(nil, typeInstall, t.shard, 0, len(payload)), payload...)); err != nil {
+	typ := typeInstall
+	if s, ok := data.(streamer); ok && s.Streamed() {
+		typ = typeStream
+	} else {
+		data = io.LimitReader(data, args.Size)
+	}
+	if err := t.p.writeFrame(nc, append(appendHead(nil, typ, t.shard, 0, len(payload)), payload...)); err != nil {
 		return err
 	}
 
@@ -68,7 +82,7 @@ func (t *Transport) sendSnapshot(node string, args *raft.InstallSnapshotRequest,
 	case <-v.done:
 		return v.err
 	}
-	if err := t.stream(nc, args.Size, data, v.done); errors.Is(err, errHungUp) {
+	if err := t.stream(nc, typ, args.Size, data, v.done); errors.Is(err, errHungUp) {
 		// The receiver may have answered with the reason before it hung up.
 		select {
 		case <-v.done:
@@ -88,17 +102,16 @@ func (t *Transport) sendSnapshot(node string, args *raft.InstallSnapshotRequest,
 // errHungUp: the receiver takes no more chunks.
 var errHungUp = errors.New("peer: the receiver takes no more of the snapshot")
 
-// stream sends size bytes of data in chunks. It stops early, without an error, when
-// done is closed.
-func (t *Transport) stream(nc net.Conn, size int64, data io.Reader, done <-chan struct{}) error {
-	buf := make([]byte, min(size, chunkData))
+// stream sends data in chunks, after a request of a type and a size. It stops early, without an error, when done is closed.
+func (t *Transport) stream(nc net.Conn, request frameType, size int64, data io.Reader, done <-chan struct{}) error {
+	var chunk bytes.Buffer
 	var out []byte
-	for left := size; left > 0; {
-		n := int(min(left, chunkData))
-		if _, err := io.ReadFull(data, buf[:n]); err != nil {
-			return fmt.Errorf("read the snapshot, %d of %d bytes left: %w", left, size, err)
+	for sent := int64(0); ; sent += int64(chunk.Len()) {
+		chunk.Reset()
+		if _, err := chunk.ReadFrom(io.LimitReader(data, chunkData)); err != nil {
+			return fmt.Errorf("read the snapshot after %d bytes: %w", sent, err)
 		}
-		if err := t.p.rate.wait(t.ctx, n); err != nil {
+		if err := t.p.rate.wait(t.ctx, chunk.Len()); err != nil {
 			return err
 		}
 		select {
@@ -106,13 +119,23 @@ func (t *Transport) stream(nc net.Conn, size int64, data io.Reader, done <-chan 
 			return nil
 		default:
 		}
-		out = appendChunk(out[:0], t.shard, buf[:n])
+		switch {
+		case chunk.Len() > 0:
+			out = appendChunk(out[:0], t.shard, chunk.Bytes())
+		case request == typeStream:
+			out = appendHead(out[:0], typeStreamEnd, t.shard, 0, 0)
+		case sent < size:
+			return fmt.Errorf("read the snapshot after %d of %d bytes: %w", sent, size, io.ErrUnexpectedEOF)
+		default:
+			return nil
+		}
 		if err := t.p.writeFrame(nc, out); err != nil {
 			return fmt.Errorf("%w: %w", errHungUp, err)
 		}
-		left -= int64(n)
+		if chunk.Len() == 0 {
+			return nil
+		}
 	}
-	return nil
 }
 
 // snapshotVerdict collects the frames that the receiver of a snapshot sends.

@@ -428,6 +428,37 @@ func TestSnapshotProgress(t *testing.T) {
 	p.freeze(false)
 }
 
+type streamed struct{ io.Reader }
+
+func (streamed) Streamed() bool { return true }
+
+// A streamed snapshot arrives whole, whatever its request has estimated. One that breaks off does not look complete.
+func TestStreamedSnapshot(t *testing.T) {
+	from, to, id, n := pairOfTransports(t, nil)
+	got := make(chan string, 1)
+	fakeRaft(t, to, raft.AppendEntriesResponse{Term: 5}, func(rpc raft.RPC) {
+		b, err := io.ReadAll(rpc.Reader)
+		if err != nil {
+			b = []byte("broken")
+		}
+		got <- string(b)
+		rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, err)
+	})
+	send := func(estimate int64, data io.Reader) error {
+		return from.InstallSnapshot(id, "", installArgs(n.nodes[0], 9, estimate), new(raft.InstallSnapshotResponse), streamed{data})
+	}
+	want := strings.Repeat("0123456789", chunkData/4)
+	for _, estimate := range []int64{0, 10, 1 << 40} {
+		if err := send(estimate, strings.NewReader(want)); err != nil || wait(t, "the snapshot", got) != want {
+			t.Errorf("with an estimate of %d bytes: %v", estimate, err)
+		}
+	}
+	err := send(chunkData, io.MultiReader(strings.NewReader(want), iotest.ErrReader(io.ErrUnexpectedEOF)))
+	if result := wait(t, "the receiver's end", got); err == nil || result != "broken" {
+		t.Errorf("the sender: %v; the receiver: %.10s", err, result)
+	}
+}
+
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
@@ -440,7 +471,7 @@ func FuzzSnapshotStream(f *testing.F) {
 			return
 		}
 		p := &Peers{}
-		in := &snapshotReceiver{p: p, shard: 1, left: size, args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
+		in := &snapshotReceiver{p: p, shard: 1, going: true, args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
 			t: &Transport{ctx: context.Background()}}
 		got, err := io.ReadAll(in)
 		if err == nil && int64(len(got)) != size || int64(len(got)) > size {

@@ -54,10 +54,9 @@ type TransportOptions struct {
 	// record. One such call is usually a late duplicate. Many calls from one leader mean
 	// that the replica's log conflicts with the leader's, and Raft cannot resolve that.
 	StaleSnapshot func(index, term uint64)
-	// Room, if not nil, returns why this node does not take so many bytes of records or of
-	// a snapshot, as the last argument says, from the leader on node, or nil if it does. Raft does not hear of data that
-	// is refused, and the leader tries again.
-	Room func(node string, bytes int64, snapshot bool) error
+	// Room, if not nil, returns why this node does not take so many bytes of records from the leader on node, or nil
+	// if it does. Raft does not hear of records that are refused, and the leader tries again.
+	Room func(node string, bytes int64) error
 }
 
 // Failures of Raft RPCs besides ErrNotConnected.
@@ -176,6 +175,12 @@ func (t *Transport) Reach(id raft.ServerID, d time.Duration) bool {
 
 // Connections returns how often a node has been connected.
 func (t *Transport) Connections(id raft.ServerID) uint64 { return t.p.link(string(id)).connects.Load() }
+
+// Serves reports whether a node serves a feature level. It reports true while there is no connection, because nothing is sent then.
+func (t *Transport) Serves(id raft.ServerID, level uint8) bool {
+	c := t.p.link(string(id)).connected()
+	return c == nil || c.peer.levels.Has(level)
+}
 
 // Absent reports whether an RPC failed because the other node answered that it has no
 // replica of the shard, or is closing or opening it at the moment.
@@ -331,7 +336,7 @@ func (p *Peers) deliver(c *conn, f frame, cmd raft.WithRPCHeader) error {
 		return fmt.Errorf("%w: shard %d", ErrNoReplica, f.shard)
 	}
 	if f.typ == typeAppend && t.opts.Room != nil {
-		if err := t.opts.Room(c.peer.node, int64(len(f.payload)), false); err != nil {
+		if err := t.opts.Room(c.peer.node, int64(len(f.payload))); err != nil {
 			return err
 		}
 	}

@@ -15,3 +15,6 @@ const LayeredBackups = Seven
 
 // BackupRanges is the level that a node must serve for MILLRACE BACKUP RANGE and NAMES.
 const BackupRanges = Seven
+
+// StreamedSnapshots lets a leader send the tables of a snapshot while it makes them. The receiver must serve it; it need not be active.
+const StreamedSnapshots = Seven

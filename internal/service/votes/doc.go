@@ -6,6 +6,7 @@
 // applies its own conditions too.
 //
 //	rules.go     all rules of safety, with their facts
+//	drop.go      when a replica may delete its outdated state
 //	survey.go    counts the answers of other nodes
 //	takeover.go  when to elect before Raft's timer runs out; these rules concern only speed
 //

@@ -25,8 +25,7 @@ import (
 //
 // level is the feature level that was active when the snapshot was made. It says how the rest is read.
 // crc32 is Castagnoli's, over everything before it. applied, term and clockMS are the
-// state's position. applied may be above the index under which Raft sends the snapshot,
-// because the files are made when they are needed. The receiver skips records up to it.
+// state's position. A header without files begins a streamed snapshot; see snapshot_stream.go.
 const (
 	snapMagic   = "MRSN"
 	snapFileLen = 8 + sha256.Size
