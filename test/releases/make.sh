@@ -19,5 +19,6 @@ case ${1:-} in
 358a160) fixtures "$1" TestMakeLevel3 ;;
 b19f925) fixtures "$1" TestMakeLevel4 ;;
 b7bace4) fixtures "$1" TestMakeLevel5 ;;
+362a56fa) fixtures "$1" TestMakeLevel6 ;;
 *) echo "usage: make.sh COMMIT, with the commit of a release" >&2; exit 2 ;;
 esac
