@@ -13,6 +13,7 @@ import (
 	"millrace/internal/service/witness"
 	"millrace/node/census"
 	"millrace/placement"
+	"millrace/raftlog/disk"
 )
 
 // ledWith returns shard 1 with a healthy leader and one more replica.
@@ -43,7 +44,7 @@ func TestOnlyARestartGivesUpOnALeader(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ms := onlyMe()
 			ms.restarted = restarted
-			h := &health{members: ms, replicas: newReplicas(ms, nil), leaders: placement.NewLeaders()}
+			h := &health{members: ms, misfits: func() []string { return nil }, fitness: &fitnessWatch{failure: flushesWork}, replicas: newReplicas(ms, nil), leaders: placement.NewLeaders()}
 			if time.Sleep(time.Hour); h.ready() == nil {
 				t.Error("ready without any leader")
 			}
@@ -140,7 +141,7 @@ func TestCatchUpAsksOnce(t *testing.T) {
 // report a later loss.
 func TestReadyWithoutLeader(t *testing.T) {
 	ms := &members{id: "me", maps: placement.NewHolder()}
-	h := &health{members: ms, logs: &logWitness{Witness: new(witness.Witness), members: ms, replicas: newReplicas(ms, nil)}, replicas: newReplicas(ms, nil), space: new(space), leaders: placement.NewLeaders(), certs: new(certificates), tier: &tierOperator{members: ms}}
+	h := &health{members: ms, misfits: func() []string { return nil }, fitness: &fitnessWatch{failure: flushesWork}, logs: &logWitness{Witness: new(witness.Witness), members: ms, replicas: newReplicas(ms, nil)}, replicas: newReplicas(ms, nil), space: new(space), leaders: placement.NewLeaders(), certs: new(certificates), tier: &tierOperator{members: ms}}
 	h.listings = &listings{members: ms, census: census.New(census.Config{Led: h.replicas.ledShards})}
 	ms.maps.Publish(&placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 99}, {ID: 2, First: 100, Last: 16383}}})
 	h.leaders.Learn(1, "a", 1)
@@ -175,3 +176,5 @@ func TestCatchesUpUnasked(t *testing.T) {
 		t.Errorf("caught up: %t; %v", r.services.health.catchUp.done.Load(), err)
 	}
 }
+
+func flushesWork() *disk.Failure { return nil }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,6 +58,8 @@ type disks struct {
 	lost  error                   // says what the start found missing from the end of the log; nil if nothing
 	used  usage.Databases         // of the state; see splitTables
 
+	logFailure, stateFailure atomic.Pointer[disk.Failure] // nil unless the flushes of that database fail
+
 	stalls atomic.Int64 // times that Pebble began to hold writes up
 	awake  awake
 	slowAt atomic.Int64 // ns since the Unix epoch: the last report that an operation hangs
@@ -90,14 +93,16 @@ func openDisks(fs vfs.FS, dir string, budget diskBudget, logger *slog.Logger, fa
 			}
 		},
 	}
+	logEvents, stateEvents := events, events
+	logEvents.Failure, stateEvents.Failure = d.logFailure.Store, d.stateFailure.Store
 	var err error
 	d.log, err = raftlog.Open(filepath.Join(dir, datadir.RaftlogDir), raftlog.Options{
-		FS: fs, Events: events, Logger: logger, Fatal: fatal, CacheBytes: memory / logCacheShare, BlockCache: d.cache, FileCache: d.files, MemTableBytes: memTable,
+		FS: fs, Events: logEvents, Logger: logger, Fatal: fatal, CacheBytes: memory / logCacheShare, BlockCache: d.cache, FileCache: d.files, MemTableBytes: memTable,
 		RenderCommand: shard.PrintRecord,
 	})
 	if err == nil {
 		d.state, err = disk.Open(filepath.Join(dir, datadir.StateDir), disk.Options{
-			Name: "state", FS: fs, Events: events, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
+			Name: "state", FS: fs, Events: stateEvents, Logger: logger, Fatal: fatal, Cache: d.cache, FileCache: d.files, MemTableBytes: memTable,
 			NoWAL: true, ReclaimEvery: reclaimEvery, Tune: d.splitTables,
 		})
 	}
@@ -153,10 +158,22 @@ func (d *disks) noteSlow(now time.Time, took time.Duration) (_ time.Duration, ha
 	return took, hangs
 }
 
+// failure returns the graver failure of the two databases, or nil if both can flush.
+func (d *disks) failure() *disk.Failure {
+	log := d.logFailure.Load()
+	if log != nil && log.HoldsWrites {
+		return log
+	}
+	return cmp.Or(d.stateFailure.Load(), log)
+}
+
 // stalled reports whether a sync of the log, or an operation on any file of the databases,
 // hangs. Pebble reports a hanging operation about every two seconds, so a report counts for
-// one second longer than that.
+// one second longer than that. Writes that wait for a failing flush hang too: a leader could then not even hand over.
 func (d *disks) stalled() bool {
+	if f := d.failure(); f != nil && f.HoldsWrites {
+		return true
+	}
 	return d.log.SyncPending() > stallWithhold || time.Since(time.Unix(0, d.slowAt.Load())) < stallWithhold+time.Second
 }
 

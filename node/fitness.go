@@ -15,6 +15,7 @@ import (
 	"millrace/internal/service/fitness"
 	"millrace/placement"
 	"millrace/raftlog"
+	"millrace/raftlog/disk"
 	"millrace/resp"
 )
 
@@ -32,7 +33,8 @@ const (
 type fitnessWatch struct {
 	log       *slog.Logger
 	members   *members
-	stalled   func() bool // whether the disk hangs
+	stalled   func() bool          // whether the disk hangs
+	failure   func() *disk.Failure // of the flushes, or nil
 	syncs     *raftlog.DB
 	gatherer  *gatherer
 	hasOutage func(shard uint32) bool
@@ -46,8 +48,8 @@ type fitnessWatch struct {
 	tracker *fitness.Tracker // guarded by mu
 }
 
-func newFitnessWatch(log *slog.Logger, ms *members, stalled func() bool) *fitnessWatch {
-	f := &fitnessWatch{log: log, members: ms, stalled: stalled, probe: wake.NewSignal(), tracker: fitness.NewTracker(ms.id)}
+func newFitnessWatch(log *slog.Logger, ms *members, stalled func() bool, failure func() *disk.Failure) *fitnessWatch {
+	f := &fitnessWatch{log: log, members: ms, stalled: stalled, failure: failure, probe: wake.NewSignal(), tracker: fitness.NewTracker(ms.id)}
 	f.judged.Store(fitness.Fit)
 	return f
 }
@@ -57,6 +59,8 @@ func (f *fitnessWatch) reason() fitness.Reason {
 	switch ms := f.members; {
 	case ms.draining.Load():
 		return fitness.Stopping
+	case f.failure() != nil:
+		return fitness.FailingFlush
 	case f.stalled(): // it sends nothing as a leader, so a shard that was handed to it would wait for an election
 		return fitness.HungDisk
 	case ms.space.low.Load():
@@ -142,9 +146,11 @@ func atMost(nodes []string, n int) []string { return nodes[:min(n, len(nodes))] 
 
 func (f *fitnessWatch) judge() {
 	var verdict fitness.Reason
-	hangs := f.stalled()
+	hangs, fails := f.stalled(), f.failure() != nil
 	f.track(func(t *fitness.Tracker) {
-		if hangs {
+		if fails {
+			t.Impair(time.Now(), fitness.FailingFlush)
+		} else if hangs {
 			t.Impair(time.Now(), fitness.HungDisk)
 		}
 		verdict = t.Judge(time.Now())

@@ -39,6 +39,8 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 		case r.Reason == fitness.NarrowLink && len(r.Queues)+len(r.Jams) > 0:
 			longest := slices.Max(slices.Collect(maps.Values(r.AtWorst().Queues)))
 			to.Add(admin.NodeUnfit, admin.OfNode(id), "node %.8s is unfit to lead: %s, its messages wait for up to %v", id, r.Reason, longest.Round(time.Millisecond))
+		case r.Reason == fitness.FailingFlush:
+			to.Add(withRemedy(admin.NodeUnfit, "make room on its disk, or raise its limit of open files; its log says which"), admin.OfNode(id), "node %.8s is unfit to lead: %s", id, r.Reason)
 		case r.Reason == fitness.HungDisk, r.Reason.Grade() == fitness.Impaired:
 			to.Add(admin.NodeUnfit, admin.OfNode(id), "node %.8s is unfit to lead: %s", id, r.Reason)
 		}

@@ -24,6 +24,9 @@ var errUnled = fmt.Errorf("%w: a shard has no leader", errNotReady)
 // errHalted is wrapped by the error of Ready while a replica of this node has halted.
 var errHalted = fmt.Errorf("%w: a shard has halted", errNotReady)
 
+// errFlush is wrapped by the error of Ready while the flushes of this node fail.
+var errFlush = fmt.Errorf("%w: the node cannot write to its disk", errNotReady)
+
 // health tells whether this node is ready, and lists the problems of the cluster.
 type health struct {
 	members   *members
@@ -40,6 +43,7 @@ type health struct {
 	reaches   *reaches
 	outsiders outsiders
 	fitness   *fitnessWatch
+	misfits   func() []string // members.misfits
 	cutOff    cutOff
 	catchUp   catchUp
 	password  *passwordFiles
@@ -64,6 +68,9 @@ func (h *health) ready() error {
 	case len(t.Shards()) == 0:
 		return fmt.Errorf("%w: the cluster has no shards yet", errNotReady)
 	}
+	if f := h.fitness.failure(); f != nil {
+		return fmt.Errorf("%w: %w", errFlush, f.Err)
+	}
 	if halted := h.replicas.halted(); len(halted) > 0 {
 		return fmt.Errorf("%w: shard %d", errHalted, halted[0].shard)
 	}
@@ -81,7 +88,7 @@ func (h *health) ready() error {
 
 // misfit returns a clause about a node that is refused for its version, or "". That may be why this node waits.
 func (h *health) misfit() string {
-	if texts := h.members.misfits(); len(texts) > 0 {
+	if texts := h.misfits(); len(texts) > 0 {
 		return "; " + texts[0]
 	}
 	return ""

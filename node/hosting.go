@@ -24,6 +24,7 @@ import (
 	"millrace/node/peer"
 	"millrace/placement"
 	"millrace/raftlog"
+	"millrace/raftlog/disk"
 	"millrace/shard"
 )
 
@@ -163,7 +164,7 @@ func (h *hosting) flushMap() (bool, error) {
 		return false, nil
 	}
 	done, wait := h.disks.state.Flusher.Start()
-	if h.noRoom = !h.space.await(done); h.noRoom {
+	if h.noRoom = !h.await(done); h.noRoom {
 		return false, nil
 	}
 	err := wait()
@@ -514,18 +515,51 @@ func (h *hosting) destroy(r retirement, remove func() error) error {
 	return datadir.RemoveFile(path)
 }
 
-// withRoom runs a removal that needs a flush, and gives the ballast up if the disk is too full for that.
+// maxRemovalWait bounds the time for which the removal of a replica waits for a flush that fails.
+const maxRemovalWait = 10 * time.Second
+
+// withRoom runs remove, which needs a flush, and gives the ballast up if that fails. Pebble cannot take the removal back, and until
+// its end the node can neither open another replica nor stop. So the process ends after maxRemovalWait, and the next start finds the mark.
 func (h *hosting) withRoom(remove func() error) (err error) {
 	done := make(chan struct{})
 	go func() { // waited for below, because the slots must not be used before it has ended
 		defer close(done)
 		err = remove()
 	}()
-	if !h.space.await(done) {
+	var failingSince time.Time
+	for !h.await(done) {
 		h.space.dropBallast()
+		f := h.disks.failure()
+		if f == nil { // only a compaction has failed
+			failingSince = time.Time{}
+			continue
+		}
+		if failingSince.IsZero() {
+			failingSince = time.Now()
+		}
+		if took := time.Since(failingSince); took >= maxRemovalWait {
+			h.disks.fatal(disk.Classify(f.Err), fmt.Errorf("the removal of a replica has waited for a flush for %v: %w", took.Round(time.Second), f.Err))
+		}
 	}
-	<-done
 	return err
+}
+
+// await waits until done is closed by work that needs a flush. It gives up and returns false if a flush fails
+// or a compaction meets a full disk meanwhile, because Pebble then repeats it until there is room.
+func (h *hosting) await(done <-chan struct{}) bool {
+	before := h.space.fullAt.Load()
+	t := time.NewTicker(spaceInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-done:
+			return true
+		case <-t.C:
+			if h.space.fullAt.Load() != before || h.disks.failure() != nil {
+				return false
+			}
+		}
+	}
 }
 
 // finishRetiring repeats the removals that a crash has interrupted. It runs before any
@@ -550,7 +584,7 @@ func (h *hosting) finishRetiring() error {
 		if err := json.Unmarshal(b, &r); err != nil || r.Shard == placement.MetaShard || r.path(h.dir) != path {
 			return fmt.Errorf("%s does not name the replica to remove: %w", path, err)
 		}
-		if err := shard.Destroy(h.config(r.Shard, r.First, r.Last, nil)); err != nil {
+		if err := h.withRoom(func() error { return shard.Destroy(h.config(r.Shard, r.First, r.Last, nil)) }); err != nil {
 			return err
 		}
 		if err := datadir.RemoveFile(path); err != nil {

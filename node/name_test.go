@@ -13,7 +13,7 @@ func TestOldAddressHoldsANodeBack(t *testing.T) {
 		ms := onlyMe()
 		ms.space = new(space)
 		ms.oldAddress.Store(hasName(addr))
-		reason := newFitnessWatch(nil, ms, func() bool { return false }).reason()
+		reason := newFitnessWatch(nil, ms, func() bool { return false }, flushesWork).reason()
 		err := new(catchUp).check(ms, func() []admin.ShardStatus { return []admin.ShardStatus{{ID: 1, Leader: "a"}} })
 		if reason.TakesFrom(fitness.Fit) == held || !reason.TakesFrom(fitness.Stopping) || (err != nil) != held {
 			t.Errorf("%s: the reason is %q, and caught up: %v", addr, reason, err)

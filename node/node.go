@@ -117,7 +117,7 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now(), restarted: dir.ClusterID() != ""}
 	n.members.lowest.Store(id)
 	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
-	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() })
+	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() }, n.flushFailure)
 	n.replicas = newReplicas(n.members, n.space)
 	n.space.logsHeld = n.replicas.logsHeld
 	n.logs = &logWitness{members: n.members, replicas: n.replicas}
@@ -460,8 +460,16 @@ func (n *Node) close() error {
 	return errors.Join(errs...)
 }
 
+// flushFailure returns why the databases cannot flush, or nil if they can or are not open yet.
+func (n *Node) flushFailure() *disk.Failure {
+	if n.disks == nil {
+		return nil
+	}
+	return n.disks.failure()
+}
+
 // Ready returns nil when clients should use this node: it has the cluster's map, has once known a
-// leader of every shard, has no halted replica, is not cut off from a leader, and is not drained. Otherwise the error says which of these is missing.
+// leader of every shard, can flush, has no halted replica, is not cut off from a leader, and is not drained. Otherwise the error says which of these is missing.
 //
 // A shard that loses its leader later leaves the node ready. All nodes would report that loss together, and a
 // load balancer would then keep clients from the other shards too.

@@ -3,19 +3,23 @@ package node
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/internal/format/epoch"
 	"millrace/internal/service/witness"
 	"millrace/placement"
+	"millrace/raftlog/disk"
 	"millrace/shard"
 )
 
@@ -43,10 +47,27 @@ func TestMayRetire(t *testing.T) {
 	}
 }
 
-// echoLog answers for a leader that does not exist, with the log of n's own replica.
+// echoLog answers for a leader that does not exist, with the log of n's own replica, which leads or is empty.
 func echoLog(n *Node) func(context.Context, string, uint32) (witness.View, error) {
 	return func(_ context.Context, _ string, id uint32) (witness.View, error) {
-		return n.replicas.get(id).LogView(), nil
+		v := n.replicas.get(id).LogView()
+		if len(v.Voters) == 0 {
+			v.Log = new(epoch.List)
+		}
+		return v, nil
+	}
+}
+
+// openLed opens a replica of s, and waits until it leads.
+func openLed(t *testing.T, n *Node, s *placement.Shard) {
+	t.Helper()
+	if err := n.hosting.open(s); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(startTimeout); !n.replicas.get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the shard has no leader")
+		}
 	}
 }
 
@@ -65,14 +86,7 @@ func TestRetireThinksAgain(t *testing.T) {
 	}()
 	n.hosting.common.AskLog = echoLog(n)
 	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.id}}
-	if err := n.hosting.open(s); err != nil {
-		t.Fatal(err)
-	}
-	for deadline := time.Now().Add(startTimeout); !n.replicas.get(1).Status().Ready; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the shard has no leader")
-		}
-	}
+	openLed(t, n, s)
 	gone := shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}
 	back := gone
 	back.Nonvoters = []string{n.members.id}
@@ -96,9 +110,7 @@ func TestRetireThinksAgain(t *testing.T) {
 			t.Error("the mark is still there")
 		}
 		if want {
-			if err := n.hosting.open(s); err != nil {
-				t.Fatal(err)
-			}
+			openLed(t, n, s)
 		}
 	}
 	if len(answers) != 0 {
@@ -163,14 +175,7 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 		}
 	})
 	s.Founders = []string{n.members.id}
-	if err := n.hosting.open(s); err != nil {
-		t.Fatal(err)
-	}
-	for deadline := time.Now().Add(startTimeout); !n.replicas.get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the shard has no leader")
-		}
-	}
+	openLed(t, n, s)
 	n.hosting.status = func(context.Context, uint32) (shard.Status, error) {
 		return shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}, nil
 	}
@@ -250,4 +255,33 @@ func TestFinishRetiringRefuses(t *testing.T) {
 	if left, _ := os.ReadDir(h.dir); len(left) != 0 {
 		t.Errorf("files left: %v", left)
 	}
+}
+
+// TestRemovalWithoutRoomEnds shows that a removal whose flush keeps failing ends the process, but not while only compactions fail.
+func TestRemovalWithoutRoomEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room, began := make(chan struct{}), time.Now()
+		var ended time.Duration
+		h := &hosting{space: &space{fs: vfs.NewMem(), log: slog.New(slog.DiscardHandler)}, disks: &disks{fatal: func(class disk.Class, _ error) {
+			if class != disk.Starved {
+				t.Errorf("the process ends with %v", class)
+			}
+			ended = time.Since(began)
+			close(room)
+		}}}
+		go func() {
+			for range 60 {
+				time.Sleep(spaceInterval / 2)
+				h.space.diskFull(syscall.ENOSPC)
+				time.Sleep(spaceInterval / 2)
+			}
+			h.disks.stateFailure.Store(&disk.Failure{Err: syscall.EMFILE})
+		}()
+		if err := h.withRoom(func() error { <-room; return nil }); err != nil {
+			t.Error(err)
+		}
+		if waited := ended - 60*spaceInterval; waited < maxRemovalWait || waited > maxRemovalWait+spaceInterval {
+			t.Errorf("the process ends %v after the first failed flush", waited)
+		}
+	})
 }

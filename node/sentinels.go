@@ -45,7 +45,7 @@ func (s *sentinels) Report() sentinel.Report {
 	reachable := active && self.ClientAddr == ms.addrs.Client && self.ClientTLSAddr == ms.addrs.ClientTLS && !ms.oldAddress.Load()
 	r := sentinel.Report{
 		Node: ms.id, Ready: reachable && unready == nil, Stopping: ms.draining.Load(), Full: s.router.Full(), Addr: ms.addrs.Sentinel,
-		Faulty: errors.Is(unready, errHalted) || s.health.cutOff.err() != nil,
+		Faulty: errors.Is(unready, errHalted) || errors.Is(unready, errFlush) || s.health.cutOff.err() != nil,
 	}
 	for _, node := range t.Nodes() {
 		if node.ID != ms.id && ms.linked(node.ID) {

@@ -66,7 +66,7 @@ func (n *Node) newServices() *services {
 	s.listings = &listings{census: counted, members: ms, gatherer: g, router: n.router}
 	s.recorder = &recorder{series: newSeries(), trends: census.NewTrends(int(cfg.MemoryBytes / trendShare)), router: n.router, disks: n.disks, members: ms, replicas: replicas, census: counted, certs: &n.certs, gatherer: g, memoryBytes: cfg.MemoryBytes}
 	s.tier = &tierOperator{log: n.log, tier: n.tier, members: ms, shards: shards, gatherer: g, census: counted, readable: n.router.Readable, checking: make(chan struct{}, 1)}
-	s.health = &health{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, logs: n.logs, certs: &n.certs, mirrors: s.mirrors, backups: s.backups, tier: s.tier, listings: s.listings}
+	s.health = &health{members: ms, misfits: ms.misfits, replicas: replicas, space: n.space, leaders: shards.leaders, shards: shards, logs: n.logs, certs: &n.certs, mirrors: s.mirrors, backups: s.backups, tier: s.tier, listings: s.listings}
 	s.health.reaches = &reaches{gatherer: g, own: n.router.Reach}
 	s.health.outsiders = outsiders{n.gate, g}
 	s.health.policies = newPolicyPeers(cfg, g)

@@ -185,24 +185,6 @@ func (s *space) forCopies() shard.Space {
 // diskFull records that a flush or a compaction met a full disk.
 func (s *space) diskFull(error) { s.fullAt.Store(time.Now().UnixNano()) }
 
-// await waits until done is closed by work that needs a flush. It gives up and returns false if a flush or a
-// compaction meets a full disk meanwhile, because Pebble then repeats it until there is room.
-func (s *space) await(done <-chan struct{}) bool {
-	before := s.fullAt.Load()
-	t := time.NewTicker(spaceInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-done:
-			return true
-		case <-t.C:
-			if s.fullAt.Load() != before {
-				return false
-			}
-		}
-	}
-}
-
 // errLastRoom refuses records of other replicas.
 var errLastRoom = fmt.Errorf("%w: only the room is left that this node needs to start", shard.ErrNoRoom)
 

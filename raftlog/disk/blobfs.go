@@ -35,6 +35,8 @@ const (
 	blobSuffix = ".blob"
 	blobFooter = 38
 	crcBytes   = 4
+	// flushCategory is the name that Pebble gives the writes of a flush.
+	flushCategory vfs.DiskWriteCategory = "pebble-memtable-flush"
 	// writeAgain is the time after which a write is repeated.
 	writeAgain = 10 * time.Millisecond
 )
@@ -59,7 +61,7 @@ func (b *blobFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 	if err != nil || !strings.HasSuffix(name, blobSuffix) {
 		return f, err
 	}
-	return newTableFile(blobWriter{f, name, b}), nil
+	return newTableFile(blobWriter{File: f, path: name, fs: b, ofFlush: c == flushCategory}), nil
 }
 
 func (b *blobFS) Unwrap() vfs.FS { return b.FS }
@@ -67,8 +69,9 @@ func (b *blobFS) Unwrap() vfs.FS { return b.FS }
 // blobWriter is a blob file that is being written. Its methods return no error: a write waits for room, and other failures are fatal.
 type blobWriter struct {
 	vfs.File
-	path string
-	fs   *blobFS
+	path    string
+	fs      *blobFS
+	ofFlush bool
 }
 
 func (w blobWriter) Write(p []byte) (int, error) {
@@ -78,7 +81,11 @@ func (w blobWriter) Write(p []byte) (int, error) {
 			return len(p), nil
 		}
 		rest = rest[n:]
-		w.fs.report(blobError(w.path, err))
+		err = blobError(w.path, err)
+		if w.ofFlush {
+			err = fmt.Errorf("%w: %w", errInFlush, err)
+		}
+		w.fs.report(err)
 	}
 }
 

@@ -138,6 +138,8 @@ type Events struct {
 	// BackgroundError reports that the disk was too full for a flush or a compaction.
 	// Pebble retries. Writes stall if it keeps failing, and ten seconds of that end in Fatal.
 	BackgroundError func(err error)
+	// Failure reports the present Failure of the database, or nil if it has none. It may repeat a report.
+	Failure func(*Failure)
 	// LowSpace reports that the disk's free space fell below percent of its size.
 	LowSpace func(availBytes uint64, percent int)
 	// Slow reports that a file operation has been under way for d. It is called again
@@ -187,7 +189,7 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 
 func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.EventListener {
 	var repeats repeatLimit
-	var stall writeStall
+	retries := &retries{report: o.Events.Failure}
 	l := &pebble.EventListener{
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			fail(fmt.Errorf("%w: %s: %w", ErrCorrupt, i.Path, i.Details))
@@ -196,16 +198,13 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 			if errors.Is(err, pebble.ErrCancelledCompaction) {
 				return
 			}
-			// Only after a full disk, or where a file could not be opened, may Pebble retry.
-			// After a failed fsync, the kernel may have dropped data that a second fsync
-			// would report as written.
 			class := Classify(err)
 			// An open that waits for room would wait for ever, because nobody can delete
 			// anything meanwhile.
-			if class != Full && class != Starved || !opened() || o.NoRetry {
+			if !isRetried(class) || !opened() || o.NoRetry {
 				fail(fmt.Errorf("in the background: %w", err))
 			}
-			if took := stall.noteFailure(time.Now()); took > maxFailingStall {
+			if took := retries.noteFailure(time.Now(), err); took > maxFailingStall {
 				fail(fmt.Errorf("writes have been held up for at least %v: %w", took.Round(time.Second), err))
 			}
 			// Pebble retries a hundred times a second.
@@ -225,18 +224,19 @@ func (o *Options) eventListener(fail func(error), opened func() bool) *pebble.Ev
 		FlushEnd: func(i pebble.FlushInfo) {
 			if i.Done {
 				o.Logger.Debug(i.String())
+				retries.flushEnded(i.Err)
 			}
 		},
 		CompactionEnd: func(i pebble.CompactionInfo) { o.Logger.Debug(i.String()) },
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
-			stall.set(true)
+			retries.setStalled(true)
 			o.Logger.Warn("writes are held up", "reason", i.Reason)
 			if o.Events.Stall != nil {
 				o.Events.Stall(true, i.Reason)
 			}
 		},
 		WriteStallEnd: func() {
-			stall.set(false)
+			retries.setStalled(false)
 			if o.Events.Stall != nil {
 				o.Events.Stall(false, "")
 			}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -47,5 +48,49 @@ func TestFailingStall(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestFailureIsReported(t *testing.T) {
+	for events, want := range map[string]string{
+		"flush-full":                  "fails",
+		"flush-starved":               "fails",
+		"flush-full flush":            "none",
+		"flush-full flush-empty":      "none",
+		"compaction-full":             "none",
+		"begin":                       "none",
+		"flush-full begin":            "holds",
+		"begin flush-full":            "holds",
+		"begin compaction-full":       "holds",
+		"begin compaction-full end":   "none",
+		"begin flush-full flush end":  "none",
+		"flush-full compaction-full":  "fails",
+		"begin flush-starved end":     "fails",
+		"compaction-full begin":       "none",
+		"begin compaction-full flush": "holds",
+	} {
+		var last *Failure
+		o := Options{Logger: slog.New(slog.DiscardHandler), Events: Events{Failure: func(f *Failure) { last = f }}}
+		l := o.eventListener(func(err error) { t.Errorf("%s: %v", events, err) }, func() bool { return true })
+		flush := func(err error) { l.FlushEnd(pebble.FlushInfo{Done: true, Err: err}) }
+		do := map[string]func(){
+			"begin":           func() { l.WriteStallBegin(pebble.WriteStallBeginInfo{}) },
+			"end":             l.WriteStallEnd,
+			"flush":           func() { flush(nil) },
+			"flush-empty":     func() { flush(errors.New("pebble: empty table")) },
+			"flush-full":      func() { flush(syscall.ENOSPC); l.BackgroundError(syscall.ENOSPC) },
+			"flush-starved":   func() { flush(syscall.EMFILE); l.BackgroundError(syscall.EMFILE) },
+			"compaction-full": func() { l.BackgroundError(syscall.ENOSPC) },
+		}
+		for event := range strings.FieldsSeq(events) {
+			do[event]()
+		}
+		got := "none"
+		if last != nil {
+			got = map[bool]string{false: "fails", true: "holds"}[last.HoldsWrites]
+		}
+		if got != want {
+			t.Errorf("%s: %s, want %s", events, got, want)
+		}
 	}
 }

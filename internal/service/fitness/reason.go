@@ -21,10 +21,11 @@ const (
 	// WrongTier is impaired too: the node cannot read cold entries that most nodes can.
 	WrongTier Reason = "wrong-tier"
 
-	Drained  Reason = "drained"
-	DiskFull Reason = "disk-full"
-	HungDisk Reason = "hung-disk"
-	Stopping Reason = "stopping"
+	Drained      Reason = "drained"
+	DiskFull     Reason = "disk-full"
+	FailingFlush Reason = "failing-flush"
+	HungDisk     Reason = "hung-disk"
+	Stopping     Reason = "stopping"
 )
 
 // A Grade orders reasons. A lower one is better.
@@ -45,7 +46,7 @@ func (r Reason) Grade() Grade {
 		return Good
 	case Recovering, OldAddress:
 		return Doubtful
-	case Drained, DiskFull, HungDisk, Stopping:
+	case Drained, DiskFull, FailingFlush, HungDisk, Stopping:
 		return Barred
 	default:
 		return Impaired
