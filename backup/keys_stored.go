@@ -2,9 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sort"
 
@@ -34,7 +34,7 @@ type storedShard struct {
 type part struct {
 	first, last []byte // keys
 	reads       int
-	file        string // a copy of its pieces, each with its length before it
+	kept        *keptPart // nil until maxReads
 }
 
 // isOutside reports whether p is known to have no key of a request, which then asks for the gap between two parts.
@@ -44,7 +44,17 @@ func (p *part) isOutside(r paged.Request) bool {
 
 // read returns the pages of a part. The last one ends just after its last key.
 func (s *storedShard) read(ctx context.Context, i int) (pages []*paged.Page, err error) {
-	pieces, err := s.piecesOf(ctx, i)
+	var pieces [][]byte
+	take := func(piece []byte) error {
+		pieces = append(pieces, piece)
+		s.onRead(int64(len(piece)))
+		return nil
+	}
+	if s.spans != nil {
+		err = s.repository.eachSpanPiece(ctx, s.spans[i:i+1], take)
+	} else {
+		err = s.repository.eachContent(ctx, s.pieces[i:i+1], take)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -68,40 +78,10 @@ func (s *storedShard) read(ctx context.Context, i int) (pages []*paged.Page, err
 	if len(pages) == 0 {
 		return nil, fmt.Errorf("%w: a piece of the state is empty", ErrDamaged)
 	}
-	return pages, nil
-}
-
-func (s *storedShard) piecesOf(ctx context.Context, i int) (pieces [][]byte, err error) {
-	p := &s.parts[i]
-	if p.file != "" {
-		kept, err := os.ReadFile(p.file)
-		for r := (wire.Reader{Rest: kept}); len(r.Rest) > 0 && !r.Bad; {
-			pieces = append(pieces, bytes.Clone(r.Bytes())) // so that one page does not hold the memory of all
-		}
-		if err == nil {
-			err = ctx.Err()
-		}
-		return pieces, err
+	if s.parts[i].reads++; s.parts[i].reads == maxReads {
+		s.parts[i].kept, err = keepPart(filepath.Join(s.dir, fmt.Sprintf("part-%d-%d", s.shard, i)), pieces, pages[len(pages)-1].Hi)
 	}
-	take := func(piece []byte) error {
-		pieces = append(pieces, piece)
-		s.onRead(int64(len(piece)))
-		return nil
-	}
-	if s.spans != nil {
-		err = s.repository.eachSpanPiece(ctx, s.spans[i:i+1], take)
-	} else {
-		err = s.repository.eachContent(ctx, s.pieces[i:i+1], take)
-	}
-	if p.reads++; err != nil || p.reads < maxReads {
-		return pieces, err
-	}
-	var kept []byte
-	for _, piece := range pieces {
-		kept = wire.AppendBytes(kept, piece)
-	}
-	p.file = filepath.Join(s.dir, fmt.Sprintf("part-%d-%d", s.shard, i))
-	return pieces, os.WriteFile(p.file, kept, 0o600)
+	return pages, err
 }
 
 // around returns the parts [from, to) that may have keys from lo up to and including hi, as far as the manifest tells.
@@ -158,11 +138,15 @@ func (s *storedShard) fetch(ctx context.Context, r paged.Request) ([]*paged.Page
 	if from < 0 || from >= len(s.parts) || s.parts[from].isOutside(r) {
 		return []*paged.Page{{Lo: r.Lo, Hi: r.Hi}}, nil
 	}
-	if s.last = from; at != from {
-		var err error
-		if pages, err = s.read(ctx, from); err != nil {
-			return nil, err
-		}
+	s.last = from
+	var err error
+	if kept := s.parts[from].kept; kept != nil {
+		pages, err = kept.read(key, r.Backward)
+	} else if at != from {
+		pages, err = s.read(ctx, from)
+	}
+	if err := cmp.Or(err, ctx.Err()); err != nil {
+		return nil, err
 	}
 	first, last := pages[0], pages[len(pages)-1]
 	if !r.Backward && bytes.Compare(key, first.Lo) < 0 {

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
+	"millrace/backup/internal/paged"
 	"millrace/internal/state"
 	"millrace/internal/state/streams"
 	"millrace/kv"
+	"millrace/kv/pebblekv"
 	"millrace/stream/rdb"
 )
 
@@ -103,6 +106,39 @@ func TestFetchedStateIsTheRebuiltOne(t *testing.T) {
 	}))
 	if fmt.Sprint(names) != "[new]" {
 		t.Errorf("the keys are %q", names)
+	}
+}
+
+// Reads that jump about, with no room in memory, cost the repository a bounded number of passes, and still find each key.
+func TestScatteredReads(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	times(c, 300, 100, 10_000, "RPUSH {b}# @")
+	r := must(Init(t.Context(), directory(t.TempDir()), nil))
+	p := createNext(t, r, source).point()
+	var keys [][]byte
+	lo, hi := kv.SlotBounds(0, kv.Slots-1)
+	var read int64
+	must(0, r.withState(t.Context(), p, func(s *lazyState) error {
+		return scan(s.view, keyRange{lo, hi}, func(key, _ []byte) error {
+			keys = append(keys, bytes.Clone(key))
+			return nil
+		})
+	}))
+	r.Progress = func(done, _ int64) { read = done }
+	must(0, r.withState(t.Context(), p, func(s *lazyState) error {
+		for _, i := range rand.Perm(len(keys) - 1) {
+			cache := paged.NewCache(func(r paged.Request) ([]*paged.Page, error) { return s.fetch(t.Context(), r) }, 0)
+			it := must(paged.Overlay{Cache: cache, Local: pebblekv.Reader{R: s.db}}.Iter(lo, hi))
+			if !it.SeekLT(keys[i+1]) || !bytes.Equal(it.Key(), keys[i]) || !it.Next() || !bytes.Equal(it.Key(), keys[i+1]) {
+				t.Errorf("key %d or the next one is %x, %v", i, it.Key(), it.Error())
+			}
+			it.Close()
+		}
+		return nil
+	}))
+	if len(keys) < 300 || read > maxReads*p.Backup.Bytes {
+		t.Errorf("%d keys for %d of %d bytes", len(keys), read, p.Backup.Bytes)
 	}
 }
 

@@ -188,7 +188,9 @@ func TestBackupOnFullDisk(t *testing.T) {
 	resize(1 << 10)
 	for _, name := range []string{"all.rdb", "all.jsonl"} {
 		wantFull(nil, "export", filepath.Join(small, name), "--from-backup", repo)
-		wantFull([]string{"TMPDIR=" + small}, "export", filepath.Join(t.TempDir(), name), "--from-backup", repo)
+		if code, out := ExecEnv(t, []string{"TMPDIR=" + small}, "export", filepath.Join(t.TempDir(), name), "--from-backup", repo); code != 0 {
+			t.Errorf("with a TMPDIR of a quarter of the data: exit code %d\n%s", code, out)
+		}
 		if left, _ := os.ReadDir(small); len(left) > 0 {
 			t.Errorf("the export of %s has left %v", name, left)
 		}
