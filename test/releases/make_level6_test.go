@@ -28,6 +28,7 @@ func makeTimeReset(t *testing.T) {
 	n := c.Nodes[0]
 	setClocks(t, c, 1)
 	conn := connect(t, n)
+	do(t, conn, "SET", "text", "hello") // as compareOverUpgrade does
 	do(t, conn, "XGROUP", "CREATE", "jobs", "g", "0", "MKSTREAM")
 	await(t, "the shard's time is ahead", func() bool {
 		do(t, conn, "SET", "{jobs}probe", "v", "EXAT", fmt.Sprint(time.Now().Add(time.Hour).Unix()))
