@@ -23,7 +23,7 @@ import (
 // node runs them, and `millrace` has a subcommand for each. A result is JSON in a bulk string, so that programs need no
 // parser of their own. A refusal begins with "ERR" and names a remedy.
 func (s *services) operations() subcommands {
-	return subcommands{
+	all := subcommands{
 		"status": {usage: "STATUS", summary: "Show nodes, shards, leaders and problems.", run: s.health.showStatus},
 		"ready":  {usage: "READY", summary: "Tell whether this node serves clients, or why not.", run: s.health.showReady},
 		"doctor": {usage: "DOCTOR", summary: "Check the machine of each node, and compare the settings of the nodes.", run: s.doctor.show},
@@ -41,21 +41,8 @@ func (s *services) operations() subcommands {
 		"digest start": {usage: "DIGEST START shard [MiB/s]", summary: "Let all replicas of a shard digest their data at the same record.", min: 1, max: 2, run: s.digests.start},
 		"digest get":   {usage: "DIGEST GET shard token", summary: "Show how far they are, and in which slots they differ.", min: 2, max: 2, run: s.digests.get},
 
-		"backup map":      {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: s.backups.clusterMap},
-		"backup hold":     {usage: "BACKUP HOLD name from repository", summary: "Keep all cold entries that are in use from a time on, in ms.", min: 3, max: 3, run: s.holds.put},
-		"backup open":     {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: s.backups.open},
-		"backup sum":      {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: s.backups.piece("sum")},
-		"backup read":     {usage: "BACKUP READ token shard node key", summary: "The piece itself.", min: 4, max: 4, run: s.backups.piece("read")},
-		"backup range":    {usage: "BACKUP RANGE token shard node lo hi bytes", summary: "For millrace export: the first keys of a range of that view, or the last if bytes is negative.", min: 6, max: 6, run: s.backups.span("range")},
-		"backup names":    {usage: "BACKUP NAMES token shard node lo hi", summary: "Only the names in such a range.", min: 5, max: 5, run: s.backups.span("names")},
-		"backup log":      {usage: "BACKUP LOG shard after until", summary: "The records after an index, up to a time.", min: 3, max: 3, run: s.backups.records},
-		"backup keep":     {usage: "BACKUP KEEP token", summary: "Keep the views for another 30 seconds.", min: 1, max: 1, run: s.backups.lease("keep")},
-		"backup close":    {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: s.backups.lease("close")},
-		"backup archived": {usage: "BACKUP ARCHIVED until every", summary: "Note how far an archive is, in ms; 0 forgets it.", min: 2, max: 2, run: s.backups.archived},
-		"backup report":   {usage: "BACKUP REPORT repository total [id time bytes new-bytes ...]", summary: "Note the newest backups of a repository; a total of 0 forgets it.", min: 2, max: maxReportWords, run: s.catalog.report},
-		"backups":         {usage: "BACKUPS", summary: "Show the backups that were reported, and how far the archive is.", run: s.catalog.show},
-		"mirrors":         {usage: "MIRRORS", summary: "As MIRROR LIST, with a right of its own.", run: s.mirrors.list},
-		"tiering":         {usage: "TIERING", summary: "Show cold data, garbage, holds, and each node's use of the bucket.", run: s.tier.status},
+		"mirrors": {usage: "MIRRORS", summary: "As MIRROR LIST, with a right of its own.", run: s.mirrors.list},
+		"tiering": {usage: "TIERING", summary: "Show cold data, garbage, holds, and each node's use of the bucket.", run: s.tier.status},
 
 		"mirror create":  {usage: "MIRROR CREATE name from prefix [PAUSED] [EXACT]", summary: "Copy the streams with a prefix from another cluster. EXACT leaves out those that have it in a leading {tag}.", min: 3, max: 5, run: s.mirrors.create},
 		"mirror list":    {usage: "MIRROR LIST", summary: "Show the mirrors with their lags.", run: s.mirrors.list},
@@ -104,6 +91,27 @@ func (s *services) operations() subcommands {
 		"upgrade status":   {usage: "UPGRADE STATUS", summary: "Show the version and the feature levels of each node, and the cluster's active level.", run: s.upgrades.show},
 		"upgrade finalize": {usage: "UPGRADE FINALIZE", summary: "Raise the active level. After that, no node can go back to the version before.", run: s.upgrades.finalizeNow},
 		"upgrade auto":     {usage: "UPGRADE AUTO ON|OFF", summary: "Finalize each upgrade as soon as all nodes have the new version, or only by hand.", min: 1, max: 1, run: s.upgrades.setAuto},
+	}
+	maps.Copy(all, s.backupOperations())
+	return all
+}
+
+// backupOperations returns the subcommands for backups and exports.
+func (s *services) backupOperations() subcommands {
+	return subcommands{
+		"backup map":      {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: s.backups.clusterMap},
+		"backup hold":     {usage: "BACKUP HOLD name from repository", summary: "Keep all cold entries that are in use from a time on, in ms.", min: 3, max: 3, run: s.holds.put},
+		"backup open":     {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: s.backups.open},
+		"backup sum":      {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: s.backups.piece("sum")},
+		"backup read":     {usage: "BACKUP READ token shard node key", summary: "The piece itself.", min: 4, max: 4, run: s.backups.piece("read")},
+		"backup range":    {usage: "BACKUP RANGE token shard node lo hi bytes", summary: "For millrace export: the first keys of a range of that view, or the last if bytes is negative.", min: 6, max: 6, run: s.backups.span("range")},
+		"backup names":    {usage: "BACKUP NAMES token shard node lo hi", summary: "Only the names in such a range.", min: 5, max: 5, run: s.backups.span("names")},
+		"backup log":      {usage: "BACKUP LOG shard after until", summary: "The records after an index, up to a time.", min: 3, max: 3, run: s.backups.records},
+		"backup keep":     {usage: "BACKUP KEEP token", summary: "Keep the views for another 30 seconds.", min: 1, max: 1, run: s.backups.lease("keep")},
+		"backup close":    {usage: "BACKUP CLOSE token", summary: "Close the views.", min: 1, max: 1, run: s.backups.lease("close")},
+		"backup archived": {usage: "BACKUP ARCHIVED until every", summary: "Note how far an archive is, in ms; 0 forgets it.", min: 2, max: 2, run: s.backups.archived},
+		"backup report":   {usage: "BACKUP REPORT repository total [id time bytes new-bytes ...]", summary: "Note the newest backups of a repository; a total of 0 forgets it.", min: 2, max: maxReportWords, run: s.catalog.report},
+		"backups":         {usage: "BACKUPS", summary: "Show the backups that were reported, and how far the archive is.", run: s.catalog.show},
 	}
 }
 
