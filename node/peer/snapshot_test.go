@@ -444,11 +444,11 @@ func TestStreamedSnapshot(t *testing.T) {
 		got <- string(b)
 		rpc.Respond(&raft.InstallSnapshotResponse{Success: true}, err)
 	})
-	send := func(estimate int64, data io.Reader) error {
+	send := func(estimate int, data io.Reader) error {
 		return from.InstallSnapshot(id, "", installArgs(n.nodes[0], 9, estimate), new(raft.InstallSnapshotResponse), streamed{data})
 	}
 	want := strings.Repeat("0123456789", chunkData/4)
-	for _, estimate := range []int64{0, 10, 1 << 40} {
+	for _, estimate := range []int{0, 10, 1 << 30} {
 		if err := send(estimate, strings.NewReader(want)); err != nil || wait(t, "the snapshot", got) != want {
 			t.Errorf("with an estimate of %d bytes: %v", estimate, err)
 		}
