@@ -28,6 +28,22 @@ func TestVoterWithSnapshotCannotStandIn(t *testing.T) {
 	}
 }
 
+// A voter that is refused, or copied again and again, is a problem and cannot stand in, although it lags little between two attempts.
+func TestVoterWithSetback(t *testing.T) {
+	for code, setback := range map[string]call.Setback{
+		admin.ReplicaRefused.Code:  {Refusal: "it needs 510 MiB"},
+		admin.ReplicaRecopied.Code: {Copies: 2},
+	} {
+		s := ledWith(admin.ReplicaStatus{Node: "b", Voter: true, Reached: true})[0]
+		s.Replicas = append(s.Replicas, admin.ReplicaStatus{Node: "c", Voter: true, Reached: true, Lag: 5, Setback: setback})
+		var problems admin.Problems
+		shardProblems(&s, nil, "a", nil, &problems)
+		if s.Survives("a") || problems.Healthy() || problems[0].Code != code || !strings.Contains(problems[0].Text, setback.Refusal) {
+			t.Errorf("%s: the shard survives a: %t; %+v", code, s.Survives("a"), problems)
+		}
+	}
+}
+
 func TestBrokenLinkBesideDrainedNode(t *testing.T) {
 	reports := fitness.Reports{"a": {Faults: map[string]fitness.Reason{"c": fitness.BrokenLink}}, "b": {Node: "b", Reason: fitness.Drained}}
 	var problems admin.Problems

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"millrace/call"
 )
 
 // status returns the status of a shard led by leader. Each member is a name followed by
@@ -167,7 +169,14 @@ var planShardCases = []planShardCase{
 	{name: "back, but it is about to stop", replicas: "a b c", prefer: "a", status: status("b", "ad", "b", "c"), want: ""},
 	{name: "back, but gossip does not reach it", replicas: "a b c", prefer: "a", dead: "a", status: status("b", "a", "b", "c"), want: ""},
 	{name: "back, but transferred just now", replicas: "a b c", prefer: "a", tired: true, status: status("b", "a", "b", "c"), want: ""},
+	{name: "back, but the leader sends a copy", replicas: "a b c", prefer: "a", status: copying(status("b", "a", "b", "c65")), want: ""},
 	{name: "back, but something else comes first", replicas: "a b c", prefer: "a", status: status("b", "a", "b", "c", "dn"), want: "1: remove d"},
+}
+
+// copying returns st while its last replica gets a snapshot.
+func copying(st ShardStatus) ShardStatus {
+	st.Servers[len(st.Servers)-1].Snapshot = new(call.SnapshotProgress)
+	return st
 }
 
 // observe returns the map and the observation of c.

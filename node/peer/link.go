@@ -273,6 +273,14 @@ func (l *link) try(attempt int) error {
 	return nil
 }
 
+// countBulk adds bytes of a snapshot's connection to the link's counters.
+func (l *link) countBulk(in, out int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stats.BytesIn += uint64(in)
+	l.stats.BytesOut += uint64(out)
+}
+
 // LinkStats describes the link to one node.
 type LinkStats struct {
 	Node        string

@@ -18,7 +18,7 @@ var ErrStaleSnapshot = errors.New("peer: the snapshot is older than the replica'
 
 // receiveSnapshot serves a bulk connection, as the receiver of the snapshot.
 func (p *Peers) receiveSnapshot(nc net.Conn, who identity) {
-	in := &snapshotReceiver{p: p, nc: nc, from: who}
+	in := &snapshotReceiver{p: p, nc: nc, from: who, link: p.link(who.node)}
 	in.frames = newFrameReader(progressReader{nc, p.cfg.Limits.SnapshotProgress})
 	f, err := in.frames.next()
 	if err == nil && f.typ != typeInstall && f.typ != typeStream {
@@ -59,6 +59,7 @@ type snapshotReceiver struct {
 	t        *Transport
 	nc       net.Conn
 	from     identity
+	link     *link // to that node
 	shard    uint32
 	args     *raft.InstallSnapshotRequest
 	streamed bool         // a frame ends the snapshot, and not its size
@@ -224,6 +225,7 @@ func (in *snapshotReceiver) Read(b []byte) (int, error) {
 	n := copy(b, in.chunk)
 	in.chunk = in.chunk[n:]
 	in.read.Add(int64(n))
+	in.link.countBulk(n, 0)
 	return n, nil
 }
 

@@ -82,7 +82,7 @@ func (t *Transport) sendSnapshot(node string, args *raft.InstallSnapshotRequest,
 	case <-v.done:
 		return v.err
 	}
-	if err := t.stream(nc, typ, args.Size, data, v.done); errors.Is(err, errHungUp) {
+	if err := t.stream(nc, t.p.link(node), typ, args.Size, data, v.done); errors.Is(err, errHungUp) {
 		// The receiver may have answered with the reason before it hung up.
 		select {
 		case <-v.done:
@@ -103,7 +103,7 @@ func (t *Transport) sendSnapshot(node string, args *raft.InstallSnapshotRequest,
 var errHungUp = errors.New("peer: the receiver takes no more of the snapshot")
 
 // stream sends data in chunks, after a request of a type and a size. It stops early, without an error, when done is closed.
-func (t *Transport) stream(nc net.Conn, request frameType, size int64, data io.Reader, done <-chan struct{}) error {
+func (t *Transport) stream(nc net.Conn, to *link, request frameType, size int64, data io.Reader, done <-chan struct{}) error {
 	var chunk bytes.Buffer
 	var out []byte
 	for sent := int64(0); ; sent += int64(chunk.Len()) {
@@ -132,6 +132,7 @@ func (t *Transport) stream(nc net.Conn, request frameType, size int64, data io.R
 		if err := t.p.writeFrame(nc, out); err != nil {
 			return fmt.Errorf("%w: %w", errHungUp, err)
 		}
+		to.countBulk(0, chunk.Len())
 		if chunk.Len() == 0 {
 			return nil
 		}

@@ -453,6 +453,9 @@ func TestStreamedSnapshot(t *testing.T) {
 			t.Errorf("with an estimate of %d bytes: %v", estimate, err)
 		}
 	}
+	if out, in := n.nodes[0].Stats()[0].BytesOut, n.nodes[1].Stats()[0].BytesIn; min(out, in) < 3*uint64(len(want)) {
+		t.Errorf("%d bytes are counted as sent, and %d as received", out, in)
+	}
 	err := send(chunkData, io.MultiReader(strings.NewReader(want), iotest.ErrReader(io.ErrUnexpectedEOF)))
 	if result := wait(t, "the receiver's end", got); err == nil || result != "broken" {
 		t.Errorf("the sender: %v; the receiver: %.10s", err, result)
@@ -471,7 +474,7 @@ func FuzzSnapshotStream(f *testing.F) {
 			return
 		}
 		p := &Peers{}
-		in := &snapshotReceiver{p: p, shard: 1, going: true, args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
+		in := &snapshotReceiver{p: p, shard: 1, going: true, link: new(link), args: &raft.InstallSnapshotRequest{Size: size}, frames: newFrameReader(bytes.NewReader(stream)),
 			t: &Transport{ctx: context.Background()}}
 		got, err := io.ReadAll(in)
 		if err == nil && int64(len(got)) != size || int64(len(got)) > size {

@@ -209,6 +209,10 @@ log:
     "The variable must be a list of `key=value`, separated by commas."
   "no other voter can take over a leadership":
     "No other replica of the shard is ready to lead. If this node stops, the shard may have no leader."
+  "an outdated replica was dropped to make room for its copy":
+    "See [replica-dropped](problems.md#replica-dropped)."
+  "held records were not deleted":
+    "The log keeps records that no replica needs any more. If it repeats, look at the disk."
   "no snapshot was taken":
     "The log of the shard cannot be shortened yet. If it repeats, look at the disk."
   "peer connection refused":
