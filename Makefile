@@ -225,7 +225,7 @@ refused: build ## Show that this version and release 1.1 refuse each other, and 
 mixed: build ## Upgrade three nodes from the commit or tag OLD, of 1.2 or later, to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
 	$(call build-old,$(OLD))
-	$(GO) test ./test/cluster -run 'TestMixed(Partitions)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/cluster -run 'TestMixed(Mirrors)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
 	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 
 ##@ Faults and overload

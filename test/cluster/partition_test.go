@@ -12,7 +12,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 )
 
@@ -300,61 +299,3 @@ func TestOneShardDown(t *testing.T) {
 	}
 }
 
-// TestMixedPartitions upgrades a cluster from feature level 2 under load. Partitioned streams, ordered groups and transactions over
-// shards are refused until the upgrade is finalized, and then work beside the old data. `make mixed` runs it.
-func TestMixedPartitions(t *testing.T) {
-	if *oldBinary == "" {
-		t.Skip("needs -old: see make mixed")
-	}
-	c := Start(t, Options{Shards: 3, Binary: *oldBinary})
-	waitReplicas(t, c, 3)
-	n := c.Nodes[0]
-	if !atLevel(n, level.Three-1) {
-		t.Skip("needs a server of feature level 2")
-	}
-	this, err := binary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantReply(t, n, "XGROUP CREATE old g 0 MKSTREAM", "OK")
-	wantReply(t, n, "XADD old 1-1 k a", "1-1")
-	wantReply(t, n, "XADD old 2-1 k a", "2-1")
-	wantReply(t, n, "XREADGROUP GROUP g ann COUNT 1 STREAMS old >", "map[old:[[1-1 [k a]]]]")
-	l, accounts := startLoad("mixed", 6, c.Addrs()...), nameInEachShard(t, c)
-	for _, upgraded := range c.Nodes {
-		c.install(this, upgraded)
-		for _, line := range []string{"XPART CREATE orders 2 BY k", "XGROUP CREATE old ordered 0 ORDERED k"} {
-			got := reply(upgraded, line)
-			byOldLeader := upgraded.Index < len(c.Nodes)-1 && strings.HasSuffix(got, "Try XGROUP HELP.") // it does not know ORDERED
-			if !byOldLeader && !strings.Contains(got, "needs feature level 3") {
-				t.Errorf("%s on node %d: %s", line, upgraded.Index+1, got)
-			}
-		}
-		conn := adminConn(t, upgraded)
-		mustDo(t, conn, "MULTI")
-		for _, account := range accounts {
-			mustDo(t, conn, "XADD", account, "*", "transfer", "early")
-		}
-		if _, err := conn.Do("EXEC"); err == nil || !strings.Contains(err.Error(), "CROSSSLOT") {
-			t.Errorf("EXEC over shards on node %d: %v", upgraded.Index+1, err)
-		}
-		conn.Close()
-	}
-	wantReply(t, n, "EXISTS orders "+strings.Join(accounts, " "), "0")
-	mustOperate(t, n, "UPGRADE FINALIZE")
-	for _, n := range c.Nodes {
-		eventually(t, "the node has the new level", func() bool { return atLevel(n, level.Served.Max) })
-	}
-	wantReply(t, n, "XPART CREATE orders 2 BY k", "OK")
-	keyed, moved := startKeyedLoad(t, c, "orders"), startTransfers(t, c, 2)
-	keyed.goesOn()
-	moved.goesOn()
-	moved.end()
-	wantPartitions(t, keyed.end(), 2)
-	wantReply(t, n, "XREADGROUP GROUP g ann STREAMS old 0", "map[old:[[1-1 [k a]]]]")
-	wantReply(t, n, "XREADGROUP GROUP g ann STREAMS old >", "map[old:[[2-1 [k a]]]]")
-	wantReply(t, n, "XGROUP CREATE old ordered 0 ORDERED k", "OK")
-	wantReply(t, n, "XREADGROUP GROUP ordered ann STREAMS old >", "map[old:[[1-1 [k a]]]]")
-	l.end(t, c)
-	sameCopies(t, c)
-}

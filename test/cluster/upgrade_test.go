@@ -13,7 +13,7 @@ import (
 	"millrace/internal/base/level"
 )
 
-var oldBinary = flag.String("old", "", "the server of another version, for TestMixed, TestMixedPartitions and TestImportFileRate")
+var oldBinary = flag.String("old", "", "the server of another version, for TestMixed, TestMixedMirrors and TestImportFileRate")
 
 // install restarts nodes one after the other, each with the server binary bin.
 func (c *Cluster) install(bin string, nodes ...*Node) {
@@ -77,6 +77,30 @@ func TestMixed(t *testing.T) {
 	}
 	l.end(t, c)
 	sameCopies(t, c)
+}
+
+// TestMixedMirrors lets each version mirror the other. The streams are those that the versions describe differently. `make mixed` runs it.
+func TestMixedMirrors(t *testing.T) {
+	if *oldBinary == "" {
+		t.Skip("needs -old: see make mixed")
+	}
+	for _, bins := range [][2]string{{*oldBinary, ""}, {"", *oldBinary}} {
+		source := Start(t, Options{Nodes: 1, Shards: 2, Binary: bins[0]}).Nodes[0]
+		target := Start(t, Options{Nodes: 1, Shards: 2, Binary: bins[1]}).Nodes[0]
+		mustPlay(t, source, "", "XPART CREATE s:parts 4 BY k\nXGROUP CREATE s:parts g 0\nXGROUP CREATE s:ordered g 0 MKSTREAM ORDERED k\n"+
+			"XGROUP CREATE s:fair g 0 MKSTREAM FAIR k\nXGROUP CREATE s:converted g 0 MKSTREAM\nXADD s:converted 1-1 k a\nXPART CONVERT s:converted 2 BY k")
+		keys := []string{"s:parts", "s:ordered", "s:fair", "s:converted"}
+		for _, key := range keys {
+			mustPlay(t, source, key, "XADD KEY * k a\nXADD KEY * k b\nXADD KEY * k c")
+		}
+		mustOperate(t, target, "MIRROR CREATE m "+source.Addr.Client+" s:")
+		for _, key := range keys {
+			for _, line := range []string{"XRANGE " + key + " - +", "XPENDING " + key + " g"} {
+				eventually(t, "the mirror has "+line, func() bool { return reply(target, line) == reply(source, line) })
+			}
+		}
+		eventually(t, "the mirror verifies", func() bool { code, _ := Exec(t, "mirror", "verify", "m", "--addr", target.Addr.Client); return code == 0 })
+	}
 }
 
 // installUnderLoad gives n another binary while clients of the other nodes write, and returns the time of the slowest write. The
