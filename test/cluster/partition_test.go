@@ -298,4 +298,3 @@ func TestOneShardDown(t *testing.T) {
 		finishExactly(t, cl, "orders", lost)
 	}
 }
-

@@ -99,7 +99,10 @@ func TestMixedMirrors(t *testing.T) {
 				eventually(t, "the mirror has "+line, func() bool { return reply(target, line) == reply(source, line) })
 			}
 		}
-		eventually(t, "the mirror verifies", func() bool { code, _ := Exec(t, "mirror", "verify", "m", "--addr", target.Addr.Client); return code == 0 })
+		eventually(t, "the mirror verifies", func() bool {
+			code, _ := Exec(t, "mirror", "verify", "m", "--addr", target.Addr.Client)
+			return code == 0
+		})
 	}
 }
 
