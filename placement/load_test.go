@@ -220,6 +220,19 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
+// A disk that has just become full loses a replica that makes a difference, and not one with next to no data.
+func TestBarelyFullDisk(t *testing.T) {
+	m := &Map{Shards: []Shard{{ID: 1, Replicas: []string{"a"}}, {ID: 2, Replicas: []string{"a"}}}, Nodes: []Node{{ID: "a", State: Active}, {ID: "b", State: Active}}}
+	w := Observed{Alive: map[string]bool{"b": true}, Shards: map[uint32]ShardView{}, Disks: map[string]Disk{"a": {Total: 100 << 30, Used: 85 << 30}, "b": {Total: 100 << 30}}}
+	for shard, bytes := range map[uint32]uint64{1: 4 << 20, 2: 60 << 30} {
+		w.Shards[shard] = ShardView{Status: ShardStatus{Leader: "a", Bytes: bytes, Servers: []Server{{ID: "a", Voter: true, Answered: true, Applied: 1}}}}
+	}
+	p := planner{m: m, w: w, nodes: m.Active()}
+	if moves := p.relieveDisk(); len(moves) != 1 || moves[0].shard.ID != 2 {
+		t.Errorf("%+v", moves)
+	}
+}
+
 // TestAutoSplit has a shard that needs four leaders. With the setting on, it is split three times, half an hour apart, and
 // then nothing more. Before that, nothing is split.
 func TestAutoSplit(t *testing.T) {

@@ -39,6 +39,9 @@ const (
 	unevenNodes, leastNarrowing = 0.3, 0.2
 	// fullDiskPercent is how full a disk is when a replica leaves it, and roomyDiskPercent how full another one may be with it.
 	fullDiskPercent, roomyDiskPercent = 85, 75
+	// relievedDiskPercent is how full the disk should be after the move. It is well below fullDiskPercent, because the next
+	// move comes only after staysFor, and a replica without data would otherwise be enough for a disk that has just become full.
+	relievedDiskPercent = 80
 )
 
 // Disk is the disk of a node, in bytes.
@@ -232,7 +235,7 @@ func (p *planner) relieveDisk() []move {
 			if !d.above(fullDiskPercent, 0) || p.size(s) == 0 {
 				continue
 			}
-			excess := int64(d.Used - d.Total/100*fullDiskPercent)
+			excess := int64(d.Used - d.Total/100*relievedDiskPercent)
 			for _, to := range p.nodes {
 				if !p.mayGet(s, to) || p.w.Disks[to].Total == 0 || !p.hasRoom(s, to) || p.displaces(s, from, to) {
 					continue
