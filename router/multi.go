@@ -184,6 +184,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.fail(q, err)
 		return
 	}
+	q.execReads = slices.ContainsFunc(tx.queue, func(it queued) bool { return endsOwnReply(it.cmd) })
 	keysLimit := c.r.keysLimit(tx.queue)
 	if len(watched) > 0 {
 		for i := range tx.queue {

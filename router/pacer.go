@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/base/sizes"
 	"millrace/internal/state/streams"
 )
@@ -16,9 +18,10 @@ type pacer struct {
 	pipe *pipeline
 
 	// All of these are about the commands since the last wait.
-	trimming   bool   // one is an XTRIM, which may go on in steps; see trim.go
-	trimmedKey []byte // of the last XTRIM, unless an XADD has followed
-	replyBytes int    // that those may answer which end their own replies; see reply_room.go
+	trimming   bool              // one is an XTRIM, which may go on in steps; see trim.go
+	trimmedKey []byte            // of the last XTRIM, unless an XADD has followed
+	reach      streams.TrimReach // of the XTRIMs
+	replyBytes int               // that those may answer which end their own replies; see reply_room.go
 }
 
 // pace returns when a command may be dispatched. The gate must not be held.
@@ -28,7 +31,7 @@ func (c *conn) pace(argv [][]byte) {
 		return
 	}
 	if cmd, refusal := c.commands().Lookup(argv); cmd != nil && refusal == nil {
-		c.pacer.admit(cmd, argv)
+		c.pacer.admit(cmd, argv, c.r.activeLevel())
 	}
 }
 
@@ -38,10 +41,10 @@ func (p *pacer) minds(name []byte) bool {
 }
 
 // admit returns when a command may be dispatched.
-func (p *pacer) admit(cmd *command.Command, argv [][]byte) {
+func (p *pacer) admit(cmd *command.Command, argv [][]byte, featureLevel uint8) {
 	if p.trimming && p.seesTrim(cmd, argv) {
 		p.pipe.awaitAnswersTo(isXTrim)
-		p.trimming = false
+		p.trimming, p.reach = false, streams.TrimReach{}
 	}
 	if expected := p.expectedReply(cmd, argv); expected > 0 {
 		if p.replyBytes += expected; p.replyBytes > p.pipe.replyRoom() {
@@ -53,6 +56,9 @@ func (p *pacer) admit(cmd *command.Command, argv [][]byte) {
 	case "xtrim":
 		p.trimming = true
 		p.trimmedKey = append(p.trimmedKey[:0], argv[1]...)
+		if featureLevel < level.TrimsFinish {
+			p.reach.Include(streams.NewTrimSteps(argv, featureLevel))
+		}
 	case "xadd":
 		p.trimmedKey = p.trimmedKey[:0]
 	}
@@ -63,7 +69,9 @@ func isXTrim(cmd *command.Command) bool { return cmd != nil && cmd.Name == "xtri
 // seesTrim reports whether a command could tell that a trim before it is not done yet.
 func (p *pacer) seesTrim(cmd *command.Command, argv [][]byte) bool {
 	switch cmd.Name {
-	case "xadd", "xack", "expire", "pexpire", "expireat", "pexpireat":
+	case "xadd":
+		return p.reach.Covers(argv, time.Now().UnixMilli())
+	case "xack", "expire", "pexpire", "expireat", "pexpireat":
 		return false
 	case "xtrim":
 		return bytes.Equal(argv[1], p.trimmedKey)

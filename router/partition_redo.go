@@ -293,7 +293,7 @@ func (p *pipeline) substitute(link **request) *request {
 	state.begun = state.begun || q.wrote()
 	fresh := &request{
 		c: q.c, next: q.next, cmd: q.cmd, argv: q.argv, proto: q.proto, db: q.db, mute: q.mute, blocks: q.blocks, closes: q.closes, last: q.last,
-		start: q.start, memory: q.memory, quota: q.quota, span: q.span, again: q.again, retry: &state,
+		start: q.start, memory: q.memory, quota: q.quota, span: q.span, again: q.again, execReads: q.execReads, retry: &state,
 	}
 	if *link, q.next = fresh, nil; p.tail == q {
 		p.tail = fresh

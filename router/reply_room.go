@@ -38,10 +38,10 @@ func (p *pipeline) deliveryRoom() int {
 	return int(min(p.mem.budget.account.Limit(), defaultAccount)) * 3 / 8
 }
 
-// passesOutputLimit reports whether the reply to q is exempt from the hard output limit. A transaction may deliver entries too.
+// passesOutputLimit reports whether the reply to q is exempt from the hard output limit. A transaction may deliver or read entries too.
 func (q *request) passesOutputLimit() bool {
 	isWritingExec := q.cmd != nil && q.cmd.Name == "exec" && q.kind == call.Write
-	return isWritingExec || endsOwnReply(q.cmd)
+	return isWritingExec || q.execReads || endsOwnReply(q.cmd)
 }
 
 // mostReply returns how many bytes the reply to q may have. A shard bounds its answer to a script or to a single command by

@@ -177,6 +177,9 @@ func testEntryAboveOutputLimit(t *testing.T) {
 	c.send("MULTI", "XREADGROUP GROUP g a STREAMS "+keys[0]+" >", "EXEC")
 	c.recvAll("+OK", "+QUEUED")
 	c.reply()
+	c.send("MULTI", "XREAD STREAMS "+keys[0]+" 0", "EXEC")
+	c.recvAll("+OK", "+QUEUED")
+	c.reply()
 	c.want("XREAD _ROOM 5 STREAMS "+keys[0]+" 0", "-ERR syntax error")
 }
 

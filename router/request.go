@@ -29,6 +29,8 @@ type request struct {
 	// inExec: the command is part of an EXEC; its reply is kept in reply, and it is
 	// never in the list.
 	inExec bool
+	// execReads: it is an EXEC with a command that ends its own reply; see reply_room.go.
+	execReads bool
 	// pushed: the reply is a line of MONITOR, or there are frames. It belongs to no command.
 	pushed bool
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.

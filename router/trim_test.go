@@ -3,6 +3,7 @@ package router
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"millrace/call"
 	"millrace/internal/base/level"
@@ -80,5 +81,27 @@ func testLargeTrimAtLevelSix(t *testing.T) {
 	c.want("XTRIM s MAXLEN ~ 0 LIMIT 32770", ":32768") // the only chunk has more than the two entries that are left of it
 	if n := g.tap.count("XTRIM"); n != 5 {
 		t.Errorf("both trims have taken %d steps, want 5", n)
+	}
+}
+
+// Without marks, an XADD waits for a trim only if a repetition could delete its entry.
+func TestAddBehindTrimAtLevelSix(t *testing.T) { onFakeClock(t, testAddBehindTrimAtLevelSix) }
+
+func testAddBehindTrimAtLevelSix(t *testing.T) {
+	for _, test := range []struct {
+		minID, id string
+		underWay  int
+	}{{"9999999999999", "*", 1}, {"9", "5", 1}, {"9", "*", 2}, {"9", "9", 2}} {
+		g := newRig(t, 1, func(c *Config) { c.Level = func() uint8 { return level.Six } })
+		c := g.dial()
+		c.want("XADD s 1 f v", `"1-0"`)
+		g.cl.hold(0, true)
+		c.send("XTRIM s MINID "+test.minID, "XADD s "+test.id+" f v")
+		c.unanswered("the trim", time.Second)
+		g.underWay(test.underWay)
+		g.cl.hold(0, false)
+		c.recvAll(":1")
+		c.reply()
+		c.want("XLEN s", ":1")
 	}
 }

@@ -104,6 +104,7 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 		h.removed.deleted++
 	}
 	h.Length--
+	h.rests.forget(id)
 	h.ahead = h.ahead[:0]
 	h.next.forget(id)
 	if id == h.First || h.Length == 0 {

@@ -78,10 +78,10 @@ func runXTrim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
+	case isStepMark(last):
+		return tx.trimStep(argv[1], h, t, last)
 	case h == nil:
 		return resp.Int(0), nil
-	case isStepMark(last):
-		return tx.trimStep(h, t, last)
 	}
 	n, err := tx.trimOrLeave(h, t)
 	return resp.Int(int64(n)), err
@@ -109,9 +109,11 @@ type trimArgs struct {
 
 	byAdd bool // whether it is the trim of an XADD
 
-	// These two are for the rest of a trim; see retention_trim_rest.go.
-	resumed  bool // whether an earlier run has stopped at its bound
-	stepWork int  // a lower bound of work than the usual one; unlike work, it changes no rule of the trim
+	// These are for the rest of a trim; see retention_trim_rest.go.
+	end      ID           // a trim by MAXLEN deletes nothing from this ID on; 0-0: it has no such bound
+	passed   passedBlocks // the trim advances it; see retention_trim_cold.go
+	resumed  bool         // whether an earlier run has stopped at its bound
+	stepWork int          // a lower bound of work than the usual one; unlike work, it changes no rule of the trim
 
 	// Only policies set these; see retention.go.
 	until ID  // whole chunks go only before it; 0-0: all may

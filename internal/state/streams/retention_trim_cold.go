@@ -16,14 +16,20 @@ import (
 // deleted, because otherwise its acknowledged entries would cost the stream as many of its newest.
 
 const (
-	// maxHeldBlocks bounds the blocks that a trim with ACKED passes. It ends there, and the entries behind them wait
-	// until a group lets one of them go.
+	// maxHeldBlocks bounds the blocks that one run of a trim with ACKED passes. An XTRIM goes on behind them. The trims of XADD
+	// and of policies come too often for that, so there the entries behind them wait until a group lets one of them go.
 	maxHeldBlocks = 64
 	// trimBlockWork is the number of operations for the deletion of a cold block.
 	trimBlockWork = 32
 	// referencesAtOnce is the number of pending or parked entries that a trim lists before it removes them.
 	referencesAtOnce = 128
 )
+
+// passedBlocks describes the held blocks that the earlier runs of a trim have passed.
+type passedBlocks struct {
+	before  ID     // the next run begins here
+	entries uint64 // in these blocks
+}
 
 // blocksOnly reports whether the trim must not need a cold block.
 func (t *trimArgs) blocksOnly() bool { return t.approx || t.work > 0 || t.byAdd }
@@ -73,7 +79,12 @@ func (tx *Tx) chunkRecordFrom(h *Head, id ID) (c chunk, ok bool, err error) {
 // eachColdChunk calls f on the cold chunks of h in order, until f returns false or an error. f may delete its chunk.
 // passed means that f has not ended the walk, and that hot entries follow.
 func (tx *Tx) eachColdChunk(h *Head, f func(c chunk) (bool, error)) (passed bool, err error) {
-	for from, find := h.First, tx.chunkFrom; ; find = tx.nextChunk {
+	return tx.eachColdChunkFrom(h, h.First, f)
+}
+
+// eachColdChunkFrom is eachColdChunk for the chunks that end at an ID or later.
+func (tx *Tx) eachColdChunkFrom(h *Head, from ID, f func(c chunk) (bool, error)) (passed bool, err error) {
+	for find := tx.chunkFrom; ; find = tx.nextChunk {
 		c, ok, err := find(h, from)
 		if !ok || !h.isCold(c.First) {
 			return ok, err
@@ -121,12 +132,17 @@ func (f *finder) holdsAny(c *chunk) (bool, error) {
 // those of the cold block in which it ends. They are 0-0 if there are none.
 func (w *refTrim) trimCold() (rest span, err error) {
 	tx, h, t, held := w.f.tx, w.f.h, w.t, 0
-	passed, err := tx.eachColdChunk(h, func(c chunk) (bool, error) {
+	maxLen, isBehindHeld := t.maxLen, h.First.Less(t.passed.before)
+	t.maxLen += t.passed.entries
+	passed, err := tx.eachColdChunkFrom(h, maxID(h.First, t.passed.before), func(c chunk) (bool, error) {
 		first := maxID(c.First, h.First)
 		switch {
 		case t.idle(h) || t.by == trimMinID && !first.Less(t.minID) || w.unread.Less(first):
 			return false, nil
-		case held == maxHeldBlocks || w.deleted > 0 && c.Live > w.limit-w.deleted:
+		case w.deleted > 0 && c.Live > w.limit-w.deleted:
+			return false, nil
+		case held == maxHeldBlocks:
+			t.stopped, t.passed = true, passedBlocks{before: c.First, entries: t.maxLen - maxLen}
 			return false, nil
 		case w.done():
 			t.stopped = true
@@ -149,7 +165,7 @@ func (w *refTrim) trimCold() (rest span, err error) {
 		}
 		w.deleted, w.blocks = w.deleted+c.Live, w.blocks+1
 		w.limit = max(w.limit, w.deleted)
-		if held > 0 {
+		if held > 0 || isBehindHeld {
 			return true, tx.dropColdBlock(h, c)
 		}
 		// A trim of the front leaves no gaps, for which the segment would be rewritten.

@@ -38,6 +38,9 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 	if t.refs == ackedRef {
 		w.unread = w.f.holders.unread
 	}
+	if last, err := t.end.Pred(); err == nil { // or ACKED would take newer entries in place of held ones
+		w.unread = minID(w.unread, last)
+	}
 	rest := span{h.First, h.LastEntry}
 	if h.isCold(h.First) {
 		if rest, err = w.trimCold(); err != nil || rest.to.IsZero() {
@@ -74,7 +77,7 @@ type refTrim struct {
 	f       *finder
 	t       *trimArgs
 	limit   uint64 // entries that may go
-	unread  ID     // some group has not read the entries after it
+	unread  ID     // the entries after it stay: some group has not read them, or they are newer than the trim
 	deleted uint64
 	looked  int    // entries so far
 	pending uint64 // Head.Pending at the start

@@ -15,7 +15,8 @@ import (
 // XADD, or for an XTRIM in a transaction or a script. So the head keeps their rests, and _DUE deletes these entries.
 //
 // A rest spares the entries that were added after its trim. For example, XTRIM MAXLEN 100 stops early, and five XADDs
-// follow. Then the stream ends up with 105 entries, as if the trim had been done at once.
+// follow. Then the stream ends up with 105 entries, as if the trim had been done at once. The rest does not know
+// which of the older entries the trim keeps. So if two of these 100 are deleted meanwhile, two others stay in their place.
 
 // restWork is the bound of an XADD's trim while _DUE has the rest of an earlier one. Otherwise each XADD of a pipeline would
 // take a whole step, and their record would hold up the shard for the whole trim.
@@ -25,6 +26,7 @@ const restWork = 64
 //
 //	+---------------+---------------------------------------------------------------------------------+
 //	| count uvarint | of each: by, refs, flags: u8 | maxLen uvarint | minID: short ID | limit uvarint |
+//	|               | end: short ID | passed: before: short ID, entries uvarint                       |
 //	+---------------+---------------------------------------------------------------------------------+
 type trimRests []trimArgs
 
@@ -48,6 +50,8 @@ func (rests trimRests) append(b []byte) []byte {
 		b = binary.AppendUvarint(b, t.maxLen)
 		b = t.minID.appendShort(b)
 		b = binary.AppendUvarint(b, t.limit)
+		b = t.end.appendShort(b)
+		b = binary.AppendUvarint(t.passed.before.appendShort(b), t.passed.entries)
 	}
 	return b
 }
@@ -61,6 +65,8 @@ func readTrimRests(r *keyspace.Reader) (rests trimRests) {
 		t.maxLen = r.Uvarint()
 		t.minID = readShortID(r)
 		t.limit = r.Uvarint()
+		t.end = readShortID(r)
+		t.passed = passedBlocks{before: readShortID(r), entries: r.Uvarint()}
 		r.Require(t.by == trimMaxLen || t.by == trimMinID)
 		r.Require(t.refs <= ackedRef && flags <= restApprox|restByAdd)
 		rests = append(rests, t)
@@ -70,7 +76,8 @@ func readTrimRests(r *keyspace.Reader) (rests trimRests) {
 
 func (rests trimRests) print() (text string) {
 	for _, t := range rests {
-		text += fmt.Sprintf(" trimRest=[by=%d refs=%d approx=%t byAdd=%t maxLen=%d minID=%v limit=%d]", t.by, t.refs, t.approx, t.byAdd, t.maxLen, t.minID, t.limit)
+		text += fmt.Sprintf(" trimRest=[by=%d refs=%d approx=%t byAdd=%t maxLen=%d minID=%v limit=%d end=%v passed=%v,%d]",
+			t.by, t.refs, t.approx, t.byAdd, t.maxLen, t.minID, t.limit, t.end, t.passed.before, t.passed.entries)
 	}
 	return text
 }
@@ -79,9 +86,18 @@ func (rests trimRests) print() (text string) {
 func (rests trimRests) spare(id ID) {
 	for i := range rests {
 		if t := &rests[i]; t.by == trimMaxLen {
-			t.maxLen++
+			t.maxLen, t.end = t.maxLen+1, minID(t.end, id)
 		} else {
 			t.minID = minID(t.minID, id)
+		}
+	}
+}
+
+// forget undoes spare for an entry that is deleted.
+func (rests trimRests) forget(id ID) {
+	for i := range rests {
+		if t := &rests[i]; t.maxLen > 0 && !id.Less(t.end) {
+			t.maxLen--
 		}
 	}
 }
@@ -103,7 +119,7 @@ func (t trimArgs) after(deleted, chunkMaxEntries uint64) (rest trimArgs, ok bool
 
 // trimOrLeave is trim for a command that cannot go on in steps. It leaves the rest to _DUE. A mirror repeats its trims by itself.
 func (tx *Tx) trimOrLeave(h *Head, t trimArgs) (uint64, error) {
-	run := t
+	run, end := t, following(h.LastEntry)
 	if t.byAdd && len(h.rests) > 0 {
 		run.stepWork = restWork
 	}
@@ -112,13 +128,19 @@ func (tx *Tx) trimOrLeave(h *Head, t trimArgs) (uint64, error) {
 		return n, err
 	}
 	rest, ok := t.after(n, tx.Settings().ChunkMaxEntries)
-	if !ok {
+	if isBehindHeld := !run.passed.before.IsZero(); !ok || t.byAdd && isBehindHeld { // see maxHeldBlocks
 		return n, nil
 	}
 	rest.limitGiven = true // as in one that was decoded
+	rest.passed = run.passed
+	if t.by == trimMaxLen {
+		rest.end = end
+	}
 	if i := slices.IndexFunc(h.rests, rest.sameKind); i >= 0 {
 		old := &h.rests[i]
-		old.maxLen = min(old.maxLen, rest.maxLen)
+		if rest.maxLen <= old.maxLen {
+			old.maxLen, old.end = rest.maxLen, rest.end
+		}
 		old.minID = maxID(old.minID, rest.minID)
 		old.limit = min(old.limit+rest.limit, math.MaxInt64)
 	} else {
@@ -149,6 +171,7 @@ func finishTrims(tx *Tx, h *Head, most int) (units int, nextMS int64, err error)
 	}
 	rest, hasLimitLeft := h.rests[0].after(n, tx.Settings().ChunkMaxEntries)
 	if mayHaveMore := run.stopped || n > 0; mayHaveMore && hasLimitLeft {
+		rest.passed = run.passed
 		h.rests[0] = rest
 	} else {
 		h.rests = h.rests[1:]

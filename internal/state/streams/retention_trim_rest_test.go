@@ -8,6 +8,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/state/statetest"
 	"millrace/internal/state/streams"
+	"millrace/resp"
 )
 
 // largeTrims need many runs on the stream of newTrimRig.
@@ -148,5 +149,92 @@ func TestRestOfColdTrim(t *testing.T) {
 		}
 		r.WantShown("XLEN s", ":298")
 		r.Check(t)
+	}
+}
+
+// trimWays run an XTRIM to its end, and call meanwhile after its first run.
+var trimWays = map[string]func(r *statetest.Rig, line string, meanwhile func()) resp.Value{
+	"rest": func(r *statetest.Rig, line string, meanwhile func()) resp.Value {
+		reply := r.Do(line)
+		meanwhile()
+		finishDue(r)
+		return reply
+	},
+	"steps": trimInSteps,
+}
+
+// trimInSteps returns the reply to the last step.
+func trimInSteps(r *statetest.Rig, line string, meanwhile func()) resp.Value {
+	argv := statetest.Commands(line)[0]
+	steps := streams.NewTrimSteps(argv, level.TrimsFinish)
+	reply := r.Apply(slices.Concat(argv, steps.First()))[0]
+	meanwhile()
+	for _, words, more := steps.Next(reply); more; _, words, more = steps.Next(reply) {
+		reply = r.Apply(slices.Concat(argv, words))[0]
+	}
+	return reply
+}
+
+// ACKED takes no newer entries in place of held ones, and newer entries that are deleted again keep no older ones.
+func TestTrimIgnoresNewerEntries(t *testing.T) {
+	for way, run := range trimWays {
+		for _, trim := range []string{"MAXLEN 50 ACKED", "MAXLEN 300", "MAXLEN 300 DELREF", "MAXLEN 300 ACKED"} {
+			t.Run(way+" "+trim, func(t *testing.T) {
+				whole, bounded := newTrimRig(t, 0), newTrimRig(t, 20)
+				for _, r := range []*statetest.Rig{whole, bounded} {
+					run(r, "XTRIM s "+trim, func() {
+						fill(r, "s", 601, 620)
+						r.Do("XDEL s 601 602 603 610 620")
+					})
+				}
+				wantSameStream(t, bounded, whole)
+			})
+		}
+	}
+}
+
+func TestTrimStepMissesItsStream(t *testing.T) {
+	const renamed = "ERR the stream was renamed before the trim was done"
+	for _, test := range []struct {
+		meanwhile []string
+		refusal   string
+	}{
+		{[]string{"RENAME s {s}t"}, renamed},
+		{[]string{"RENAME s {s}t", "XADD s 1 f v"}, renamed},
+		{[]string{"DEL s"}, ""},
+		{[]string{"UNLINK s", "XADD s 1 f v"}, ""},
+	} {
+		r := newTrimRig(t, 20)
+		reply := trimInSteps(r, "XTRIM s MINID 301", func() {
+			for _, line := range test.meanwhile {
+				r.Do(line)
+			}
+		})
+		if string(reply.Str) != test.refusal || reply.Int != 0 {
+			t.Errorf("after %q the step answers %d %s", test.meanwhile, reply.Int, reply.Str)
+		}
+	}
+}
+
+// An XTRIM with ACKED gets past more held blocks than one run may.
+func TestTrimPassesManyHeldBlocks(t *testing.T) {
+	for way, run := range trimWays {
+		for _, trim := range []string{"MINID 701", "MAXLEN 100"} {
+			t.Run(way+" "+trim, func(t *testing.T) {
+				r := newColdRig(statetest.NewRig(t))
+				r.blockEntries = 4
+				fill(r.Rig, "s", 1, 800)
+				r.do("XGROUP CREATE s g 0")
+				r.do("XREADGROUP GROUP g c COUNT 600 STREAMS s >")
+				r.do("XGROUP SETID s g $")
+				r.do("XCFGSET s LOCAL-MAXAGE 1m")
+				r.NowMS += 24 * 3_600_000
+				r.do("_DUE")
+				r.keep(0)
+				run(r.Rig, "XTRIM s "+trim+" ACKED", func() {})
+				r.WantShown("XLEN s", ":700")
+				r.Check(t)
+			})
+		}
 	}
 }
