@@ -75,3 +75,25 @@ func TestLocalLimitsStayOnTheirSide(t *testing.T) {
 		t.Errorf("the root gets %q", got)
 	}
 }
+
+// The mirror has no rest of its own, and follows the one of its source.
+func TestRestOfTrimReachesMirror(t *testing.T) {
+	a, b := newSite(t, level.TrimsFinish), newSite(t, level.TrimsFinish)
+	slot := kv.Slot([]byte("s"))
+	a.shards[slot/half].LowerTrimBound(10)
+	a.call(slot, []string{"_SETTING", "stream-node-max-entries", "1"})
+	a.fill("s", 200)
+	a.do("XTRIM s MAXLEN 50")
+	l := newLink(a, b, "")
+	l.catchUp()
+	if n := b.do("XLEN s").Int; n <= 50 {
+		t.Fatalf("the trim has not stopped: the copy has %d entries", n)
+	}
+	for range 20 {
+		a.call(slot, []string{"_DUE"})
+	}
+	l.catchUp()
+	if n := b.do("XLEN s").Int; n != 50 {
+		t.Errorf("the copy has %d entries, want 50", n)
+	}
+}
