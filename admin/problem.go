@@ -105,8 +105,6 @@ var (
 		"wait until it has caught up, and stop no other node before")
 	ReplicaRefused = kind("replica-refused", Warning, "A node has no room for the copy or the records of a replica, so that the replica cannot catch up.",
 		"enlarge its disk or remove other files from it, or delete data; stop no other node before the replica has caught up")
-	ReplicaDropped = kind("replica-dropped", Warning, "A node has deleted an outdated replica, because its disk has no room for the copy beside it. Until the copy is there, its replicas vote only while all voters answer.",
-		"wait until it has its copy, and stop no other node before")
 	ReplicaRecopied = kind("replica-recopied", Warning, "A replica gets one snapshot after another, and does not catch up.",
 		"the logs of both nodes say why. If the leader's disk is too full to hold the log during a copy, make room there, raise snapshot-rate, or slow the writers")
 	ReplicaMissing = kind("replica-missing", Warning, "A shard or the cluster map has fewer complete copies or fewer voters than it should. If the cluster lacks nodes for them, see few-replicas.",

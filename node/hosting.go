@@ -138,7 +138,7 @@ func (h *hosting) dropOutdated() error {
 		if err := r.Close(); err != nil {
 			return err
 		}
-		if err := h.withRoom(func() error { return shard.DropState(h.config(id, first, last, nil)) }); err != nil {
+		if err := h.destroy(retirement{Shard: id, First: first, Last: last, Stays: true}); err != nil {
 			return err
 		}
 		h.log.Warn("an outdated replica was dropped to make room for its copy", "shard", id)
@@ -350,7 +350,7 @@ func (h *hosting) discard(m *placement.Map, id uint32) error {
 			if err != nil {
 				return err
 			}
-			if err := h.destroy(retirement{id, s.First, last}, func() error { return shard.Destroy(h.config(id, s.First, last, nil)) }); err != nil {
+			if err := h.destroy(retirement{Shard: id, First: s.First, Last: last}); err != nil {
 				return err
 			}
 			gone = true
@@ -424,11 +424,22 @@ type retirement struct {
 	Shard uint32 `json:"shard"`
 	First uint16 `json:"first_slot"`
 	Last  uint16 `json:"last_slot"`
+	// Stays says that the replica only drops its state for a copy, and remains a member.
+	Stays bool `json:"stays,omitempty"`
 }
 
 // path returns the path of the mark in the data directory dir.
 func (r retirement) path(dir string) string {
 	return filepath.Join(dir, fmt.Sprintf("%s%d", datadir.RetirePrefix, r.Shard))
+}
+
+// mark writes the mark to the data directory dir.
+func (r retirement) mark(dir string) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return datadir.WriteFile(r.path(dir), append(b, '\n'))
 }
 
 // retire removes a replica that the map no longer gives this node, once the shard's leader
@@ -469,9 +480,7 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	if st, err := h.status(ctx, s.ID); err != nil || !mayRetire(h.id, term, st) {
 		return nil // the next round opens it again
 	}
-	if err := h.destroy(retirement{s.ID, s.First, s.Last}, func() error {
-		return shard.Destroy(h.config(s.ID, s.First, s.Last, nil))
-	}); err != nil {
+	if err := h.destroy(retirement{Shard: s.ID, First: s.First, Last: s.Last}); err != nil {
 		return err
 	}
 	h.log.Info("this node's replica was removed, because the shard has moved away", "shard", s.ID)
@@ -498,21 +507,25 @@ func mayRetire(node string, term uint64, st shard.Status) bool {
 		!slices.Contains(st.Voters, node) && !slices.Contains(st.Nonvoters, node)
 }
 
-// destroy sets the mark, runs remove, and removes the mark. Every step is synced. If a
+// destroy sets the mark, deletes the replica, and removes the mark. Every step is synced. If a
 // crash could bring the mark back later, the next start would destroy a newer replica.
-func (h *hosting) destroy(r retirement, remove func() error) error {
-	b, err := json.Marshal(r)
-	if err != nil {
+func (h *hosting) destroy(r retirement) error {
+	if err := r.mark(h.dir); err != nil {
 		return err
 	}
-	path := r.path(h.dir)
-	if err := datadir.WriteFile(path, append(b, '\n')); err != nil {
+	return h.finish(r)
+}
+
+// finish deletes a replica whose mark is set, and then the mark.
+func (h *hosting) finish(r retirement) error {
+	remove := shard.Destroy
+	if r.Stays {
+		remove = shard.DropState
+	}
+	if err := h.withRoom(func() error { return remove(h.config(r.Shard, r.First, r.Last, nil)) }); err != nil {
 		return err
 	}
-	if err := h.withRoom(remove); err != nil {
-		return err
-	}
-	return datadir.RemoveFile(path)
+	return datadir.RemoveFile(r.path(h.dir))
 }
 
 // maxRemovalWait bounds the time for which the removal of a replica waits for a flush that fails.
@@ -584,10 +597,7 @@ func (h *hosting) finishRetiring() error {
 		if err := json.Unmarshal(b, &r); err != nil || r.Shard == placement.MetaShard || r.path(h.dir) != path {
 			return fmt.Errorf("%s does not name the replica to remove: %w", path, err)
 		}
-		if err := h.withRoom(func() error { return shard.Destroy(h.config(r.Shard, r.First, r.Last, nil)) }); err != nil {
-			return err
-		}
-		if err := datadir.RemoveFile(path); err != nil {
+		if err := h.finish(r); err != nil {
 			return err
 		}
 		h.log.Info("an interrupted removal of a replica was finished", "shard", r.Shard)

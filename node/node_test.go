@@ -18,6 +18,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/tool/datadir"
 	"millrace/placement"
+	"millrace/shard"
 )
 
 // startTimeout is the longest that a test waits for a node. It is generous, because a race
@@ -282,8 +283,14 @@ func TestUnknownMetaCommand(t *testing.T) {
 }
 
 // TestRemovalIsFinished interrupts the removal of a replica after the mark is set. The next
-// start finishes the removal.
+// start finishes the removal. A replica that only drops its state keeps its term.
 func TestRemovalIsFinished(t *testing.T) {
+	for _, stays := range []bool{false, true} {
+		t.Run(fmt.Sprint("stays=", stays), func(t *testing.T) { testRemovalIsFinished(t, stays) })
+	}
+}
+
+func testRemovalIsFinished(t *testing.T, stays bool) {
 	checkGoroutines(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	r := runNode(t, testConfig(dir))
@@ -293,17 +300,19 @@ func TestRemovalIsFinished(t *testing.T) {
 	if err := r.end(t); err != nil {
 		t.Fatal(err)
 	}
-	h := &hosting{space: new(space), dir: dir}
-	err := h.destroy(retirement{Shard: 1, First: 0, Last: placement.Slots - 1}, func() error { return errors.New("power cut") })
-	if err == nil || err.Error() != "power cut" {
+	if err := (retirement{Shard: 1, First: 0, Last: placement.Slots - 1, Stays: stays}).mark(dir); err != nil {
 		t.Fatal(err)
 	}
 	n, err := Open(testConfig(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kept, err := n.hosting.onDisk(1); kept || err != nil {
-		t.Errorf("the replica is still there: %v", err)
+	kept, err := n.hosting.onDisk(1)
+	term, termErr := n.hosting.lastTerm(1)
+	last, logErr := n.disks.log.Store(1).LastIndex()
+	owner, stateErr := shard.OwnerOf(n.disks.state.DB, 0)
+	if err := errors.Join(err, termErr, logErr, stateErr); err != nil || kept != stays || (term > 0) != stays || last != 0 || owner != 0 {
+		t.Errorf("on disk: %v, with term %d, records up to %d, and the state of shard %d; %v", kept, term, last, owner, err)
 	}
 	if _, err := os.Stat(retirement{Shard: 1}.path(dir)); err == nil {
 		t.Error("the mark is still there")

@@ -176,12 +176,9 @@ func (all logReports) problems(to *admin.Problems) {
 		if r.MaybeLost != "" {
 			to.Add(admin.WritesMaybeLost, admin.OfNode(r.node), "node %.8s: %s", r.node, r.MaybeLost)
 		}
-		switch {
-		case witness.IsDrop(r.Forgot):
-			to.Add(admin.ReplicaDropped, admin.OfNode(r.node), "node %.8s: %s", r.node, r.Forgot)
-		case r.Forgot != "":
+		if r.Forgot != "" {
 			to.Add(admin.LogLost, admin.OfNode(r.node), "node %.8s has lost the end of its log: %s", r.node, r.Forgot)
-		case r.Mended != "" && len(r.Conflicts) == 0:
+		} else if r.Mended != "" && len(r.Conflicts) == 0 {
 			to.Add(admin.LogMended, admin.OfNode(r.node), "node %.8s had lost the end of its log: %s", r.node, r.Mended)
 		}
 	}

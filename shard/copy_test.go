@@ -180,7 +180,7 @@ func testRefusedCopy(t *testing.T) {
 	}
 }
 
-// A replica gives its outdated state up only beside an intact majority. It opens after a crash between the two steps too.
+// A replica gives its outdated state up only beside an intact majority. It is then in doubt until it has caught up, but its node is not.
 func TestOutdatedStateMakesRoom(t *testing.T) { onFakeClock(t, testOutdatedStateMakesRoom) }
 
 func testOutdatedStateMakesRoom(t *testing.T) {
@@ -206,23 +206,65 @@ func testOutdatedStateMakesRoom(t *testing.T) {
 	c.eventually("it is outdated", s.Outdated)
 
 	term := s.Probe().Term
-	if err := errors.Join(s.Close(), s.cfg.Log.ResetLogAndMarker()); err != nil { // the first step of DropState
-		t.Fatal(err)
-	}
-	s = c.start(c.away)
-	c.eventually("it is outdated again", s.Outdated)
-	if err := errors.Join(s.Close(), DropState(*s.cfg)); err != nil {
+	if err := errors.Join(s.Close(), DropState(*s.cfg), DropState(*s.cfg)); err != nil { // a start repeats it after a crash
 		t.Fatal(err)
 	}
 	kept, err := s.cfg.Log.GetUint64(termKey)
-	if left := dumpRange(t, s.cfg.State, s.lo, s.hi); err != nil || kept != term || len(left) > 0 || !forgot(s.cfg.Witness.Doubt()) {
-		t.Fatalf("term %d, was %d; %d bytes are left; doubt %v; %v", kept, term, len(left), s.cfg.Witness.Doubt(), err)
+	if left := dumpRange(t, s.cfg.State, s.lo, s.hi); err != nil || kept != term || len(left) > 0 {
+		t.Fatalf("term %d, was %d; %d bytes are left; %v", kept, term, len(left), err)
+	}
+
+	c.stop(leader)
+	c.stop(c.away)
+	s = c.start(c.away)
+	c.noLeader(third, c.away)
+	if !s.LogView().Forgot || forgot(s.cfg.Witness.Doubt()) {
+		t.Fatalf("%+v; the node's doubt is %v", s.LogView(), s.cfg.Witness.Doubt())
 	}
 
 	c.free.Store(7 << 20)
-	c.startAs(witness.Forgot, c.away)
+	c.start(leader)
+	c.leader()
 	c.converge()
-	c.eventually("it is confirmed", func() bool { return c.nodes[c.away].shard.Confirmed(c.witnesses[c.away].Doubt()) })
+	time.Sleep(2 * testHeartbeat)
+	c.stop(c.away)
+	if v := c.start(c.away).LogView(); v.Forgot {
+		t.Errorf("after the next start: %+v", v)
+	}
+}
+
+// A snapshot ends when a disk that is nearly full needs the files that its view keeps, and not before.
+func TestCopyGivesFilesBack(t *testing.T) { onFakeClock(t, testCopyGivesFilesBack) }
+
+func testCopyGivesFilesBack(t *testing.T) {
+	var scarce atomic.Bool
+	c := newTestCluster(t, "a")
+	c.tune = func(_ string, cfg *Config) { cfg.Scarce, cfg.Limits.LogBytes = scarce.Load, 1<<20 }
+	c.startAll()
+	c.grow(4)
+	s := c.leader().shard
+	out := &sending{offer: &offer{store: &snapshotStore{snapshots: s.snapshots, needs: newRetention(s.shared), ctx: t.Context()}, meta: new(raft.SnapshotMeta)},
+		node: "b", term: 1, streamed: true, setbacks: new(setbacks)}
+	read := func() error {
+		time.Sleep(rateWindow)
+		_, err := out.Read(make([]byte, 1))
+		return err
+	}
+	err := out.send(new(raft.InstallSnapshotRequest), func() (bool, error) {
+		scarce.Store(true)
+		if err := errors.Join(read(), read()); err != nil {
+			t.Errorf("while it keeps nothing: %v", err)
+		}
+		scarce.Store(false)
+		if err := errors.Join(s.cfg.exciseState(), read()); err != nil {
+			t.Errorf("while the disk has room: %v", err)
+		}
+		scarce.Store(true)
+		return false, read()
+	})
+	if !errors.Is(err, errCrowds) {
+		t.Error(err)
+	}
 }
 
 // A node of version 1.2 gets a snapshot of the announced size, whose header lists the tables.

@@ -78,6 +78,16 @@ func (e *export) measure() (err error) {
 	return nil
 }
 
+// crowds reports whether the disk is nearly full, and views keep more files than an ordinary log has. These are files
+// of all shards that compactions have replaced.
+func (e *export) crowds() bool {
+	if !e.cfg.Scarce() {
+		return false
+	}
+	m := e.cfg.State.Metrics()
+	return int64(m.Table.ZombieSize+m.BlobFiles.ZombieSize) > e.cfg.Limits.LogBytes
+}
+
 // Read implements io.Reader.
 func (e *export) Read(b []byte) (int, error) {
 	if e.out == nil {

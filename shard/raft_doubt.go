@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,6 +34,9 @@ type guard struct {
 	checked       atomic.Pointer[witness.Doubt] // the doubt under which the other nodes have last shown no later voters; see raft_alone.go
 	leaderApplied atomic.Uint64                 // how far the leader had come when this replica began to follow it
 
+	dropped       atomic.Pointer[witness.Doubt] // of this replica alone, after DropState; it takes the place of the node's until it has ended
+	markedDropped bool                          // droppedKey is set; owned by the supervisor
+
 	mu        sync.Mutex
 	confirmed *witness.Doubt // guarded by mu, as all below; the last doubt that ended for this replica
 	following admission      // the leader that may confirm the log
@@ -51,12 +55,17 @@ type admission struct {
 
 func newGuard(sh *shared) *guard { return &guard{shared: sh} }
 
-// doubt returns the node's doubt, or nil if it has none or a leader has confirmed this replica's log since.
-func (g *guard) doubt() *witness.Doubt {
+// raised returns the doubt that applies to this replica unless a leader has confirmed its log, or nil.
+func (g *guard) raised() *witness.Doubt {
 	if g.cfg.Witness == nil {
 		return nil
 	}
-	d := g.cfg.Witness.Doubt()
+	return cmp.Or(g.dropped.Load(), g.cfg.Witness.Doubt())
+}
+
+// doubt returns the replica's doubt, or nil if it has none or a leader has confirmed its log since.
+func (g *guard) doubt() *witness.Doubt {
+	d := g.raised()
 	if d == nil {
 		return nil
 	}
@@ -66,10 +75,13 @@ func (g *guard) doubt() *witness.Doubt {
 	if f := g.following; f.doubt == d && rules.Confirmed(end, short, f.end) {
 		g.confirmed = d
 	}
-	if g.confirmed == d {
-		return nil
+	if g.confirmed != d {
+		return d
 	}
-	return d
+	if g.dropped.CompareAndSwap(d, nil) {
+		return g.raised() // the node's, which the leader's next message ends
+	}
+	return nil
 }
 
 // causeOf returns the cause of d. A replica without a doubt acts like one that was stopped in order.
@@ -296,7 +308,7 @@ func (g *guard) remember(d *witness.Doubt, s votes.Survey) votes.Floor {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	floor := g.floorLocked(d).After(s)
-	if g.cfg.Witness.Doubt() == d { // otherwise it would replace the floor of a newer doubt
+	if g.raised() == d { // otherwise it would replace the floor of a newer doubt
 		g.floor, g.floorOf = floor, d
 	}
 	return floor

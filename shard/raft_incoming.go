@@ -11,7 +11,9 @@ import (
 
 	"millrace/internal/format/epoch"
 	"millrace/internal/service/votes"
+	"millrace/internal/service/witness"
 	"millrace/kv"
+	"millrace/raftlog"
 )
 
 // errOutdated refuses all messages of leaders while the replica waits for DropState.
@@ -40,18 +42,45 @@ func (s *Shard) Outdated() bool { return s.outdated.Load() }
 // Slots returns the first and the last slot of the shard.
 func (s *Shard) Slots() (first, last uint16) { return s.cfg.FirstSlot, s.cfg.LastSlot }
 
-// DropState deletes the log and the state of a closed replica that was Outdated, and keeps its term and its vote. The node counts as
-// one that has forgotten, until leaders have confirmed its replicas. The log goes first, because a replica whose log
-// ends before its state opens, and waits for a leader. Of cfg it uses Witness, and the fields that Destroy uses.
+// droppedKey is set in the stable store from DropState until a leader has confirmed the replica's new log.
+var droppedKey = []byte("Dropped")
+
+// DropState deletes the state and the log of a closed replica that was Outdated, and keeps its term and its vote. From then on the
+// replica follows the rules for one that has forgotten; the node's other replicas do not. A crash in the middle leaves a replica that
+// does not open; then DropState must be called again. Of cfg it uses the fields that Destroy uses.
 func DropState(cfg Config) error {
-	cfg.Witness.NoteDropped(cfg.ID)
-	if err := cfg.Log.ResetLogAndMarker(); err != nil {
-		return fmt.Errorf("shard %d: drop the log: %w", cfg.ID, err)
+	err := cfg.Log.Set(droppedKey, []byte{1})
+	if err == nil {
+		err = cfg.exciseState()
 	}
-	if err := cfg.exciseState(); err != nil {
+	if err == nil {
+		err = cfg.Log.ResetLogAndMarker()
+	}
+	if err != nil {
 		return fmt.Errorf("shard %d: drop the state: %w", cfg.ID, err)
 	}
 	return nil
+}
+
+// loadDropped raises the replica's own doubt if it has dropped its state, and was not confirmed since.
+func (g *guard) loadDropped() error {
+	mark, err := g.cfg.Log.Get(droppedKey)
+	if err != nil && !errors.Is(err, raftlog.ErrNotFound) {
+		return err
+	}
+	if g.markedDropped = len(mark) > 0; g.markedDropped {
+		g.dropped.Store(&witness.Doubt{Cause: witness.Forgot})
+	}
+	return nil
+}
+
+// unmarkDropped removes the mark of DropState once the doubt has ended. Only the supervisor calls it.
+func (g *guard) unmarkDropped() error {
+	if !g.markedDropped || g.doubt() != nil {
+		return nil
+	}
+	g.markedDropped = false
+	return g.cfg.Log.Set(droppedKey, nil)
 }
 
 // exciseState deletes all keys of the shard, and returns once that is on disk.

@@ -37,6 +37,7 @@ type need struct {
 	absent  bool // it did not answer the last survey
 	copying bool // a snapshot as of from is on its way to it
 	// graceBytes is the cost of the records that were written during its last copy. Another copy would leave it as far behind.
+	// It shrinks as the replica catches up.
 	graceBytes int64
 }
 
@@ -86,7 +87,7 @@ func (l *Limits) holds(h holdFacts) bool {
 	switch {
 	case h.scarce:
 		return false
-	case h.tight && h.bytes > l.LogBytes: // every log may take that much
+	case h.tight && (h.absent || h.bytes > l.LogBytes): // a little stays, so that a replica can still leave such a disk
 		return false
 	}
 	return h.copying || cheaperThanCopy || lagsLittle
@@ -144,7 +145,7 @@ func (r *retention) needs(first uint64, pins []uint64) (all []need) {
 
 // learn notes how far the replicas are that have answered a survey, and that the others are absent.
 func (r *retention) learn(s votes.Survey) {
-	first, _ := r.bounds()
+	first, last := r.bounds()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, n := range r.replicas {
@@ -154,11 +155,20 @@ func (r *retention) learn(s votes.Survey) {
 		case n.absent, n.copying:
 		case s.Answers[i].Applied >= first:
 			n.from = s.Answers[i].Applied
+			n.graceBytes = min(n.graceBytes, r.costAfter(n.from, last))
 		default: // it gets a copy, and then needs the records after that; only the leader knows which those are
 			n.from = max(n.from, first)
 		}
 		r.replicas[node] = n
 	}
+}
+
+// costAfter returns the cost of the records after index, up to last.
+func (r *retention) costAfter(index, last uint64) int64 {
+	if index >= last {
+		return 0
+	}
+	return r.cfg.Limits.cost(last-index, r.cfg.Log.Bytes(index+1, last))
 }
 
 // beginCopy holds the records from index on for a node, however many follow. end reports whether the node has got its snapshot.
@@ -173,8 +183,8 @@ func (r *retention) beginCopy(node string, index uint64) (end func(installed boo
 	set(need{copying: true})
 	return func(installed bool) {
 		var n need
-		if _, last := r.bounds(); installed && last > index {
-			n.graceBytes = r.cfg.Limits.cost(last-index, r.cfg.Log.Bytes(index+1, last))
+		if _, last := r.bounds(); installed {
+			n.graceBytes = r.costAfter(index, last)
 		}
 		set(n)
 	}

@@ -29,7 +29,8 @@ func TestHolds(t *testing.T) {
 		{"running, and as far behind as its copy has left it", holdFacts{need: need{graceBytes: 3 * gib}, records: 1000, bytes: 3 * gib, stateBytes: gib}, true},
 		{"copying, however long that takes", holdFacts{need: copying, records: 1 << 30, bytes: 50 * gib, stateBytes: gib}, true},
 		{"a tight disk has room for an ordinary log", holdFacts{need: copying, records: 1000, bytes: 60 * mib, tight: true}, true},
-		{"but not for more", holdFacts{need: copying, records: 1000, bytes: 70 * mib, stateBytes: gib, tight: true}, false},
+		{"but not for one that is away", holdFacts{need: away, records: 1000, bytes: 60 * mib, stateBytes: gib, tight: true}, false},
+		{"and not for more", holdFacts{need: copying, records: 1000, bytes: 70 * mib, stateBytes: gib, tight: true}, false},
 		{"a nearly full disk", holdFacts{need: copying, records: 1, bytes: 1, stateBytes: gib, tight: true, scarce: true}, false},
 	} {
 		if got := new(Limits{}.withDefaults()).holds(tc.holdFacts); got != tc.want {
@@ -162,8 +163,10 @@ func TestLogIsHeldForCopy(t *testing.T) {
 	w.grow(t, 50)
 	w.review(t, map[string]uint64{"b": 0}) // an answer from before the end
 	w.begins(t, "after the copy", 100)
-	w.grow(t, 100)
-	w.begins(t, "it falls further behind", 3251-minTrailing)
+	w.review(t, map[string]uint64{"b": 2150})
+	w.begins(t, "it catches up", 2150)
+	w.grow(t, 150)
+	w.begins(t, "it falls behind again", 3301-minTrailing)
 }
 
 // A long log that a start finds goes when the others are up to date, without any write.

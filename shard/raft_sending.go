@@ -23,6 +23,9 @@ func (pausedError) Error() string { return "shard: moves are paused" }
 // Known implements knownError, because an operator has asked for the pause.
 func (pausedError) Known() bool { return true }
 
+// errCrowds ends a snapshot whose view keeps files on a disk that is nearly full. The next one has a new view.
+var errCrowds = errors.New("shard: the disk is nearly full, and needs the files that the snapshot keeps")
+
 // rateWindow is the time over which the rate of a snapshot is measured.
 const rateWindow = 2 * time.Second
 
@@ -70,11 +73,12 @@ func (*offer) Close() error             { return nil }
 // it only after the receiver has accepted the request, so a refusal costs nothing.
 type sending struct {
 	*offer
-	node     string
-	term     uint64
-	streamed bool // the node takes a snapshot whose size is unknown
-	setbacks *setbacks
-	export   *export
+	node      string
+	term      uint64
+	streamed  bool // the node takes a snapshot whose size is unknown
+	setbacks  *setbacks
+	export    *export
+	measuring time.Duration // that the export has taken before the request; 0 if it is streamed
 
 	progress   call.SnapshotProgress
 	window     time.Time // when the present measurement of the rate began
@@ -132,9 +136,11 @@ func (s *sending) describe(args *raft.InstallSnapshotRequest) error {
 	size := s.export.bytes + s.setbacks.underestimate(s.term, s.node)
 	if !s.streamed {
 		s.store.board.set(s.node, s.progress)
+		began := time.Now()
 		if err := s.export.measure(); err != nil {
 			return err
 		}
+		s.measuring = time.Since(began)
 		size = s.export.bytes
 	}
 	s.meta.Index, s.meta.Term, s.meta.Size = at.Index, at.Term, size
@@ -160,6 +166,9 @@ func (s *sending) Read(b []byte) (int, error) {
 	} else if took := now.Sub(s.window); took >= rateWindow {
 		p.Rate = float64(p.SentBytes-s.sentBefore) / took.Seconds()
 		s.window, s.sentBefore = now, p.SentBytes
+		if s.export.crowds() {
+			return 0, errCrowds
+		}
 	}
 	n, err := s.export.Read(b)
 	p.SentBytes += int64(n)

@@ -326,6 +326,9 @@ func (s *supervisor) watchOver(inst *instance) cause {
 		case <-next.C:
 			s.compareClocks(inst.raft.GetConfiguration().Configuration())
 			s.measureTrip()
+			if err := s.guard.unmarkDropped(); err != nil {
+				s.fatal(fmt.Errorf("shard %d: %w", s.cfg.ID, err))
+			}
 			if why, bad := s.examine(inst); bad {
 				return why
 			}

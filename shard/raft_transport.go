@@ -283,14 +283,24 @@ func (e *endpoint) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, 
 		return nil
 	}
 	out.streamed = e.serves(id, level.StreamedSnapshots)
-	return out.send(args, func() (bool, error) {
+	err = out.send(args, func() (bool, error) {
 		if e.closed.Load() {
 			return false, errEnded
 		}
 		err := e.Transport.InstallSnapshot(id, target, args, resp, out)
 		return err == nil && resp.Success, err
 	})
+	if refused := err != nil && out.progress.SentBytes == 0; refused {
+		for until := time.Now().Add(measurePause * out.measuring); time.Now().Before(until) && e.patient(id, args.Term); {
+			time.Sleep(pausedPoll)
+		}
+	}
+	return err
 }
+
+// measurePause is how many times longer a leader rests than it has worked, when a node of version 1.2 has refused a snapshot.
+// Such a node can be asked only after the whole state was read.
+const measurePause = 10
 
 // callElection sends TimeoutNow, which makes a node start an election without pre-votes.
 func (e *endpoint) callElection(id raft.ServerID, self string) error {

@@ -54,6 +54,9 @@ func Open(config Config) (*Shard, error) {
 	case c != "":
 		s.keepOut(witness.ConflictError(c))
 	}
+	if err := s.guard.loadDropped(); err != nil {
+		return nil, fmt.Errorf("shard %d: %w", cfg.ID, err)
+	}
 	inst, err := s.supervisor.start()
 	if err != nil {
 		return nil, err

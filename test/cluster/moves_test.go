@@ -59,7 +59,8 @@ func TestMoveIsSteered(t *testing.T) {
 	}
 	var p *call.SnapshotProgress
 	eventually(t, "the copy has a rate", func() bool { p = progress(); return p != nil && p.Rate > 0 })
-	if p.TotalBytes < 40<<20 || p.Rate > 3<<20 || !strings.Contains(st.Why(), "of 40 MiB sent") {
+	estimated := p.TotalBytes > 20<<20 && p.TotalBytes < 45<<20 // the memtable does not count
+	if !estimated || p.Rate > 3<<20 || !strings.Contains(st.Why(), fmt.Sprintf("of %d MiB sent", p.TotalBytes>>20)) {
 		t.Errorf("progress %+v; status says: %s", *p, st.Why())
 	}
 
@@ -80,6 +81,49 @@ func TestMoveIsSteered(t *testing.T) {
 	if sent := strings.Count(c.LogTail(first, 1000), "sending a snapshot"); sent < 2 {
 		t.Errorf("%d snapshots were sent, so the pause has ended none", sent)
 	}
+}
+
+// TestCopyToCrampedDisk lets a follower miss so much that it needs a copy. At first its disk is too small for that, and
+// then large enough only without the outdated state.
+func TestCopyToCrampedDisk(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	disk, resize := SmallDisk(t)
+	resize(1 << 20)
+	dirs := []string{t.TempDir(), t.TempDir(), disk}
+	c := Start(t, Options{Shards: 1, Args: []string{"--log-records", "64"}, Hosts: func(i int) Host { return Host{Dir: filepath.Join(dirs[i], "node")} }})
+	waitReplicas(t, c, 3)
+	first, cramped := c.Nodes[0], c.Nodes[2]
+	fillRandom(t, first, 50)
+	sameCopies(t, c)
+	c.Terminate(cramped)
+	fillRandom(t, first, 50)
+	eventually(t, "the size of the shard is known", func() bool {
+		st, _ := c.Status(first)
+		return slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.Bytes > 90<<20 })
+	})
+
+	FillDisk(t, disk, 85<<20)
+	resize(1<<20 - 60<<10)
+	c.Restart(cramped)
+	eventually(t, "status names the room", func() bool {
+		st, _ := c.Status(first)
+		return slices.ContainsFunc(st.Problems, func(p admin.Problem) bool {
+			return p.Code == admin.ReplicaRefused.Code && strings.Contains(p.Text, "it needs")
+		})
+	})
+	if answer := operate(first, "NODE CANSTOP "+first.ID()); !strings.Contains(answer, "no majority") {
+		t.Errorf("can-stop answers %q", answer)
+	}
+
+	resize(1 << 20)
+	eventually(t, "the copy is there", func() bool { return strings.Contains(c.LogTail(cramped, 1000), "installed a snapshot") })
+	if log := c.LogTail(cramped, 1000); !strings.Contains(log, "an outdated replica was dropped") {
+		t.Errorf("the replica was not dropped:\n%s", log)
+	}
+	FreeDisk(t, disk)
+	c.WaitHealthy()
+	sameCopies(t, c)
 }
 
 // TestCopiedDirectory starts a node on a copy of the directory of one that runs. It ends before any other

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -226,20 +225,9 @@ func (w *Witness) NoteForgot(why string) {
 	w.noteForgotAndUnlock(why, false)
 }
 
-// dropped begins the reason that NoteDropped stores. Version 1.2 would take a further field of the state for damage.
-const dropped = "it has dropped its outdated replica"
-
-// NoteDropped is NoteForgot for a replica that the node deletes on purpose. Nobody needs to know of that once it is mended.
-func (w *Witness) NoteDropped(shard uint32) {
-	w.NoteForgot(fmt.Sprintf("%s of shard %d, to make room for a copy", dropped, shard))
-}
-
-// IsDrop reports whether a reason, such as Report.Forgot, comes from NoteDropped.
-func IsDrop(why string) bool { return strings.HasPrefix(why, dropped) }
-
 // noteForgotAndUnlock raises the doubt before it releases mu, so that nobody finds a mark admitted without it.
 func (w *Witness) noteForgotAndUnlock(why string, running bool) {
-	news := w.state.Forgot == "" || IsDrop(w.state.Forgot) || running
+	news := w.state.Forgot == "" || running
 	if news {
 		w.state.Forgot = why
 		w.doubt.Store(&Doubt{Forgot, running})
@@ -247,13 +235,10 @@ func (w *Witness) noteForgotAndUnlock(why string, running bool) {
 		w.alarm = make(chan struct{})
 	}
 	w.mu.Unlock()
-	if !news {
-		return
-	}
-	if !IsDrop(why) {
+	if news {
 		w.cfg.Logger.Warn("this node has lost the end of its log", "evidence", why)
+		w.saveOrLog()
 	}
-	w.saveOrLog()
 }
 
 // NoteVote records that a replica has taken part in an election, although no leader had confirmed its log and
@@ -288,10 +273,7 @@ func (w *Witness) Confirm(d *Doubt) {
 	w.mu.Lock()
 	ended := w.doubt.CompareAndSwap(d, nil)
 	if ended {
-		if !IsDrop(w.state.Forgot) {
-			w.state.Mended = cmp.Or(w.state.Forgot, w.state.Mended)
-		}
-		w.state.Forgot = ""
+		w.state.Forgot, w.state.Mended = "", cmp.Or(w.state.Forgot, w.state.Mended)
 		if len(w.state.Unheard) == 0 { // whatever earlier starts have lost, the logs are whole again, and no harm was done
 			w.state.closePast(w.cfg.KeepsStarts != nil && w.cfg.KeepsStarts())
 		}

@@ -210,7 +210,7 @@ log:
   "no other voter can take over a leadership":
     "No other replica of the shard is ready to lead. If this node stops, the shard may have no leader."
   "an outdated replica was dropped to make room for its copy":
-    "See [replica-dropped](problems.md#replica-dropped)."
+    "The disk had [no room for both](../how-to/sizing.md#room-to-catch-up). Stop no other node until the replica has its copy."
   "held records were not deleted":
     "The log keeps records that no replica needs any more. If it repeats, look at the disk."
   "no snapshot was taken":
