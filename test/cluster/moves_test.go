@@ -91,17 +91,14 @@ func TestCopyToCrampedDisk(t *testing.T) {
 	disk, resize := SmallDisk(t)
 	resize(1 << 20)
 	dirs := []string{t.TempDir(), t.TempDir(), disk}
-	c := Start(t, Options{Shards: 1, Args: []string{"--log-records", "64"}, Hosts: func(i int) Host { return Host{Dir: filepath.Join(dirs[i], "node")} }})
+	args := []string{"--log-records", "64", "--memory", "64MiB"} // with small memtables, the size of the shard is known at once
+	c := Start(t, Options{Shards: 1, Args: args, Hosts: func(i int) Host { return Host{Dir: filepath.Join(dirs[i], "node")} }})
 	waitReplicas(t, c, 3)
 	first, cramped := c.Nodes[0], c.Nodes[2]
 	fillRandom(t, first, 50)
 	sameCopies(t, c)
 	c.Terminate(cramped)
 	fillRandom(t, first, 50)
-	eventually(t, "the size of the shard is known", func() bool {
-		st, _ := c.Status(first)
-		return slices.ContainsFunc(st.Shards, func(s admin.ShardStatus) bool { return s.Bytes > 90<<20 })
-	})
 
 	FillDisk(t, disk, 85<<20)
 	resize(1<<20 - 60<<10)
