@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"millrace/internal/service/objstore"
 )
@@ -21,19 +20,15 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 	return content, err
 }
 
-func (b *bucket) List(ctx context.Context, dir string) (map[string]time.Time, error) {
-	return timesOf(b.Bucket.List(ctx, dir))
-}
-
 // listByClass is List, with the files of cold storage classes apart.
-func (b *bucket) listByClass(ctx context.Context, dir string) (warm, cold map[string]time.Time, err error) {
-	files, err := b.Bucket.List(ctx, dir)
-	warm, cold = make(map[string]time.Time), make(map[string]time.Time)
+func (b *bucket) listByClass(ctx context.Context, dir string) (warm, cold map[string]File, err error) {
+	files, err := b.List(ctx, dir)
+	warm, cold = make(map[string]File), make(map[string]File)
 	for name, f := range files {
 		if f.Archived {
-			cold[name] = f.Time
+			cold[name] = f
 		} else {
-			warm[name] = f.Time
+			warm[name] = f
 		}
 	}
 	return warm, cold, err

@@ -52,6 +52,7 @@ type run struct {
 	silent         atomic.Bool                // the store has been silent for maxSilence
 	held           atomic.Bool                // the nodes have written the hold
 	unheld         func(error)                // Source.Unheld
+	onDamage       func([]error)              // Source.Damaged
 	holdErr        error                      // why the backup has begun without its hold
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
@@ -64,14 +65,15 @@ func (r *Repository) newRun(source Source) *run {
 	watched.store = store
 	store.took.Store(new(time.Now()))
 	b := &run{
-		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, unheld: source.Unheld, read: make(map[uint32]int64),
+		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, unheld: source.Unheld, onDamage: source.Damaged,
+		read:    make(map[uint32]int64),
 		cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
 	}
 	b.leaps.Store(new(leaps))
 	return b
 }
 
-// Create takes a backup. If it fails, the next one uses the pieces that were written.
+// Create takes a backup. If it fails, the next one reads the changes again, but does not write a layer again whose records are the same.
 func (r *Repository) Create(ctx context.Context, source Source) (*Manifest, error) {
 	return r.createPatiently(ctx, source, func(*run) {})
 }

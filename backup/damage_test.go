@@ -95,7 +95,7 @@ func TestDamage(t *testing.T) {
 				return r.VerifyDeep(ctx, p), restore(t, r, p, dir)
 			}
 			files := must(store.List(ctx, "."))
-			maps.DeleteFunc(files, func(name string, _ time.Time) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
+			maps.DeleteFunc(files, func(name string, _ File) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
 			aids := must(must(Open(ctx, store)).Find(ctx, at)).Backup.aids()
 			for name := range files {
 				good := must(store.Get(ctx, name))

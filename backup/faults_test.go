@@ -32,7 +32,7 @@ func (h hooked) Get(ctx context.Context, name string) (b []byte, err error) {
 	return b, err
 }
 
-func (h hooked) List(ctx context.Context, dir string) (files map[string]time.Time, err error) {
+func (h hooked) List(ctx context.Context, dir string) (files map[string]File, err error) {
 	err = h.hook("list", dir, func() error { files, err = h.store.List(ctx, dir); return err })
 	return files, err
 }
@@ -278,7 +278,7 @@ func TestSlowStore(t *testing.T) {
 	r := must(Init(t.Context(), hooked{directory(t.TempDir()), func(op, name string, do func() error) error {
 		if op == "put" && strings.HasPrefix(name, layersDir) {
 			time.Sleep(300 * time.Millisecond)
-			defer written.Add(spanBytes * 5 / 4 / 3) // a span has three files
+			defer written.Add(spanBytes * 5 / 4 / 2) // a span without names has two files of its own
 		}
 		return do()
 	}}, nil))
@@ -299,7 +299,7 @@ type hangingStore struct {
 	puts atomic.Int64
 }
 
-func (h *hangingStore) List(context.Context, string) (map[string]time.Time, error) { return nil, nil }
+func (h *hangingStore) List(context.Context, string) (map[string]File, error) { return nil, nil }
 
 func (h *hangingStore) Put(ctx context.Context, name string, _ []byte) error {
 	if h.puts.Add(1) == 1 {

@@ -43,12 +43,15 @@ type lazyState struct {
 	db      *pebble.DB
 	cache   *paged.Cache
 	view    coldView
+	// replaying is true while the records of an archive are applied.
+	replaying bool
 }
 
 // withState calls use with the state at p, in which no transaction and no change of a partitioned stream is under way.
 func (r *Repository) withState(ctx context.Context, p *Point, use func(*lazyState) error) error {
 	return r.inScratch(ctx, p, func(m *placement.Map, dir string, db *pebble.DB) error {
-		s := &lazyState{shards: m.Shards, sources: r.sourcesOf(p, m, dir), db: db}
+		s := &lazyState{shards: m.Shards, db: db}
+		s.sources = r.sourcesOf(p, m, dir, &s.replaying)
 		s.cache = paged.NewCache(func(r paged.Request) ([]*paged.Page, error) { return s.fetch(ctx, r) }, cacheBytes)
 		s.view = r.newColdView(ctx, paged.Overlay{Cache: s.cache, Local: pebblekv.Reader{R: db}})
 		err := r.advance(ctx, p, m, s)
@@ -59,7 +62,7 @@ func (r *Repository) withState(ctx context.Context, p *Point, use func(*lazyStat
 	})
 }
 
-func (r *Repository) sourcesOf(p *Point, m *placement.Map, dir string) (sources []shardSource) {
+func (r *Repository) sourcesOf(p *Point, m *placement.Map, dir string, scattered *bool) (sources []shardSource) {
 	read := int64(0)
 	onRead := func(bytes int64) {
 		read += bytes
@@ -71,13 +74,15 @@ func (r *Repository) sourcesOf(p *Point, m *placement.Map, dir string) (sources 
 			continue
 		}
 		spans, pieces := p.Backup.Spans[s.ID], p.Backup.State[s.ID]
-		sources = append(sources, &storedShard{repository: r, shard: s.ID, spans: spans, pieces: pieces, dir: dir, parts: make([]part, len(spans)+len(pieces)), onRead: onRead})
+		sources = append(sources, &storedShard{repository: r, shard: s.ID, spans: spans, pieces: pieces, dir: dir, parts: make([]part, len(spans)+len(pieces)), onRead: onRead, scattered: scattered})
 	}
 	return sources
 }
 
-// advance applies the records up to p, and settles the state.
+// advance applies the records up to p, and settles the state. It does so in all shards whichever keys are wanted,
+// because any shard may have an open intent that writes to them.
 func (r *Repository) advance(ctx context.Context, p *Point, m *placement.Map, s *lazyState) error {
+	s.replaying = len(p.segments) > 1
 	for _, shard := range m.Shards {
 		rebuilder := newRebuilder(shard, s.db)
 		err := r.eachContent(ctx, p.records(shard.ID), func(piece []byte) error {
@@ -90,6 +95,7 @@ func (r *Repository) advance(ctx context.Context, p *Point, m *placement.Map, s 
 			return err
 		}
 	}
+	s.replaying = false
 	c := newScratchCluster(s.view, s.write, m, p.Time.UnixMilli())
 	c.stored = func(ref cold.Ref) ([]byte, error) { return r.storedBlock(ctx, ref) }
 	return c.settle(ctx)

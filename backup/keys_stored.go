@@ -15,7 +15,7 @@ import (
 )
 
 // maxReads is how often a part is read from the repository. Then it is kept in TMPDIR, because reads that jump
-// between more parts than fit in memory, as those of an archive's records do, would read it without end.
+// between more parts than fit in memory would read it without end.
 const maxReads = 3
 
 // storedShard is a shardSource that reads a backup. Its parts are the spans, or else the whole pieces.
@@ -28,13 +28,14 @@ type storedShard struct {
 	parts      []part
 	last       int // the part that fetch has last returned
 	onRead     func(bytes int64)
+	scattered  *bool // the reads are known to jump about, so that a part is kept at its first read
 }
 
 // A part has what its reads have shown.
 type part struct {
 	first, last []byte // keys
 	reads       int
-	kept        *keptPart // nil until maxReads
+	kept        *keptPart // nil while it is read from the repository
 }
 
 // isOutside reports whether p is known to have no key of a request, which then asks for the gap between two parts.
@@ -78,7 +79,7 @@ func (s *storedShard) read(ctx context.Context, i int) (pages []*paged.Page, err
 	if len(pages) == 0 {
 		return nil, fmt.Errorf("%w: a piece of the state is empty", ErrDamaged)
 	}
-	if s.parts[i].reads++; s.parts[i].reads == maxReads {
+	if s.parts[i].reads++; s.parts[i].reads == maxReads || *s.scattered {
 		s.parts[i].kept, err = keepPart(filepath.Join(s.dir, fmt.Sprintf("part-%d-%d", s.shard, i)), pieces, pages[len(pages)-1].Hi)
 	}
 	return pages, err

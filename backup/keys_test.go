@@ -159,3 +159,22 @@ func TestCheckEndsWithItsContext(t *testing.T) {
 		t.Error("the scan has gone on")
 	}
 }
+
+// The records of an archive jump about, and still read no span twice.
+func TestReplayReadsSpansOnce(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	times(c, 400, 10, 60_000, "HSET b f% @")
+	a := startArchive(t, must(Init(t.Context(), directory(t.TempDir()), nil)), source)
+	a.reach(add(c, "first"))
+	times(c, 400, 100, 2, "HSET b f% @")
+	a.reach(add(c, "first"))
+	r := must(Open(t.Context(), a.store))
+	p := must(r.Find(t.Context(), "latest"))
+	var read int64
+	r.Progress = func(done, _ int64) { read = done }
+	must(0, r.withState(t.Context(), p, func(*lazyState) error { return nil }))
+	if read < p.Backup.Bytes/2 || read > p.Backup.Bytes {
+		t.Errorf("%d of %d bytes were read", read, p.Backup.Bytes)
+	}
+}

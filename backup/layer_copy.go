@@ -10,8 +10,8 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -90,8 +90,12 @@ type layerWriter struct {
 	*run
 	key      *hashKey
 	earlier  *earlierSpans
-	have     map[string]time.Time // the files that can be shared
+	have     map[string]File // the files that were there at the start, without the cold ones
 	newBytes atomic.Int64
+
+	mu      sync.Mutex
+	written map[string]bool  // the files that this run has written or is writing; guarded by mu
+	damage  map[string]error // by file; guarded by mu
 }
 
 // copySpans is copyState for a repository with layers.
@@ -106,7 +110,13 @@ func (b *run) copySpans(ctx context.Context) error {
 			return err
 		}
 	}
-	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, b.nodes), earlier: newEarlierSpans(last), have: have}
+	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, b.nodes), earlier: newEarlierSpans(last), have: have, written: make(map[string]bool), damage: make(map[string]error)}
+	defer w.reportDamage()
+	for _, p := range last.pieces() {
+		if listed, ok := have[p.File]; ok {
+			w.noteDamage(p, p.checkSize(listed))
+		}
+	}
 	writing, ctx := errgroup.WithContext(ctx)
 	writing.SetLimit(spanWriters)
 	spans := make(map[uint32][]*Span)
@@ -129,6 +139,26 @@ func (b *run) copySpans(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// noteDamage remembers why f is damaged, unless why is nil.
+func (w *layerWriter) noteDamage(f Piece, why error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if why != nil {
+		w.damage[f.File] = why
+	}
+}
+
+// reportDamage is called once all writers have ended.
+func (w *layerWriter) reportDamage() {
+	var files []error
+	for _, name := range slices.Sorted(maps.Keys(w.damage)) {
+		files = append(files, w.damage[name])
+	}
+	if len(files) > 0 && w.onDamage != nil {
+		w.onDamage(files)
+	}
 }
 
 func (w *layerWriter) borderAt(key []byte) border {
@@ -175,21 +205,30 @@ func (w *layerWriter) newSpan(pieces []viewPiece) *Span {
 	return s
 }
 
-// unfit reports whether a layer must not be shared, because it lacks a file or is mostly waste.
+// unfit reports whether a layer must not be shared, because it lacks a sound file or is mostly waste.
 func (w *layerWriter) unfit(l Layer) bool {
 	lacksFile := slices.ContainsFunc(l.files(), func(f Piece) bool { return !w.has(f) })
 	return lacksFile || w.earlier.used[l.Data.File]*maxWaste < l.Data.Bytes-saltBytes
 }
 
+// has reports whether f was there at the start with its size, and is not known to be damaged.
 func (w *layerWriter) has(f Piece) bool {
-	_, ok := w.have[f.File]
-	return ok
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	listed, ok := w.have[f.File]
+	return ok && listed.Bytes == f.Stored && w.damage[f.File] == nil
 }
 
 // write gives s its layers, and stores the new one if it needs one.
 func (w *layerWriter) write(ctx context.Context, v view, s *Span, pieces []viewPiece, around []Span) error {
 	for _, e := range around {
-		if e.Sum == s.Sum && !slices.ContainsFunc(e.Layers, w.unfit) {
+		if e.Sum != s.Sum {
+			continue
+		}
+		if _, _, err := w.readTables(ctx, []Span{e}); err != nil { // a damaged table makes its layer unfit
+			return err
+		}
+		if !slices.ContainsFunc(e.Layers, w.unfit) {
 			s.Layers = e.Layers
 			return nil
 		}
@@ -231,13 +270,13 @@ type earlierRecipe struct {
 	layers []Layer
 }
 
-// readTables returns the fit layers of some spans, and the recipes of their pieces by sum. It leaves out a layer whose table is damaged.
+// readTables returns the fit layers of some spans, and the recipes of their pieces by sum. It notes a damaged table, and leaves its layer out.
 func (w *layerWriter) readTables(ctx context.Context, spans []Span) (bases []base, recipes map[string]earlierRecipe, err error) {
 	var layers []Layer
 	for _, s := range spans {
 		for i, l := range s.Layers {
 			listed := slices.ContainsFunc(layers, func(other Layer) bool { return other.Table == l.Table })
-			if !listed && (i == 0 || !w.unfit(l)) {
+			if !listed && w.has(l.Table) && (i == 0 || !w.unfit(l)) {
 				layers = append(layers, l)
 			}
 		}
@@ -249,6 +288,7 @@ func (w *layerWriter) readTables(ctx context.Context, spans []Span) (bases []bas
 		reading.Go(func() error {
 			content, err := w.getPiece(ctx, l.Table)
 			if errors.Is(err, ErrDamaged) {
+				w.noteDamage(l.Table, err)
 				return nil
 			} else if err != nil {
 				return err
@@ -277,25 +317,55 @@ func (w *layerWriter) readTables(ctx context.Context, spans []Span) (bases []bas
 	return bases, recipes, nil
 }
 
-// putLayer writes those files of the new layer of s that the repository lacks.
+// putLayer writes the new layer of s.
 func (w *layerWriter) putLayer(ctx context.Context, s *Span, c *cutter, bases []base) error {
-	own := Layer{Used: int64(c.used[0])}
+	own := Layer{Used: int64(c.used[0]), Table: Piece{Plain: true}}
 	writing, ctx := errgroup.WithContext(ctx)
-	put := func(f *Piece, content []byte, plain bool) {
-		*f = pieceIn(layersDir, sumOf(content), int64(len(content)))
-		if f.Plain = plain; !w.has(*f) {
-			writing.Go(func() error { return w.putFile(ctx, *f, content) })
+	writing.Go(func() error {
+		isNew, err := w.putFile(ctx, &own.Data, c.data)
+		if isNew {
+			w.newBytes.Add(own.Used)
 		}
-	}
-	put(&own.Data, c.data, false)
-	put(&own.Names, c.names, false)
-	put(&own.Table, c.table.encode(), true)
-	if !w.has(own.Data) {
-		w.newBytes.Add(own.Used)
-	}
+		return err
+	})
+	writing.Go(func() error {
+		_, err := w.putFile(ctx, &own.Names, c.names)
+		return err
+	})
+	writing.Go(func() error {
+		_, err := w.putFile(ctx, &own.Table, c.table.encode())
+		return err
+	})
+	err := writing.Wait()
 	s.Layers = []Layer{own}
 	for _, b := range bases {
 		s.Layers = append(s.Layers, b.Layer)
 	}
-	return writing.Wait()
+	return err
+}
+
+// putFile fills in f, and writes its file unless the repository has it or another span writes it. A table that is
+// there already is written all the same, because that costs no more than to check it.
+func (w *layerWriter) putFile(ctx context.Context, f *Piece, content []byte) (isNew bool, err error) {
+	isTable := f.Plain
+	*f = pieceIn(layersDir, sumOf(content), int64(len(content)))
+	f.Plain = isTable
+	file, err := w.encode(f, content)
+	if err != nil {
+		return false, err
+	}
+	shared := !isTable && w.has(*f)
+	if shared || !w.claim(*f) {
+		return false, nil
+	}
+	return true, w.store.Put(ctx, f.File, file)
+}
+
+// claim returns true for the first span that asks for f. The others need not wait for it, because its failure fails the backup.
+func (w *layerWriter) claim(f Piece) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	first := !w.written[f.File]
+	w.written[f.File] = true
+	return first
 }

@@ -14,7 +14,7 @@ import (
 //
 // The machine that takes backups has no secret of its own, but it reads the IDs of the nodes, which are random and stand only in
 // encrypted files of the repository. So a manifest has the key once for each node, sealed with that node's ID. The next backup
-// recovers it, unless all nodes were replaced in between.
+// recovers it, unless all nodes were replaced in between. Clients can read the ID of a node too, so the key is no secret from them.
 type hashKey [sha256.Size]byte
 
 // derive returns a secret for one purpose from the ID of a node.

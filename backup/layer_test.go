@@ -5,12 +5,14 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -181,4 +183,76 @@ func FuzzTable(f *testing.F) {
 			t.Errorf("%+v changes when it is written again", one)
 		}
 	})
+}
+
+// A backup warns of a file that is cut short and of a damaged table, and does not build on them. Verify finds the first kind without a key.
+func TestBackupAfterDamage(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	times(c, 20, 20, 1000, "XADD b * f @")
+	key := must(age.GenerateX25519Identity())
+	for _, tc := range []struct {
+		kind int // in Layer.files
+		how  string
+	}{{0, "cut"}, {1, "cut"}, {2, "cut"}, {2, "flipped"}} {
+		for _, changed := range []bool{false, true} {
+			ctx, store := t.Context(), directory(t.TempDir())
+			r := must(Init(ctx, store, []string{key.Recipient().String()}))
+			first := createNext(t, r, source)
+			name := first.Spans[1][0].Layers[0].files()[tc.kind].File
+			must(0, os.WriteFile(store.path(name), damages(must(store.Get(ctx, name)))[tc.how], 0o600))
+			if err := r.Verify(ctx, first.point()); tc.how == "cut" && !errors.Is(err, ErrDamaged) {
+				t.Errorf("%v: Verify returns %v", tc, err)
+			}
+			if changed {
+				add(c, "b")
+			}
+			var warnings []error
+			warned := source
+			warned.Damaged = func(files []error) { warnings = files }
+			next := createNext(t, r, warned)
+			r.Identities = []age.Identity{key}
+			if err := r.VerifyDeep(ctx, next.point()); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0].Error(), name) {
+				t.Errorf("%v, changed: %v: the next backup warns of %v, and has %v", tc, changed, warnings, err)
+			}
+		}
+	}
+}
+
+// The spans within a large stream have no names, and so share one file for them.
+func TestLayerFilesAreWrittenOnce(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	times(c, 300, 10, 60_000, "XADD b * f @")
+	var written sync.Map
+	store := hooked{store: directory(t.TempDir()), hook: func(verb, name string, do func() error) error {
+		if verb == "put" && strings.HasPrefix(name, layersDir) {
+			if _, again := written.LoadOrStore(name, true); again {
+				t.Errorf("%s is written again", name)
+			}
+		}
+		return do()
+	}}
+	spans := createNext(t, must(Init(t.Context(), store, nil)), source).Spans[1]
+	if spans[1].Layers[0].Names != spans[2].Layers[0].Names {
+		t.Error("no file is shared")
+	}
+}
+
+// A span that has not changed gets the same table again. That must replace the damaged file, which mends the earlier backup too.
+func TestDamagedTableOfAnUnchangedSpan(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	source, c := startNode(t)
+	times(c, 240, 10, 60_000, "XADD b * f @")
+	r := must(Init(ctx, store, nil))
+	first := createNext(t, r, source)
+	table := first.Spans[1][1].Layers[0].Table
+	must(0, os.WriteFile(store.path(table.File), damages(must(store.Get(ctx, table.File)))["flipped"], 0o600))
+	var warnings []error
+	source.Damaged = func(files []error) { warnings = files }
+	next := createNext(t, r, source)
+	if _, err := r.getPiece(ctx, table); err != nil || len(warnings) != 1 || next.Spans[1][1].Layers[0].Table != table {
+		t.Errorf("the backup warns of %v, and the table has %v", warnings, err)
+	}
 }

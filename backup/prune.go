@@ -46,8 +46,8 @@ func (r *Repository) locked(ctx context.Context, own, other string, do func(cont
 	if err != nil {
 		return err
 	}
-	for name, at := range locks {
-		if locks[own].Sub(at) > lockLife { // both times are by the store's clock
+	for name, lock := range locks {
+		if locks[own].Time.Sub(lock.Time) > lockLife { // both times are by the store's clock
 			_ = r.store.Delete(ctx, name)
 		} else if strings.HasPrefix(name, other) {
 			return fmt.Errorf("%s is under way, or was killed less than %v ago", name, lockLife)
@@ -125,7 +125,7 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 		var files []string // a manifest goes after its receipt and before its pieces, so that nothing looks lost
 		for _, m := range all {
 			if slices.Contains(ids, m.ID) {
-				if receipt := receiptOf(manifestFile(m.ID)); !beside[receipt].IsZero() {
+				if receipt := receiptOf(manifestFile(m.ID)); !beside[receipt].Time.IsZero() {
 					files = append(files, receipt)
 				}
 				files = append(files, manifestFile(m.ID))
@@ -138,9 +138,9 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 			for _, p := range whole.pieces() {
 				delete(pieces, p.File)
 			}
-			maps.DeleteFunc(logs, func(name string, _ time.Time) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
+			maps.DeleteFunc(logs, func(name string, _ File) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
 		}
-		maps.DeleteFunc(beside, func(name string, _ time.Time) bool { return !strings.HasSuffix(name, ".part") })
+		maps.DeleteFunc(beside, func(name string, _ File) bool { return !strings.HasSuffix(name, ".part") })
 		maps.Copy(pieces, logs)
 		maps.Copy(pieces, beside)
 		if deleted, err = deleteInOrder(ctx, r.store, files); err != nil {

@@ -152,6 +152,16 @@ type Piece struct {
 	File  string `json:"file"`            // ends with the SHA-256 of the content
 	Bytes int64  `json:"bytes"`           // before compression
 	Plain bool   `json:"plain,omitempty"` // it is never encrypted
+	// Stored is the size of the file. It is 0 for a whole piece of the state, and in what release 1.2 or earlier has written.
+	Stored int64 `json:"stored,omitempty"`
+}
+
+// checkSize returns an ErrDamaged if the file of p is not as large as it was written.
+func (p Piece) checkSize(listed File) error {
+	if p.Stored == 0 || p.Stored == listed.Bytes {
+		return nil
+	}
+	return damaged(p.File, fmt.Sprintf("it has %d bytes instead of %d", listed.Bytes, p.Stored))
 }
 
 func pieceIn(dir, sum string, bytes int64) Piece {
@@ -160,10 +170,15 @@ func pieceIn(dir, sum string, bytes int64) Piece {
 
 func (r *Repository) putPiece(ctx context.Context, dir string, content []byte) (Piece, error) {
 	p := pieceIn(dir, sumOf(content), int64(len(content)))
-	return p, r.putFile(ctx, p, content)
+	file, err := r.encode(&p, content)
+	if err != nil {
+		return p, err
+	}
+	return p, r.store.Put(ctx, p.File, file)
 }
 
-func (r *Repository) putFile(ctx context.Context, p Piece, content []byte) error {
+// encode returns the file for the content of p, and sets p.Stored.
+func (r *Repository) encode(p *Piece, content []byte) ([]byte, error) {
 	file := r.encoder.EncodeAll(content, nil)
 	if r.recipients != nil && !p.Plain {
 		sealed, err := age.EncryptReader(bytes.NewReader(file), r.recipients...)
@@ -171,10 +186,11 @@ func (r *Repository) putFile(ctx context.Context, p Piece, content []byte) error
 			file, err = io.ReadAll(sealed)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 	}
-	return r.store.Put(ctx, p.File, file)
+	p.Stored = int64(len(file))
+	return file, nil
 }
 
 func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {

@@ -19,12 +19,15 @@ import (
 	"millrace/shard"
 )
 
-// present returns an error that names the pieces which are in none of some directories, or cannot be read because of their storage class.
+// present returns an error that names the pieces which are in none of some directories, have the wrong size, or cannot be read because of their storage class.
 func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string) error {
 	var cold []string
 	for _, dir := range dirs {
 		warmFiles, coldFiles, err := r.listByClass(ctx, dir)
 		if err != nil {
+			return err
+		}
+		if err := r.checkSizes(ctx, pieces, warmFiles); err != nil {
 			return err
 		}
 		pieces = slices.DeleteFunc(pieces, func(p Piece) bool {
@@ -45,7 +48,26 @@ func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string
 	return nil
 }
 
-// Verify checks that all files of p are there, and not in cold storage. It reads no piece.
+// checkSizes returns an error for the first listed piece with the wrong size. A later release may have written the file
+// again and compressed it differently, so its checksum decides if r can read it.
+func (r *Repository) checkSizes(ctx context.Context, pieces []Piece, listed map[string]File) error {
+	for _, p := range pieces {
+		f, ok := listed[p.File]
+		if !ok {
+			continue
+		}
+		err := p.checkSize(f)
+		if err != nil && (p.Plain || r.Readable()) {
+			_, err = r.getPiece(ctx, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Verify checks that all files of p are there, have their sizes, and are not in cold storage. It reads no piece of the right size.
 func (r *Repository) Verify(ctx context.Context, p *Point) error {
 	return r.hasFiles(ctx, p, p.pieces())
 }

@@ -53,7 +53,7 @@ func (c *scratchCluster) settle(ctx context.Context) error {
 		c.Sleep(settlePause)
 		settled := true
 		for i, s := range c.states {
-			open, _, err := s.OpenIntents(c.view)
+			open, err := s.CountIntents(c.view)
 			if err = cmp.Or(err, c.err, ctx.Err()); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -142,4 +143,32 @@ func TestPartitionsAndIntents(t *testing.T) {
 			t.Errorf("the group has acknowledged nothing, and is %+v", g)
 		}
 	})
+}
+
+// readLog notes the greatest slot from which a record was read.
+type readLog struct {
+	kv.Reader
+	lastSlot uint16
+}
+
+func (r *readLog) Get(key []byte) ([]byte, bool, error) {
+	r.lastSlot = max(r.lastSlot, binary.BigEndian.Uint16(key))
+	return r.Reader.Get(key)
+}
+
+// Each section costs an export a span, so the search for open intents ends with the last one.
+func TestSettleReadsNoFurtherSections(t *testing.T) {
+	t.Parallel()
+	db, m := must(pebble.Open(t.TempDir(), nil)), &placement.Map{Shards: []placement.Shard{{ID: 1, Last: kv.Slots - 1}}}
+	defer db.Close()
+	c, slot := scratchOf(db, m), kv.Slot([]byte("b"))
+	must(0, courier.Begin(c, &intent.Intent{Parts: []intent.Part{{Slot: slot, Cmds: [][][]byte{fanouttest.Words("SET b v")}}}}))
+	log := &readLog{Reader: c.view.Reader}
+	c.view.Reader = log
+	if open, _, err := c.states[0].OpenIntents(c.view); open != 1 || err != nil {
+		t.Fatalf("%d open intents, %v", open, err)
+	}
+	if must(0, c.settle(t.Context())); log.lastSlot > slot {
+		t.Errorf("for an intent in slot %d, slot %d was read", slot, log.lastSlot)
+	}
 }

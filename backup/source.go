@@ -33,6 +33,9 @@ type Source struct {
 	// Unheld lets a backup go on while the nodes cannot write its hold into the bucket of tiered storage. It is called with
 	// the reason, if the backup is complete and the hold is still not written. With nil, such a backup fails.
 	Unheld func(reason error)
+	// Damaged hears of the damaged files that a backup has met, in the order of their names. The new backup does not
+	// depend on them, but earlier ones may. It may be nil.
+	Damaged func(files []error)
 }
 
 // client sends the subcommands of MILLRACE BACKUP for one backup; node/backup.go draws their replies. All of them

@@ -8,11 +8,13 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"millrace/internal/base/durable"
 	"millrace/internal/service/objstore"
 )
+
+// File is what a listing tells of a file.
+type File = objstore.File
 
 // Store keeps files. Names have slashes. Its methods are safe for concurrent use.
 type Store interface {
@@ -20,8 +22,8 @@ type Store interface {
 	Put(ctx context.Context, name string, content []byte) error
 	// Get returns a file, or an error that wraps fs.ErrNotExist.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List returns all files below a directory, with the times at which they were written.
-	List(ctx context.Context, dir string) (map[string]time.Time, error)
+	// List returns all files below a directory.
+	List(ctx context.Context, dir string) (map[string]File, error)
 	Delete(ctx context.Context, name string) error
 }
 
@@ -61,16 +63,8 @@ func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	return os.ReadFile(d.path(name))
 }
 
-func (d directory) List(ctx context.Context, dir string) (map[string]time.Time, error) {
-	return timesOf(objstore.Dir(d).List(ctx, dir))
-}
-
-func timesOf(files map[string]objstore.File, err error) (map[string]time.Time, error) {
-	times := make(map[string]time.Time, len(files))
-	for name, f := range files {
-		times[name] = f.Time
-	}
-	return times, err
+func (d directory) List(ctx context.Context, dir string) (map[string]File, error) {
+	return objstore.Dir(d).List(ctx, dir)
 }
 
 func (d directory) Delete(_ context.Context, name string) error {

@@ -171,6 +171,13 @@ func (o *operator) reach(ctx context.Context) error {
 	})
 }
 
+// warnOfDamage returns a backup.Source.Damaged.
+func warnOfDamage(cmd *cobra.Command) func([]error) {
+	return func(files []error) {
+		cmd.PrintErrf("warning: %v (damaged files in all: %d)\nThe new backup stores that data again. Check the earlier ones with millrace backup verify --deep --at ID.\n", files[0], len(files))
+	}
+}
+
 func backupCreateCommand() *cobra.Command {
 	var o operator
 	return rateFlag(o.repositoryVerb("create REPOSITORY", "Back up all shards at one moment, while clients work", func(in *invocation, r *backup.Repository) error {
@@ -179,7 +186,7 @@ func backupCreateCommand() *cobra.Command {
 			return err
 		}
 		warnOfLifecycle(in.ctx, in.cmd, r)
-		source.Unheld = warnOfNoHold(in.cmd)
+		source.Unheld, source.Damaged = warnOfNoHold(in.cmd), warnOfDamage(in.cmd)
 		m, err := r.Create(in.ctx, source)
 		if err != nil {
 			return err
@@ -201,7 +208,7 @@ func backupArchiveCommand() *cobra.Command {
 		}
 		warnOfLifecycle(in.ctx, in.cmd, r)
 		a.Log, _, _ = newLogger("info", "auto") // fails only for other words
-		r.Progress, source.Unheld = nil, warnOfNoHold(in.cmd)
+		r.Progress, source.Unheld, source.Damaged = nil, warnOfNoHold(in.cmd), warnOfDamage(in.cmd)
 		return r.Archive(in.ctx, source, a)
 	}))
 	cmd.Flags().DurationVar(&a.Every, "every", 10*time.Second, "`time` after which new writes are saved")

@@ -63,6 +63,8 @@ func exportCommand() *cobra.Command {
 		return leavingRoom(ctx, vfs.Default, func(ctx context.Context) error { return run(ctx, cmd, args) })
 	})))))
 	cmd.Long, cmd.ValidArgsFunction = cmd.Short+".\nThe FILE - is the standard output, which gets JSON lines, or with --target an RDB file."+
+		"\nA moment of an archive, which is the default of --from-backup if there is one, may need room in TMPDIR for a copy of the data"+
+		"\nand for the writes since the backup. --at with the ID of a backup avoids that."+
 		"\nThe exit code is 10 if the file cannot hold everything.", nil
 	atFlag(cmd, &at)
 	cmd.Flags().StringVar(&from, "from-backup", "", "`repository` to read instead of the cluster")

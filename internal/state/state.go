@@ -121,6 +121,11 @@ func (s *State) OpenIntents(v kv.Reader) (open int, oldestMS int64, err error) {
 	return txn.Open(&keyspace.Tx{KV: v, FirstSlot: s.firstSlot, LastSlot: s.lastSlot})
 }
 
+// CountIntents is OpenIntents without the time, and reads only one record.
+func (s *State) CountIntents(v kv.Reader) (int, error) {
+	return txn.CountOpen(&keyspace.Tx{KV: v, FirstSlot: s.firstSlot, LastSlot: s.lastSlot})
+}
+
 // FirstIntents returns the oldest open intent of each section on a view. It may run beside the owner of s.
 func (s *State) FirstIntents(v kv.Reader) ([]intent.ID, error) {
 	return txn.FirstOpen(&keyspace.Tx{KV: v, FirstSlot: s.firstSlot, LastSlot: s.lastSlot})

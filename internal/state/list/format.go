@@ -203,12 +203,12 @@ func printKey(_ byte, at string, rest []byte) (string, bool) {
 	return fmt.Sprintf("element %s %d", at, positionOfKey(rest)), true
 }
 
-// printElement describes the record of an element for the dump tool.
 func checkElement(_ byte, _, record []byte) error {
 	_, err := decodeElement(0, record)
 	return err
 }
 
+// printElement describes the record of an element for the dump tool.
 func printElement(_ byte, _, record []byte) (string, error) {
 	e, err := decodeElement(0, record)
 	if e.pushedMS != 0 {

@@ -42,13 +42,10 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, args [][]byte) (res
 	if err != nil && len(payload) > 0 {
 		return errMalformed, nil
 	}
-	if sum, _, err := sumLedgers(tx); err != nil || sum.open == 0 {
-		return answer(tx, intent.Done, nil), err
-	}
 	all := len(args) > 0
 	var ids []intent.ID
-	err = eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
-		if l.open == 0 || home < after.Home {
+	err = eachOpenLedger(tx, func(home uint16, l *ledger) (bool, error) {
+		if home < after.Home {
 			return true, nil
 		}
 		from := intent.ID{Home: home, Seq: l.low}
@@ -136,19 +133,36 @@ func accountsWithReceipts(tx *keyspace.Tx) (pairs []intent.ID, err error) {
 	return pairs, err
 }
 
+// eachOpenLedger is eachLedger for the sections with open intents. It reads no section after the last of them.
+func eachOpenLedger(tx *keyspace.Tx, f func(home uint16, l *ledger) (bool, error)) error {
+	open, err := CountOpen(tx)
+	if err != nil || open == 0 {
+		return err
+	}
+	return eachLedger(tx, func(home uint16, l *ledger) (bool, error) {
+		if l.open == 0 {
+			return true, nil
+		}
+		open -= int(l.open)
+		more, err := f(home, l)
+		return more && open > 0, err
+	})
+}
+
+// CountOpen returns the number of open intents. It reads one record.
+func CountOpen(tx *keyspace.Tx) (int, error) {
+	sum, _, err := sumLedgers(tx)
+	return int(sum.open), err
+}
+
 // Open returns the number of open intents, and the time of the oldest.
 func Open(tx *keyspace.Tx) (open int, oldestMS int64, err error) {
-	sum, _, err := sumLedgers(tx)
-	if err != nil || sum.open == 0 {
-		return 0, 0, err
-	}
-	err = eachLedger(tx, func(_ uint16, l *ledger) (bool, error) {
-		if l.open > 0 {
-			oldestMS = keyspace.Earliest(oldestMS, intent.TimeOf(l.low))
-		}
+	err = eachOpenLedger(tx, func(_ uint16, l *ledger) (bool, error) {
+		open += int(l.open)
+		oldestMS = keyspace.Earliest(oldestMS, intent.TimeOf(l.low))
 		return true, nil
 	})
-	return int(sum.open), oldestMS, err
+	return open, oldestMS, err
 }
 
 // FirstOpen returns the oldest open intent of each section that has one.
