@@ -250,6 +250,8 @@ type Limits struct {
 	// that, the log holds their records only while these are cheaper than a copy.
 	HeldBytes   int64  // 512 MiB
 	HeldRecords uint64 // 524,288
+	// RecordCost is the least size in bytes with which a record counts against a copy, because Raft sends only a few records in a round trip.
+	RecordCost int64 // 256
 	// CatchUpRecords is how many records a replica may be behind and still become a
 	// voter.
 	CatchUpRecords uint64 // 1,024
@@ -343,6 +345,7 @@ func (l Limits) withDefaults() Limits {
 	orInt(&l.TrailingRecords, 16384)
 	orInt(&l.HeldBytes, 512<<20)
 	orInt(&l.HeldRecords, 524288)
+	orInt(&l.RecordCost, 256)
 	orInt(&l.CatchUpRecords, 1024)
 	orInt(&l.TableBytes, 64<<20)
 	return l

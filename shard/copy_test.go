@@ -41,7 +41,7 @@ func testAbsenceCostsWhatWasMissed(t *testing.T) {
 	c := newTestCluster(t, "a", "b", "c")
 	c.tune = func(id string, cfg *Config) {
 		smallLogs(40)(id, cfg)
-		cfg.Limits.LogBytes = 40 << 10
+		cfg.Limits.LogBytes, cfg.Limits.RecordCost = 40<<10, 0
 	}
 	c.startAll()
 	c.grow(2)

@@ -36,7 +36,7 @@ func newForgetful(t *testing.T, ids ...string) *forgetful {
 		f.witnesses[id] = w
 		cfg.Witness, cfg.Started, cfg.Timing.absent = w, time.Now(), f.absent
 		cfg.Level = func() uint8 { return level.Four }
-		cfg.Limits.LogRecords, cfg.Limits.TrailingRecords = 100, 1
+		cfg.Limits.LogRecords, cfg.Limits.TrailingRecords, cfg.Limits.RecordCost = 100, 1, 1<<20
 		cfg.Timing.FlushWait = time.Nanosecond // as in smallLogs
 	}
 	f.startAll()

@@ -73,10 +73,9 @@ type holdFacts struct {
 	tight, scarce bool // see Config
 }
 
-// cost returns the effort of sending records, in bytes of a copy. Each record counts with at least the size at which both
-// bounds of the log meet, 1 KiB by default, because Raft sends only a few of them in a round trip.
+// cost returns the effort of sending records, in bytes of a copy.
 func (l *Limits) cost(records uint64, bytes int64) int64 {
-	return max(bytes, int64(records)*(l.LogBytes/int64(l.LogRecords)))
+	return max(bytes, int64(records)*l.RecordCost)
 }
 
 // holds decides whether the log holds the records.

@@ -23,7 +23,7 @@ func TestHolds(t *testing.T) {
 	}{
 		{"away, and a copy is larger", holdFacts{need: away, records: 1000, bytes: 30 * gib, stateBytes: 32 * gib}, true},
 		{"away, and a copy is smaller", holdFacts{need: away, records: 1000, bytes: 100 * mib, stateBytes: 90 * mib}, false},
-		{"away, and tiny records take longer than a copy", holdFacts{need: away, records: 1 << 20, bytes: 100 * mib, stateBytes: 900 * mib}, false},
+		{"away, and tiny records take longer than a copy", holdFacts{need: away, records: 1 << 20, bytes: 100 * mib, stateBytes: 200 * mib}, false},
 		{"running, beside a small state", holdFacts{need: running, records: 1000, bytes: 500 * mib}, true},
 		{"running, and too slow", holdFacts{need: running, records: 1000, bytes: 600 * mib}, false},
 		{"running, and as far behind as its copy has left it", holdFacts{need: need{graceBytes: 3 * gib}, records: 1000, bytes: 3 * gib, stateBytes: gib}, true},

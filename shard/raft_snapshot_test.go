@@ -20,11 +20,12 @@ import (
 	"millrace/kv"
 )
 
-// smallLogs returns a tune that makes logs be truncated soon.
+// smallLogs returns a tune that makes logs be truncated soon, also for a replica that is away.
 func smallLogs(records uint64) func(string, *Config) {
 	return func(_ string, cfg *Config) {
 		cfg.Limits.LogRecords = records
 		cfg.Limits.TrailingRecords = 1
+		cfg.Limits.RecordCost = 1 << 20
 		cfg.Limits.TableBytes = 4 << 10
 		cfg.Timing.FlushWait = time.Nanosecond // no other shard flushes the state
 	}

@@ -99,6 +99,13 @@ func TestCopyToCrampedDisk(t *testing.T) {
 	sameCopies(t, c)
 	c.Terminate(cramped)
 	fillRandom(t, first, 50)
+	cl := client(first.Addr.Client)
+	defer cl.Close()
+	for range 16 * 70 { // more for the log, but not for the state
+		if err := cl.Do(t.Context(), "XADD", "capped", "MAXLEN", "1", "*", "v", make([]byte, 64<<10)).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
 
 	FillDisk(t, disk, 85<<20)
 	resize(1<<20 - 60<<10)
