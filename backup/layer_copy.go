@@ -110,7 +110,11 @@ func (b *run) copySpans(ctx context.Context) error {
 			return err
 		}
 	}
-	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, b.nodes), earlier: newEarlierSpans(last), have: have, written: make(map[string]bool), damage: make(map[string]error)}
+	secrets, err := b.cluster.secrets(ctx)
+	if err != nil {
+		return err
+	}
+	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, secrets), earlier: newEarlierSpans(last), have: have, written: make(map[string]bool), damage: make(map[string]error)}
 	defer w.reportDamage()
 	for _, p := range last.pieces() {
 		if listed, ok := have[p.File]; ok {
@@ -132,7 +136,7 @@ func (b *run) copySpans(ctx context.Context) error {
 		}
 	}
 	err = writing.Wait()
-	b.m.Spans, b.m.HashKeys, b.m.NewBytes = make(map[uint32][]Span), w.key.seal(b.nodes), w.newBytes.Load()
+	b.m.Spans, b.m.HashKeys, b.m.NewBytes = make(map[uint32][]Span), w.key.seal(secrets), w.newBytes.Load()
 	for shard, list := range spans {
 		for _, s := range list {
 			b.m.Spans[shard] = append(b.m.Spans[shard], *s)

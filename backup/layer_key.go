@@ -1,50 +1,45 @@
 package backup
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
 	"slices"
-
-	"millrace/placement"
 )
 
 // A hashKey keys the hashes in tables. Those are not encrypted, so without a key they would confirm a guess at a small value.
 //
-// The machine that takes backups has no secret of its own, but it reads the IDs of the nodes, which are random and stand only in
-// encrypted files of the repository. So a manifest has the key once for each node, sealed with that node's ID. The next backup
-// recovers it, unless all nodes were replaced in between. Clients can read the ID of a node too, so the key is no secret from them.
+// The machine that takes backups has no secret of its own, but it may read one of each node. So a manifest has the key once for
+// each node, sealed with that node's secret. The next backup recovers it, unless all nodes were replaced in between.
 type hashKey [sha256.Size]byte
 
-// derive returns a secret for one purpose from the ID of a node.
-func derive(purpose, nodeID string) [sha256.Size]byte {
-	return sha256.Sum256([]byte("millrace backup " + purpose + " " + nodeID))
+// derive returns a secret for one purpose from that of a node.
+func derive(purpose, secret string) [sha256.Size]byte {
+	return sha256.Sum256([]byte("millrace backup " + purpose + " " + secret))
 }
 
-func labelOf(n placement.Node) string {
-	label := derive("label", n.ID)
+func labelOf(secret string) string {
+	label := derive("label", secret)
 	return hex.EncodeToString(label[:8])
 }
 
-// hashKeyOf unseals a key. If none of the nodes can, it derives a new one, which is the same when a failed backup is repeated.
-func hashKeyOf(sealed map[string][]byte, nodes []placement.Node) *hashKey {
-	for _, n := range nodes {
-		if key := hashKey(derive("seal", n.ID)); subtle.XORBytes(key[:], key[:], sealed[labelOf(n)]) == len(key) {
+// hashKeyOf unseals a key. If none of the secrets can, it derives a new one, which is the same when a failed backup is repeated.
+func hashKeyOf(sealed map[string][]byte, secrets []string) *hashKey {
+	for _, secret := range secrets {
+		if key := hashKey(derive("seal", secret)); subtle.XORBytes(key[:], key[:], sealed[labelOf(secret)]) == len(key) {
 			return &key
 		}
 	}
-	oldest := slices.MinFunc(nodes, func(a, b placement.Node) int { return cmp.Compare(a.Joined, b.Joined) })
-	return new(hashKey(derive("key", oldest.ID)))
+	return new(hashKey(derive("key", slices.Min(secrets))))
 }
 
-// seal returns k once for each node.
-func (k *hashKey) seal(nodes []placement.Node) map[string][]byte {
+// seal returns k once for each secret.
+func (k *hashKey) seal(secrets []string) map[string][]byte {
 	sealed := make(map[string][]byte)
-	for _, n := range nodes {
-		pad := derive("seal", n.ID)
+	for _, secret := range secrets {
+		pad := derive("seal", secret)
 		subtle.XORBytes(pad[:], pad[:], k[:])
-		sealed[labelOf(n)] = pad[:]
+		sealed[labelOf(secret)] = pad[:]
 	}
 	return sealed
 }

@@ -20,7 +20,6 @@ import (
 
 	"millrace/admin"
 	"millrace/kv"
-	"millrace/placement"
 )
 
 func noise(n int) string {
@@ -166,11 +165,23 @@ func TestFormatRisesWithLayers(t *testing.T) {
 }
 
 func TestHashKeyOutlivesNodes(t *testing.T) {
-	a, b, c := placement.Node{ID: "a", Joined: 1}, placement.Node{ID: "b", Joined: 2}, placement.Node{ID: "c", Joined: 3}
-	key := hashKeyOf(nil, []placement.Node{a, b})
-	sealed := key.seal([]placement.Node{a, b})
-	if *hashKeyOf(sealed, []placement.Node{c, b}) != *key || *hashKeyOf(sealed, []placement.Node{c}) == *key {
+	key := hashKeyOf(nil, []string{"a", "b"})
+	sealed := key.seal([]string{"a", "b"})
+	if *hashKeyOf(sealed, []string{"c", "b"}) != *key || *hashKeyOf(sealed, []string{"c"}) == *key {
 		t.Error("exactly the nodes of the last backup must unseal its key")
+	}
+}
+
+// The ID of a node, which every client can read, does not unseal the key.
+func TestHashKeyIsSecret(t *testing.T) {
+	t.Parallel()
+	source, _ := startNode(t)
+	r := must(Init(t.Context(), directory(t.TempDir()), nil))
+	sealed := must(r.Create(t.Context(), source)).HashKeys
+	c := r.newRun(source).cluster
+	id, secret := must(c.overview(t.Context())).Nodes[0].ID, must(c.secrets(t.Context()))[0]
+	if sealed[labelOf(id)] != nil || sealed[labelOf(secret)] == nil {
+		t.Errorf("node %s has the secret %s, and the key is sealed as %v", id, secret, sealed)
 	}
 }
 

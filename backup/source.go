@@ -2,6 +2,8 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -149,6 +151,21 @@ func (c *client) overview(ctx context.Context) (overview, error) {
 		o.clockMS = reply[2].Int
 	}
 	return o, err
+}
+
+// secrets returns the secrets of the nodes that answer, and at least one; see hashKey.
+func (c *client) secrets(ctx context.Context) (secrets []string, err error) {
+	reply, err := c.ask(ctx, "SECRETS")
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(reply[0].Str, &secrets); err != nil {
+		return nil, err
+	}
+	if len(secrets) == 0 {
+		return nil, errors.New("no node has answered with its secret for backups")
+	}
+	return secrets, nil
 }
 
 // view is the state of a shard after one record, which a node keeps open.

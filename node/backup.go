@@ -15,6 +15,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/state/keyspace"
 	"millrace/placement"
+	"millrace/raftlog"
 	"millrace/resp"
 	"millrace/shard"
 )
@@ -22,6 +23,7 @@ import (
 // MILLRACE BACKUP lets package backup read the cluster through one node. Unlike other subcommands, these answer arrays, because pieces are large:
 //
 //	MAP                              the cluster map, the present moment, this node's time if that is earlier
+//	SECRETS                          see backup_secret.go
 //	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
@@ -50,6 +52,7 @@ type backups struct {
 	members  *members
 	replicas *replicas
 	space    *space
+	log      *raftlog.DB
 	leaders  *placement.Leaders
 	caller   *leaderCaller
 	gatherer *gatherer

@@ -100,6 +100,7 @@ func (s *services) operations() subcommands {
 func (s *services) backupOperations() subcommands {
 	return subcommands{
 		"backup map":      {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: s.backups.clusterMap},
+		"backup secrets":  {usage: "BACKUP SECRETS", summary: "The secrets that key the hashes in a repository.", run: s.backups.secrets},
 		"backup hold":     {usage: "BACKUP HOLD name from repository", summary: "Keep all cold entries that are in use from a time on, in ms.", min: 3, max: 3, run: s.holds.put},
 		"backup open":     {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: s.backups.open},
 		"backup sum":      {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: s.backups.piece("sum")},
@@ -132,6 +133,7 @@ func (s *services) parts() subcommands {
 		"range":        {min: 5, max: 5, run: s.backups.rangePart},
 		"names":        {min: 4, max: 4, run: s.backups.namesPart},
 		"log":          {min: 3, max: 3, run: s.backups.logPart},
+		"secret":       {run: s.backups.secretPart},
 		"lease":        {min: 2, max: 2, run: s.backups.leasePart},
 		"archived":     {min: 2, max: 2, run: s.backups.archivedPart},
 		"report":       {min: 3, max: 1 + maxReportWords, run: s.catalog.reportPart},

@@ -45,7 +45,7 @@ func (n *Node) newServices() *services {
 	s := &services{gatherer: g, upgrades: n.meta.upgrades, events: &eventLog{&n.logged, g}}
 	s.credentials = &credentials{log: n.log, certs: &n.certs, members: ms, machine: n.meta.machine, readSecrets: cfg.ReadSecrets}
 	s.credentials.useForSessions(cfg.Secret)
-	s.backups = &backups{members: ms, replicas: replicas, space: n.space, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
+	s.backups = &backups{members: ms, replicas: replicas, space: n.space, log: n.disks.log, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
 	s.backups.sets = make(map[string]*viewSet)
 	s.holds = backupHolds{tier: n.tier, shards: shards}
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}

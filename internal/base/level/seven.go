@@ -9,8 +9,8 @@ const TrimsFinish = Seven
 // RepliesFit lowers the bounds of the replies of XREAD and XCLAIM in a record, and brings _XWEIGH and the option _ROOM.
 const RepliesFit = Seven
 
-// LayeredBackups is the level from which backups store only the records that have changed. Release 1.2 cannot read such a
-// repository, so it stays as it is for as long as the cluster can go back to that release.
+// LayeredBackups is the level from which backups store only the records that have changed, and use MILLRACE BACKUP SECRETS.
+// Release 1.2 cannot read such a repository, so it stays as it is for as long as the cluster can go back to that release.
 const LayeredBackups = Seven
 
 // BackupRanges is the level that a node must serve for MILLRACE BACKUP RANGE and NAMES.

@@ -98,7 +98,7 @@ func readRecord(l *raft.Log, keep func(words []string) bool) (Record, error) {
 			for i, w := range argv {
 				words[i] = string(w)
 			}
-			words[0] = strings.ToUpper(words[0]) // a router that writes a call anew uses lower case
+			words[0] = strings.ToUpper(words[0])                                       // a router that writes a call anew uses lower case
 			if last := len(words) - 1; words[0] == "XTRIM" && words[last] == "_STEP" { // a player's trim needs only this first step
 				words = words[:last]
 			}
