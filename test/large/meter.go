@@ -28,7 +28,7 @@ type process struct {
 
 // reading is the use of resources by one process during a step.
 type reading struct {
-	// receivedBytes is the kernel's count for its connections, because the metrics of a node leave snapshots out.
+	// receivedBytes is the kernel's count for its connections, because the tools have no metrics.
 	// It lacks the bytes that a connection got between the last sample and its end.
 	receivedBytes int64
 	memoryBytes   int64 // the peak of the resident memory
