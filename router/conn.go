@@ -87,11 +87,13 @@ func (c *conn) logPanic(p any) {
 
 // handle takes a command from the reader. While there is no password, a client with TLS from another
 // machine must have shown a certificate. Router.admit refuses such a client without TLS.
-func (c *conn) handle(argv [][]byte) *request {
+//
+// alone is read while the gate is held, because afterwards the rerouter may launch q.
+func (c *conn) handle(argv [][]byte) (q *request, alone bool) {
 	if c.session.unverified {
 		if !c.sock.tls.Certified() {
 			c.r.stats.rejected.Add(1)
-			return c.hangUp(resp.Err(textProtected))
+			return c.hangUp(resp.Err(textProtected)), false
 		}
 		c.r.setPreAuth(c, false)
 		c.session.update(func(s *session) { s.unverified = false })
@@ -103,11 +105,11 @@ func (c *conn) handle(argv [][]byte) *request {
 		c.routes.enter(argv)
 		defer c.routes.gate.Unlock() // not before complete, because the rerouter may replace q
 	}
-	q := c.start(argv)
+	q = c.start(argv)
 	if c.in.admitted && !c.queues(q) {
 		c.in.complete(q)
 	}
-	return q
+	return q, q.runsAlone()
 }
 
 // queues reports whether a MULTI is open after q. While a serial request runs, none is, and the writer has the session.

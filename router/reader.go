@@ -37,22 +37,22 @@ const maxHeld = 64
 // run passes commands to handle, which appends their requests to the pipeline, until the connection
 // is to end or a read fails. It returns the error of that read. Commands that have arrived together
 // are handled before their jobs are submitted, so that a shard gets them together. handle gets nil in place of a command
-// that was too large to be kept.
+// that was too large to be kept, and reports whether the request runs alone.
 //
 // The end of the reader ends all serial work. So run first waits for the answers to pipelined requests, which may be redirected.
-func (r *reader) run(handle func(argv [][]byte) *request) error {
+func (r *reader) run(handle func(argv [][]byte) (q *request, alone bool)) error {
 	held := 0
 	for r.pipe.waitRoom() {
 		argv, err := r.rd.ReadCommand()
 		switch {
 		case err == nil, errors.Is(err, resp.ErrTooLarge):
 			r.tooManyArgs = errors.Is(err, resp.ErrTooManyArgs)
-			q := handle(argv)
+			q, alone := handle(argv)
 			if held++; held == maxHeld || !r.rd.HasCommand() {
 				r.pipe.submit()
 				held = 0
 			}
-			if q.runsAlone() && (q.last || !r.guard(q)) {
+			if alone && (q.last || !r.guard(q)) {
 				return nil
 			}
 			if q.last {

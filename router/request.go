@@ -69,7 +69,8 @@ type request struct {
 	one    [1]job    // the array under a round of one job
 }
 
-// runsAlone reports whether q was serial from its start. It needs no lock, because only a request with a round can become so later.
+// runsAlone reports whether q was serial from its start. The rerouter's gate is held. The pipeline's mutex is not needed,
+// because only a request with a round can become serial later.
 func (q *request) runsAlone() bool { return q.round == nil && q.serial != nil }
 
 // run calls f in the writer. If f panics, the command fails, so that it does not end the node with all its clients.
