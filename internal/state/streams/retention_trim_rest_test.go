@@ -216,6 +216,17 @@ func TestTrimStepMissesItsStream(t *testing.T) {
 	}
 }
 
+// The records of a large stream are still there until the end of the batch that deletes it.
+func TestTrimStepBehindDelete(t *testing.T) {
+	r := newTrimRig(t, 20)
+	argv := statetest.Commands("XTRIM s MINID 301")[0]
+	steps := streams.NewTrimSteps(argv, level.TrimsFinish)
+	_, words, _ := steps.Next(r.Apply(slices.Concat(argv, steps.First()))[0])
+	if reply := r.Apply(statetest.Commands("DEL s")[0], slices.Concat(argv, words))[1]; reply.IsErr() {
+		t.Errorf("the step answers %s", reply.Str)
+	}
+}
+
 // An XTRIM with ACKED gets past more held blocks than one run may.
 func TestTrimPassesManyHeldBlocks(t *testing.T) {
 	for way, run := range trimWays {

@@ -103,6 +103,9 @@ func (tx *Tx) entriesSince(h *Head, p trimProgress) (uint64, error) {
 // records are still there, because they are stored under its slot and number.
 func (tx *Tx) missedStep(name []byte, number uint64) (resp.Value, error) {
 	reply := resp.Int(0)
+	if err := tx.FlushRemoved(); err != nil { // or the answer would depend on whether the DEL is in the same batch
+		return reply, err
+	}
 	for _, kind := range []byte{kindChunk, kindEntry} {
 		prefix := slices.Clip(keyspace.ValuePrefix(kv.Slot(name), number))
 		err := tx.Scan(append(prefix, kind), append(prefix, kind+1), func(_, _ []byte) (bool, error) {
