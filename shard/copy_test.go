@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/service/witness"
 	"millrace/shard/internal/format"
 )
@@ -186,19 +187,31 @@ func TestOutdatedStateMakesRoom(t *testing.T) { onFakeClock(t, testOutdatedState
 func testOutdatedStateMakesRoom(t *testing.T) {
 	c := newCramped(t)
 	tune := c.tune
+	var finalized atomic.Bool
 	c.tune = func(id string, cfg *Config) {
 		tune(id, cfg)
 		cfg.OnOutdated = func() {}
+		cfg.Level = func() uint8 {
+			if finalized.Load() {
+				return level.ReplicasDropState
+			}
+			return level.ReplicasDropState - 1
+		}
 	}
 	leader := c.leader().id
 	third := c.others(c.away)[0]
 	if third == leader {
 		third = c.others(c.away)[1]
 	}
-	c.net.setCut(third, c.away, true)
 	c.free.Store(3 << 20)
 	s := c.start(c.away)
 	c.eventually("a refusal", func() bool { return c.setback().Refusal != "" })
+	if s.Outdated() {
+		t.Fatal("it gives its state up while a node can go back to a release without these rules")
+	}
+	c.net.setCut(third, c.away, true)
+	finalized.Store(true)
+	time.Sleep(time.Minute) // for several offers
 	if s.Outdated() {
 		t.Fatal("it gives its state up while a voter is silent")
 	}

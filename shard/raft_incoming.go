@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/base/level"
 	"millrace/internal/format/epoch"
 	"millrace/internal/service/votes"
 	"millrace/internal/service/witness"
@@ -22,7 +23,7 @@ var errOutdated = fmt.Errorf("%w for a copy of the shard; the node drops its out
 // claimRoom sets room aside for a snapshot of the leader with these voters, or returns why the replica refuses it.
 func (in *inbox) claimRoom(m *raft.InstallSnapshotRequest, voters []string) error {
 	return in.cfg.CopyRoom.claim(in.cfg.ID, m.Size, in.stateBytes(), func() bool {
-		if in.cfg.OnOutdated == nil {
+		if in.cfg.OnOutdated == nil || in.cfg.Level() < level.ReplicasDropState {
 			return false
 		}
 		at := epoch.Position{Index: m.LastLogIndex, Term: m.LastLogTerm}

@@ -18,3 +18,7 @@ const BackupRanges = Seven
 
 // StreamedSnapshots lets a leader send the tables of a snapshot while it makes them. The receiver must serve it; it need not be active.
 const StreamedSnapshots = Seven
+
+// ReplicasDropState lets a replica delete its outdated state to make room for a copy. Release 1.2 would let such a replica vote as
+// an intact one, so this waits until no node can go back to that release.
+const ReplicasDropState = Seven
