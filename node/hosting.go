@@ -541,8 +541,11 @@ func (h *hosting) withRoom(remove func() error) (err error) {
 	}()
 	var failingSince time.Time
 	for !h.await(done) {
-		h.space.dropBallast()
 		f := h.disks.failure()
+		lacksFiles := f != nil && disk.Classify(f.Err) == disk.Starved
+		if !lacksFiles {
+			h.space.dropBallast()
+		}
 		if f == nil { // only a compaction has failed
 			failingSince = time.Time{}
 			continue
