@@ -22,7 +22,10 @@ type drill struct {
 	meter   *meter
 	op      *operator // of the cluster that runs: the first, and then the restored one
 
+	ackedAtBackup int64 // ledger.ackedBytes when the first backup began
+
 	stepName string
+	writing  bool     // the steady writes run
 	notes    []string // lines to print below the row of this step
 	missed   []string // the bounds that were missed so far
 }
@@ -78,7 +81,9 @@ func (d *drill) underWrites(ctx context.Context, steps ...step) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	var writers sync.WaitGroup
 	writers.Go(func() { fail(d.load().steady(ctx, d.rate, d.streams)) })
+	d.writing = true
 	err := d.steps(ctx, steps...)
+	d.writing = false
 	fail(nil)
 	writers.Wait()
 	return err
@@ -99,6 +104,9 @@ func (d *drill) steps(ctx context.Context, steps ...step) error {
 	return nil
 }
 
+// shortStep is the time up to which the writes of a step are not judged, because an election may take most of it.
+const shortStep = 10 * time.Second
+
 const rowFormat = "%-16s %7s %8s %8s %9s  %s"
 
 // step runs a step and prints its row, also if it fails. The row's "written" counts the acknowledged writes, and
@@ -111,6 +119,10 @@ func (d *drill) step(ctx context.Context, s step) error {
 	began, ackedBefore := time.Now(), d.ledger.ackedBytes.Load()
 	err := s.run(ctx)
 	took := time.Since(began)
+	written := d.ledger.ackedBytes.Load() - ackedBefore
+	if offered := int64(took.Seconds()) * d.rate; d.writing && took > shortStep && written < offered/2 {
+		d.miss("only %s of %s of the steady writes were acknowledged", mib(written), mib(offered))
+	}
 
 	readings, diskBytes := d.meter.read()
 	var movedBytes int64
@@ -125,7 +137,7 @@ func (d *drill) step(ctx context.Context, s step) error {
 		}
 	}
 	peaks = append(peaks, fmt.Sprintf("drill %d", residentBytes(os.Getpid())>>20))
-	say(rowFormat, s.name, fmt.Sprintf("%.1f", took.Seconds()), fmt.Sprint((d.ledger.ackedBytes.Load()-ackedBefore)>>20),
+	say(rowFormat, s.name, fmt.Sprintf("%.1f", took.Seconds()), fmt.Sprint(written>>20),
 		fmt.Sprint(movedBytes>>20), fmt.Sprint(diskBytes>>20), strings.Join(peaks, "  "))
 	for _, note := range d.notes {
 		say("    %s", note)

@@ -115,13 +115,22 @@ func (l *ledger) beginBackup() {
 }
 
 // trimHalf returns the ID of a write in the middle of the large stream. From now on, no entry below that ID may exist.
-func (l *ledger) trimHalf() check.ID {
+// The number of these entries lies between least and most, because writes in doubt may be among them.
+func (l *ledger) trimHalf() (minID check.ID, least, most int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := &l.streams[large]
 	middle := len(h.ids) / 2
 	h.minID = h.ids[middle+max(0, slices.Index(h.outcomes[middle:], acked))]
-	return h.minID
+	var doubtful int64
+	for serial, o := range h.outcomes {
+		if o == inDoubt {
+			doubtful++
+		} else if o == acked && h.ids[serial].Less(h.minID) {
+			least++
+		}
+	}
+	return h.minID, least, least + doubtful
 }
 
 func (l *ledger) String() string {

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
 
 	"millrace/admin"
+	"millrace/test/chaos/client"
 	"millrace/test/cluster"
 )
 
@@ -168,28 +170,23 @@ func (d *drill) split(ctx context.Context) error {
 }
 
 // trim removes the older half of the large stream. It trims by ID, because a length has no exact meaning under writes.
-// If one XTRIM is not enough, it sends more, so that the later steps can go on.
+// It sends one XTRIM, which it does not repeat.
 func (d *drill) trim(ctx context.Context) error {
 	s := &session{addrs: &d.op.addrs, within: d.patience()}
 	defer s.close()
-	minID := d.ledger.trimHalf()
-	var removed int64
-	for calls := 1; ; calls++ {
-		reply, err := s.do(ctx, "XTRIM", keyOf(large), "MINID", minID.String())
-		if err != nil {
-			return err
-		}
-		removed += reply.Int
-		left, err := s.do(ctx, "XRANGE", keyOf(large), "-", "("+minID.String(), "COUNT", "1")
-		if err != nil {
-			return err
-		}
-		if len(left.Elems) == 0 {
-			d.judge(calls == 1, fmt.Sprintf("%d entries with %s were removed; calls of XTRIM: %d, and the bound is 1", removed, mib(removed*largeValueBytes), calls))
-			_, err := d.op.settle(ctx)
-			return err
-		}
+	conn, err := s.connect(ctx)
+	if err != nil {
+		return err
 	}
+	minID, least, most := d.ledger.trimHalf()
+	reply, result, failure := conn.Do("XTRIM", keyOf(large), "MINID", minID.String())
+	if result != client.Replied || reply.IsErr() {
+		return errors.Join(fmt.Errorf("XTRIM has failed: %s", reply.Str), failure)
+	}
+	d.judge(least <= reply.Int && reply.Int <= most, fmt.Sprintf("XTRIM removed %d entries with %s; the ledger has %d to %d",
+		reply.Int, mib(reply.Int*largeValueBytes), least, most))
+	_, err = d.op.settle(ctx)
+	return err
 }
 
 func (d *drill) repository() string { return filepath.Join(d.scratch, "repository") }
@@ -198,21 +195,29 @@ func (d *drill) firstBackup(ctx context.Context) error {
 	if err := d.op.tool(ctx, "backup", "init", d.repository()); err != nil {
 		return err
 	}
-	return d.backUp(ctx)
+	d.ackedAtBackup = d.ledger.ackedBytes.Load()
+	grown, err := d.backUp(ctx)
+	d.note("the repository grew by %s", mib(grown))
+	return err
 }
 
 func (d *drill) secondBackup(ctx context.Context) error {
 	d.ledger.beginBackup()
-	return d.backUp(ctx)
-}
-
-func (d *drill) backUp(ctx context.Context) error {
-	before := dirBytes(d.repository(), "")
-	if err := d.op.ask(ctx, "backup", "create", d.repository()); err != nil {
+	grown, err := d.backUp(ctx)
+	if err != nil {
 		return err
 	}
-	d.note("the repository grew by %s", mib(dirBytes(d.repository(), "")-before))
+	written := d.ledger.ackedBytes.Load() - d.ackedAtBackup
+	d.judge(grown <= written+written/4, fmt.Sprintf("the repository grew by %s, and clients wrote %s during both backups; the bound is a quarter more",
+		mib(grown), mib(written)))
 	return nil
+}
+
+// backUp takes a backup, and returns by how many bytes the repository has grown.
+func (d *drill) backUp(ctx context.Context) (int64, error) {
+	before := dirBytes(d.repository(), "")
+	err := d.op.ask(ctx, "backup", "create", d.repository())
+	return dirBytes(d.repository(), "") - before, err
 }
 
 func (d *drill) compareCluster(ctx context.Context) error  { return d.compare(ctx, false) }
