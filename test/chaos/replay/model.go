@@ -210,7 +210,7 @@ func number(word string) int64 {
 // optional returns the number after an option, or other when the option is missing.
 func optional(words []string, name string, other int64) int64 {
 	if w, ok := option(words, name); ok {
-		return number(w)
+		return number(strings.TrimSuffix(w, "ms"))
 	}
 	return other
 }

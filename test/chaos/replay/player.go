@@ -27,7 +27,7 @@ func Setup(stream string) [][]string {
 		{"XCFGSET", stream, "IDMP-DURATION", "86400", "IDMP-MAXSIZE", "10000", "COMPACT", "k"},
 		{"XGROUP", "CREATE", companion(stream, dead), groupA, "0", "MKSTREAM"},
 		{"XGROUP", "CREATE", stream, queue, "0", "MKSTREAM"},
-		{"XGROUP", "CFGSET", stream, queue, "ACK-TIMEOUT", "300", "BACKOFF", "200", "MAX-DELIVERIES", "2", "DEAD-LETTER", companion(stream, dead), "FILTER", knownFilter},
+		{"XGROUP", "CFGSET", stream, queue, "ACK-TIMEOUT", "300ms", "BACKOFF", "200", "MAX-DELIVERIES", "2", "DEAD-LETTER", companion(stream, dead), "FILTER", knownFilter},
 		{"XGROUP", "CREATE", companion(stream, workQueue), groupA, "0", "MKSTREAM"},
 		{"XCFGSET", companion(stream, workQueue), "TRIM-MAXLEN", "0", "TRIM-REFS", "ACKED"},
 		{"XGROUP", "CREATE", companion(stream, recent), groupA, "0", "MKSTREAM"},
