@@ -22,9 +22,3 @@ const StreamedSnapshots = Seven
 // ReplicasDropState lets a replica delete its outdated state to make room for a copy. Release 1.2 would let such a replica vote as
 // an intact one, so this waits until no node can go back to that release.
 const ReplicasDropState = Seven
-
-// WrongUnitsAreRefused refuses a command whose duration or time is a bare number in the wrong unit.
-const WrongUnitsAreRefused = Seven
-
-// AutoIDsHaveTimes makes DELAY or AT a part of the idempotent ID that IDMPAUTO gives an entry.
-const AutoIDsHaveTimes = Seven
