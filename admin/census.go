@@ -56,7 +56,9 @@ type Group struct {
 	Position  string `json:"position"` // the last delivered ID
 	Consumers int64  `json:"consumers"`
 	Lag       int64  `json:"lag"` // entries not delivered yet, or UnknownLag
-	Pending   int64  `json:"pending"`
+	// LagMS is the wait of the oldest of those entries. It is 0 without one, and nil if it is unknown.
+	LagMS   *int64 `json:"lag_ms"`
+	Pending int64  `json:"pending"`
 	// OldestPendingMS is the time since the pending entry with the least ID was last delivered; 0 without one.
 	OldestPendingMS int64 `json:"oldest_pending_ms"`
 	DeadLetters     int64 `json:"dead_letters"` // ever made
@@ -64,12 +66,12 @@ type Group struct {
 	DeadStream Text  `json:"dead_stream,omitempty"`
 	DeadDepth  int64 `json:"dead_depth"`
 	DeadShared bool  `json:"dead_shared,omitempty"` // other groups send their letters there too
-	// Missed is the number of entries that trims have taken before the group delivered them.
+	// Missed is the number of entries that limits have taken before the group finished them.
 	Missed int64 `json:"missed,omitempty"`
 	// FilterFailures is the number of entries that the group has passed over because its present filter failed on them.
 	FilterFailures int64 `json:"filter_failures,omitempty"`
-	// State is working, idle, held or unknown. For a group that needs a person, it is paused, filter-failing, losing-entries,
-	// spent, no-consumers or stalled. It is empty if the census lacks the group.
+	// State is working, idle, held, standby or unknown. For a group that needs a person, it is paused, beyond-end, filter-failing,
+	// losing-entries, spent, no-consumers or stalled. It is empty if the census lacks the group.
 	State string `json:"state,omitempty"`
 	// Trend has the lags of up to 30 earlier counts, the oldest first. It begins with the first lag above zero.
 	Trend        []float32 `json:"trend,omitempty"`
@@ -99,6 +101,14 @@ func (g *Group) LagText() string {
 		return "unknown"
 	}
 	return Number(g.Lag)
+}
+
+// LagAgeText returns the age of the lag for people to read, or "-" if no entry waits.
+func (g *Group) LagAgeText() string {
+	if g.LagMS == nil {
+		return "unknown"
+	}
+	return Age(*g.LagMS)
 }
 
 // DeadText returns the present depth of the group's stream of dead letters for people to read, or "-" if it has none.

@@ -15,6 +15,34 @@ import (
 // GroupsOf returns the groups of a stream as they are now. Only the fields of XINFO GROUPS are set.
 func (c *Conn) GroupsOf(key string) ([]Group, error) { return c.groupsOf(key, nil) }
 
+// Lags is GroupsOf with the ages of the lags, and with all that Complete adds.
+func (c *Conn) Lags(key string) ([]Group, error) {
+	groups, err := c.GroupsOf(key)
+	if err != nil {
+		return nil, err
+	}
+	policies, err := c.glance(nil, "XINFO", "GROUPS", key, "POLICY")
+	if err != nil {
+		return nil, err
+	}
+	c.Complete(groups)
+	rows := make(map[Text]resp.Value)
+	for _, row := range policies.Elems {
+		rows[nameOf(row)] = row
+	}
+	for i := range groups {
+		groups[i].setLagAge(rows[groups[i].Name])
+	}
+	return groups, nil
+}
+
+// setLagAge takes LagMS from a row of XINFO GROUPS key POLICY. The census may be seconds older than Lag, so its figure would not fit.
+func (g *Group) setLagAge(row resp.Value) {
+	if age := Field(row, "lag-ms"); !age.IsNull() || g.Lag == 0 {
+		g.LagMS = new(age.Int)
+	}
+}
+
 func (c *Conn) groupsOf(key string, keep func(resp.Value) bool) ([]Group, error) {
 	v, err := c.glance(keep, "XINFO", "GROUPS", key)
 	return each(v, func(v resp.Value) Group {
@@ -52,6 +80,7 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	groups[0].Missed = Field(at(policy, 0), "missed").Int
 	groups[0].Keyless = Field(at(policy, 0), "keyless").Int
 	groups[0].setLimits(at(policy, 0))
+	groups[0].setLagAge(at(policy, 0))
 	policyTrims := false
 	if stream, err := c.Do("XINFO", "STREAM", key, "POLICY"); err == nil { // the census may not know of a SCALE yet
 		groups[0].Partitions = int32(Field(stream, "partitions").Int)

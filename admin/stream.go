@@ -195,7 +195,7 @@ func policyOf(v resp.Value) map[string]Text {
 	for i := 0; i < len(v.Elems); i += 2 {
 		name, value := Plain(at(v, i)), at(v, i+1)
 		switch {
-		case isUnset(name, value), name == "name", name == "next-retry-ms", name == "partitions", name == "parked", name == "keyless":
+		case isUnset(name, value), name == "name", name == "next-retry-ms", name == "lag-ms", name == "partitions", name == "parked", name == "keyless":
 		case name == "ack-timeout", name == "trim-maxage", name == "local-maxage":
 			set[name] = Text(Age(value.Int))
 		default:

@@ -59,14 +59,17 @@ func streamMetrics(s scrape, choice *census.Choice) {
 			continue
 		}
 		s := s.with("stream", row.Stream.String()).with("group", row.Name.String())
-		s.with("state", row.State).gauge("group_state", 1, "1 for the present state of a group: working, idle, held, paused, filter-failing, losing-entries, spent, no-consumers, stalled or unknown.")
+		s.with("state", row.State).gauge("group_state", 1, "1 for the present state of a group: working, idle, held, standby, paused, beyond-end, filter-failing, losing-entries, spent, no-consumers, stalled or unknown.")
 		if row.Lag != admin.UnknownLag {
 			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
+		}
+		if row.LagMS != nil {
+			s.gauge("group_lag_seconds", float64(*row.LagMS)/1e3, "Wait of the oldest entry that a group has not been given yet, by the time in its ID. It is absent if that time is unknown.")
 		}
 		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
 		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")
 		s.counter("group_dead_letters_total", float64(row.DeadLetters), "Entries that a group has given up.")
-		s.counter("group_missed_total", float64(row.Missed), "Entries that a trim has taken before a group was given them.")
+		s.counter("group_missed_total", float64(row.Missed), "Entries that a trim or a deadline has taken before a group finished them.")
 		limitMetrics(s, row)
 		if row.Ordered != "" || row.Fair != "" {
 			s.gauge("group_parked", float64(row.Parked), "Entries that an ordered or fair group has passed and not delivered yet, because their key was busy. They are a part of its lag.")

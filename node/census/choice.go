@@ -28,7 +28,7 @@ const (
 
 // Chooser chooses the streams and groups for metrics. It takes these, in this order, until it meets a bound:
 //
-//  1. the Top stuck groups, and as many with the most lag and with the oldest pending entries, because alerts need them;
+//  1. the Top stuck groups, and as many with the most lag, the oldest lag and the oldest pending entries, because alerts need them;
 //  2. the streams that match one of Patterns, and their groups;
 //  3. the groups that have left the top lately.
 //
@@ -85,7 +85,7 @@ type ranking[T any] struct {
 	keep func(*T) bool
 }
 
-var groupTops = []ranking[admin.Group]{{"state", isStuck}, {sort: "lag"}, {sort: "age"}}
+var groupTops = []ranking[admin.Group]{{"state", isStuck}, {sort: "lag"}, {"lag-age", awaitsWorkers}, {sort: "age"}}
 
 // queueTops leave out keys with a deadline, because results and rate limits would make new series without end.
 var queueTops = []ranking[admin.Queue]{

@@ -224,6 +224,10 @@ func (k *counter) count(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+	k.rows.mirrors, err = k.readMirrors(ctx)
+	if err != nil {
+		return false
+	}
 	k.work += k.rows.size() / copiesPerRow
 	k.table.Store(k.rows.publish(began, names))
 	switch {

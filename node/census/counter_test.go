@@ -37,6 +37,9 @@ func (f figures) comparable() figures {
 	for i := range f.groups {
 		f.groups[i].Trend, f.groups[i].TrendSeconds = nil, 0
 		f.groups[i].State = ""
+		if ms := f.groups[i].LagMS; ms != nil {
+			f.groups[i].LagMS = new((*ms + 500) / 1000)
+		}
 		f.groups[i].OldestPendingMS = (f.groups[i].OldestPendingMS + 500) / 1000
 	}
 	f.queues = slices.DeleteFunc(slices.Concat(f.queues, []admin.Queue{{}}), func(q admin.Queue) bool { return q.Depth == 0 })
@@ -137,7 +140,7 @@ func TestCostFollowsChanges(t *testing.T) {
 		c := r.running(8 << 20)
 		r.took(op.NameCensus)
 		r.took(op.NameCensusStreams)
-		r.locked(func() { r.delay[2] = 300 * time.Millisecond })
+		r.locked(func() { r.delay[2] = 200 * time.Millisecond })
 		for i := range int64(20) {
 			r.do("XADD {t}busy * f v")
 			r.do("LPUSH {t}jobs j")

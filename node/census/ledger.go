@@ -7,6 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
+	"millrace/internal/state/streams"
 )
 
 const (
@@ -33,6 +34,8 @@ type ledger struct {
 	unread     map[admin.Text]struct{} // streams whose groups have to be read
 	touched    map[admin.Text]struct{} // streams that have changed, and to which groups send dead letters
 	agesUnread bool                    // false if no queueRow is unread
+
+	mirrors []streams.Mirror
 
 	leases                  map[admin.Text]int64       // nil if unknown
 	workers, sampledWorkers map[string]changes.Workers // now, and at the last sample
@@ -272,6 +275,7 @@ func (l *ledger) publish(began time.Time, names int64) *Table {
 		t.OldestPendingMS = aged(t.OldestPendingMS, t.At.Round(0), began)
 	}
 	t.At, t.SummedAt, t.Names, t.leases, t.workers = began, began, names, l.leases, l.workers
+	t.mirrors = l.mirrors
 	if l.queuesDropped {
 		t.Queues = l.walked.Queues
 	}

@@ -87,6 +87,7 @@ var Groups = Kind[admin.Group]{
 	names:   func(g *admin.Group) []*admin.Text { return []*admin.Text{&g.Stream, &g.DeadStream} },
 	sorts: map[string]func(*admin.Group) float64{
 		"lag":       func(g *admin.Group) float64 { return float64(uint64(g.Lag)) }, // an unknown lag is the greatest
+		"lag-age":   lagAge,
 		"state":     urgency,
 		"consumers": func(g *admin.Group) float64 { return float64(g.Consumers) },
 		"pending":   func(g *admin.Group) float64 { return float64(g.Pending) },

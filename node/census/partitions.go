@@ -123,6 +123,7 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 	for i := range root.groups {
 		g := &root.groups[i]
 		g.Position, g.Lag = "0-0", 0
+		g.LagMS = new(int64(0))
 		g.facts = groupstate.Facts{NowMS: g.facts.NowMS}
 		sum.groups[g.Name] = &groupSum{groupRow: g, consumers: make(map[uint64]struct{})}
 	}
@@ -146,6 +147,9 @@ func (c *partitionCount) add(ctx context.Context, root *countedStream) {
 	}
 	for _, g := range sum.groups {
 		g.Partitions, g.Uncounted = sum.Partitions, sum.Uncounted
+		if sum.Uncounted > 0 {
+			g.LagMS = nil
+		}
 	}
 }
 
@@ -232,6 +236,13 @@ func (g *groupSum) add(part *groupRow, hashes []byte) {
 	} else {
 		g.Lag += part.Lag
 	}
+	unknown := g.LagMS == nil || part.LagMS == nil
+	if unknown {
+		g.LagMS = nil
+	} else if *part.LagMS > *g.LagMS {
+		g.LagMS = part.LagMS
+	}
+	g.positions += part.positions
 	g.Pending, g.Parked, g.WaitingPartitions = g.Pending+part.Pending, g.Parked+part.Parked, g.WaitingPartitions+part.WaitingPartitions
 	g.DeadLetters, g.DeadDepth = g.DeadLetters+part.DeadLetters, g.DeadDepth+part.DeadDepth
 	g.Missed += part.Missed

@@ -1,6 +1,7 @@
 package census
 
 import (
+	"hash/crc32"
 	"slices"
 
 	"millrace/admin"
@@ -83,7 +84,12 @@ func parseGroups(v resp.Value) (groups []groupRow) {
 			Missed:            optional(row, 19).Int,
 			FilterFailures:    optional(row, 20).Int,
 		}
-		groups = append(groups, groupRow{Group: g, facts: groupstate.Parse(optional(row, 21))})
+		if age := optional(row, 22); !age.IsNull() || g.Lag == 0 { // a node of 1.2 sends none
+			g.LagMS = new(age.Int)
+		}
+		facts := groupstate.Parse(optional(row, 21))
+		facts.SkipsUntilMS = optional(row, 23).Int
+		groups = append(groups, groupRow{Group: g, facts: facts, positions: crc32.ChecksumIEEE(f[1].Str)})
 	}
 	return groups
 }

@@ -9,11 +9,12 @@ import (
 )
 
 // factsBytes is about the memory of the facts in the row of a group.
-const factsBytes = 96
+const factsBytes = 128
 
 // state returns the state of g, some time after its row was read.
-func (g *groupRow) state(since time.Duration) groupstate.State {
+func (g *groupRow) state(since time.Duration, mirrored bool) groupstate.State {
 	f := g.facts
+	f.Mirrored = mirrored
 	if g.Uncounted > 0 || f.NowMS == 0 {
 		return groupstate.Unknown
 	}
@@ -35,10 +36,14 @@ func (g *groupRow) noteChanges(was *groupRow) {
 		f.ProgressMS, f.MissedMS, f.FinishedMS = min(f.ProgressMS, f.NowMS), min(f.MissedMS, f.NowMS), min(f.FinishedMS, f.NowMS)
 	}
 	consumersWereIdle := g.Consumers > 0 && was.Lag == 0 && was.Pending == 0
-	moved := g.Position != was.Position && g.Parked <= was.Parked // parking moves the position too
+	moved := g.positions != was.positions && g.Parked <= was.Parked // parking moves the position too
 	finished := g.Pending < was.Pending || g.Parked < was.Parked
 	if consumersWereIdle || moved || finished {
 		f.ProgressMS = f.NowMS
+	}
+	stillReady := f.Ready && was.facts.Ready && g.positions == was.positions
+	if stillReady {
+		f.ReadyMS = min(f.ReadyMS, was.facts.ReadyMS)
 	}
 	replaced := moved && g.Pending == was.Pending
 	if finished || replaced {
@@ -55,6 +60,19 @@ func (s *streamRow) isLimited() bool {
 }
 
 func isStuck(g *admin.Group) bool { return groupstate.State(g.State).Stuck() }
+
+// awaitsWorkers reports whether entries of g are known to wait, and somebody may read them.
+func awaitsWorkers(g *admin.Group) bool {
+	return lagAge(g) > 0 && groupstate.State(g.State) != groupstate.Standby
+}
+
+// lagAge is the number for SORT lag-age. An unknown age counts as zero.
+func lagAge(g *admin.Group) float64 {
+	if g.LagMS == nil {
+		return 0
+	}
+	return float64(*g.LagMS)
+}
 
 // urgency is the number for SORT state. Stuck groups have the greatest, and then held ones. Among each kind, the lag decides.
 func urgency(g *admin.Group) float64 {

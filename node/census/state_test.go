@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/call"
+	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
+	"millrace/resp"
 )
 
 const (
@@ -19,15 +22,18 @@ const (
 
 	claimEntries = "XAUTOCLAIM s g c 0 0"
 	heartbeat    = "XCLAIM s g c 0 ID JUSTID"
+	emptyClaim   = "XAUTOCLAIM s g c 3600000 0"
+	emptyHistory = "XREADGROUP GROUP g c STREAMS s 0"
+	readNoAck    = "XREADGROUP GROUP g c COUNT 1 NOACK STREAMS s >"
 )
 
 // stateStories are commands, pauses, and the states that the next count must find.
 var stateStories = map[string][]string{
-	"workers die":                             {createGroup, "idle", addEntry, addEntry, "no-consumers", readEntry, "working", "1m", "no-consumers", readEntry, "working"},
-	"work after a long rest":                  {createGroup, readEntry, "70s", "idle", addEntry, "working", "1m", "no-consumers"},
-	"slow acknowledgements":                   {createGroup, addEntry, addEntry, addEntry, readEntry, readEntry, "50s", "XACK s g ID", "30s", "working"},
-	"moved without consumers, as in a mirror": {createGroup, addEntry, addEntry, "no-consumers", "XGROUP SETID s g ID", "working"},
-	"pause": {createGroup, setGroup + "PAUSED YES", "paused", setGroup + "PAUSED NO", "idle"},
+	"workers die":             {createGroup, "idle", addEntry, addEntry, "no-consumers", readEntry, "working", "1m", "no-consumers", readEntry, "working"},
+	"work after a long rest":  {createGroup, readEntry, "70s", "idle", addEntry, "working", "1m", "no-consumers"},
+	"slow acknowledgements":   {createGroup, addEntry, addEntry, addEntry, readEntry, readEntry, "50s", "XACK s g ID", "30s", "working"},
+	"moved without consumers": {createGroup, addEntry, addEntry, "no-consumers", "XGROUP SETID s g ID", "working"},
+	"pause":                   {createGroup, setGroup + "PAUSED YES", "paused", setGroup + "PAUSED NO", "idle"},
 	"busy key": {
 		createGroup + " ORDERED k", addEntry, addEntry, readEntry, readEntry, "held", "1m", addEntry, readEntry, "stalled",
 		setGroup + "ACK-TIMEOUT 1m", "1s", readEntry, "held",
@@ -59,6 +65,50 @@ var stateStories = map[string][]string{
 	"dead worker beside another key": {
 		createGroup + " ORDERED k", addEntry, addEntry, readEntry, "1m", "XADD s * k 2", readEntry, "stalled",
 	},
+	"only empty claims are left": {
+		createGroup, addEntry, readEntry, "XACK s g ID", "idle", addEntry, "working", "50s", emptyClaim, "10s", emptyClaim, "no-consumers", readEntry, "working",
+	},
+	"only empty histories are left": {
+		createGroup, emptyHistory, addEntry, "working", "50s", emptyHistory, "10s", addEntry, emptyHistory, "no-consumers",
+	},
+	"heartbeats of nothing": {
+		createGroup, setGroup + "ACK-TIMEOUT 30s", addEntry, readEntry, "XACK s g ID", addEntry, "working", "50s", heartbeat, "10s", heartbeat, "no-consumers",
+	},
+	"new names": {
+		createGroup, addEntry, "no-consumers", "1m", "XGROUP CREATECONSUMER s g a", "no-consumers",
+	},
+	"empty claims beside a due retry": {
+		createGroup, setGroup + "ACK-TIMEOUT 10s", addEntry, readEntry, "working", "70s", emptyClaim, "no-consumers",
+	},
+	"an entry comes between two polls": {
+		createGroup, setGroup + "BACKOFF 1h", addEntry, readEntry, "XNACK s g FAIL IDS 1 ID", "working", "2m", readEntry, addEntry, "working",
+	},
+	"a backlog is read with NOACK": {
+		createGroup, addEntry, addEntry, addEntry, readNoAck, "working", "50s", readNoAck, "50s", "working",
+	},
+	"the filter rejects all": {
+		createGroup, setGroup + "FILTER f.k=='2'", addEntry, readEntry, addEntry, "working", "50s", readEntry, addEntry, "50s", "working",
+	},
+	"reads only park entries": {
+		createGroup + " ORDERED k", setGroup + "ACK-TIMEOUT 10s BACKOFF 1h", addEntry, readEntry, addEntry, "working",
+		"40s", readEntry, addEntry, "40s", readEntry, addEntry, "working",
+	},
+	"polls under a limit": {
+		createGroup + " MAX-PENDING 1", setGroup + "ACK-TIMEOUT 1h", addEntry, addEntry, readEntry, "held", "2m", readEntry, "held",
+	},
+	"a long job within its timeout": {
+		createGroup, setGroup + "ACK-TIMEOUT 5m", addEntry, addEntry, readEntry, "working", "4m", emptyClaim, "working",
+	},
+	"a position in the future": {
+		createGroup, addEntry, "XGROUP SETID s g 1800000060000-0", "beyond-end", addEntry, "beyond-end", "1m", "idle",
+	},
+	"a position after the last entry": {
+		createGroup, addEntry, "10s", "XGROUP SETID s g 1800000005000-0", "idle",
+	},
+	"mirror": {
+		createGroup, addEntry, "no-consumers", "_MIRROR other following t host:1 c", "no-consumers",
+		"_MIRROR m following s host:1 c", "standby", "_MIRROR m paused", "standby", "_MIRROR m promoted", "no-consumers",
+	},
 	"trim": {
 		createGroup, addEntry, addEntry, "XTRIM s MAXLEN 1", "70s", "losing-entries", readEntry, "working",
 		addEntry, addEntry, "XTRIM s MAXLEN 1", readEntry, "losing-entries",
@@ -82,6 +132,81 @@ func TestRateEndsWithoutAWrite(t *testing.T) {
 	})
 }
 
+func TestPositionBeyondNumberedEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		(&partitioned{rig: newRig(t)}).play([]string{
+			"XGROUP CREATE s g 1799990000000-0 MKSTREAM", "idle", "XADD s 1-0 k 1", "beyond-end",
+			"XGROUP SETID s g 2-0", "beyond-end", "XADD s 2-0 k 1", "idle",
+		})
+	})
+}
+
+// The position of the sum stays that of the partition which is furthest behind.
+func TestProgressInAnotherPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPartitioned(t, 4)
+		p.change(createGroup)
+		for key := range 20 {
+			p.add(key)
+		}
+		p.play([]string{addEntry, addEntry, addEntry, readNoAck, "working", "50s", readNoAck, "50s", "working"})
+	})
+}
+
+func TestLagAge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPartitioned(t, 4)
+		p.change(createGroup)
+		c := p.running(1 << 20)
+		wantAge := func(leastMS, mostMS int64) {
+			t.Helper()
+			p.wait(interval + time.Second)
+			if g := p.figures(c).groups[0]; g.LagMS == nil || *g.LagMS < leastMS || *g.LagMS > mostMS {
+				t.Fatalf("the age is %s, want %d to %d ms", g.LagAgeText(), leastMS, mostMS)
+			}
+		}
+		wantAge(0, 0)
+		p.send(addEntry)
+		p.wait(time.Minute)
+		p.locked(func() {
+			for key := range 20 {
+				p.add(key)
+			}
+		})
+		wantAge(60_000, 66_000)
+		p.wait(time.Minute) // without a write
+		wantAge(126_000, 132_000)
+		p.send(readEntry)
+		wantAge(72_000, 78_000)
+	})
+}
+
+// The row of a group ends with the facts in a node of 1.2.
+func TestRowOfRelease12(t *testing.T) {
+	r := newRig(t)
+	r.do(createGroup)
+	r.do(addEntry)
+	row := r.do("_CENSUSGROUPS s a").Elems[0]
+	row.Elems = row.Elems[:22]
+	g := parseGroups(resp.Array(row))[0]
+	if state := g.state(0, false); g.LagMS != nil || state != "no-consumers" {
+		t.Errorf("the group is %s, and its age is %s", state, g.LagAgeText())
+	}
+}
+
+func TestOldestLagHasSeries(t *testing.T) {
+	r := newRig(t)
+	r.do("XGROUP CREATE z g 0 MKSTREAM")
+	r.do("XADD z 1700000000000-0 k 1")
+	for _, line := range []string{createGroup, addEntry, addEntry} {
+		r.do("%s", line)
+	}
+	chosen := (&Chooser{Top: 1}).Choose(r.walked(1 << 20).Tables()).Groups
+	if !slices.ContainsFunc(chosen, func(g *admin.Group) bool { return g.Stream == "z" }) {
+		t.Error("the group with the oldest lag has no series")
+	}
+}
+
 // play runs a story. ID stands for the ID of its first entry. Without a layout, s is an ordinary stream.
 func (p *partitioned) play(story []string) {
 	c := p.running(1 << 20)
@@ -92,8 +217,10 @@ func (p *partitioned) play(story []string) {
 		case err == nil:
 			p.wait(pause)
 			p.locked(func() { p.RunDue() })
+		case step[0] == '_':
+			p.onAllShards(step)
 		case step[0] == 'X':
-			reply := p.send(strings.Replace(step, " ID", " "+firstID, 1))
+			reply := p.send(strings.Replace(step+" ", " ID ", " "+firstID+" ", 1))
 			if step == addEntry && firstID == "" {
 				firstID = reply
 			}
@@ -103,6 +230,13 @@ func (p *partitioned) play(story []string) {
 				p.t.Fatalf("after %q: want %s, got %+v", story[:i], step, g)
 			}
 		}
+	}
+}
+
+func (r *rig) onAllShards(line string) {
+	for id := range r.Shards {
+		write := fanout.Call{Shard: uint32(id), Kind: call.Write, Cmds: [][][]byte{fanouttest.Words(line)}, Proto: 3}
+		r.locked(func() { r.Do([]fanout.Call{write}) })
 	}
 }
 

@@ -3,6 +3,7 @@ package census
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"millrace/internal/format/groupstate"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 )
 
@@ -32,6 +34,8 @@ type groupRow struct {
 	admin.Group
 	passed meter // the entries ever added that are no longer a part of its lag
 	facts  groupstate.Facts
+	// positions is the sum of the hashes of its positions, so that a move in any partition changes it.
+	positions uint32
 }
 
 // newStreamRow returns the row of a stream without groups.
@@ -117,6 +121,9 @@ func (s *streamRow) continueFrom(old *streamRow) {
 	}
 	for i := range s.groups {
 		g := &s.groups[i]
+		if g.facts.Ready {
+			g.facts.ReadyMS = g.facts.NowMS // unless the last row knows better
+		}
 		if was := old.group(g.Name); was != nil {
 			g.passed, g.Trend, g.TrendSeconds = was.passed, was.Trend, was.TrendSeconds
 			g.noteChanges(was)
@@ -229,6 +236,16 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 		}
 		return nil
 	})
+}
+
+// readMirrors returns the mirrors of the shard. Each count asks for them, because a promotion changes no stream.
+func (k *counter) readMirrors(ctx context.Context) (mirrors []streams.Mirror, err error) {
+	v, err := k.read(ctx, op.Mirrors())
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal(v.Str, &mirrors)
+	return mirrors, err
 }
 
 // eachGroup calls f with all groups of s. It reads those that did not fit into its row.

@@ -1,10 +1,12 @@
 package census
 
 import (
+	"slices"
 	"time"
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
+	"millrace/internal/state/streams"
 )
 
 // Totals cover all streams, groups and queues, also those without a row. The entries and the pending entries of a partition count
@@ -100,6 +102,7 @@ type Table struct {
 	senders map[admin.Text]int   // for each stream of dead letters, the number of groups that use it
 	leases  map[admin.Text]int64 // nil if unknown
 	workers map[string]changes.Workers
+	mirrors []streams.Mirror
 
 	rows struct{ streams, groups, queues int64 } // without partitions and emptied queues
 }
@@ -151,7 +154,15 @@ func (t *Table) stream(s *streamRow) admin.Stream {
 func (t *Table) group(s *streamRow, g *groupRow) admin.Group {
 	out := g.Group
 	out.Shard, out.OldestPendingMS = t.shard, aged(g.OldestPendingMS, s.counted, t.At)
-	out.State = string(g.state(t.At.Sub(s.counted)))
+	if g.LagMS != nil && *g.LagMS > 0 {
+		out.LagMS = new(aged(*g.LagMS, s.counted, t.At))
+	}
+	out.State = string(g.state(t.At.Sub(s.counted), t.mirrored(s.Name)))
 	out.DeadShared = t.senders[g.DeadStream] > 1
 	return out
+}
+
+// mirrored reports whether a mirror keeps clients from writing to a stream, and so from reading its groups.
+func (t *Table) mirrored(name admin.Text) bool {
+	return slices.ContainsFunc(t.mirrors, func(m streams.Mirror) bool { return m.State != streams.MirrorPromoted && m.Covers([]byte(name)) })
 }

@@ -261,7 +261,7 @@ var features = []feature{
 		name: "limits",
 		before: `XGROUP CREATE KEY workers 0 MAX-PENDING 1 RATE 50/1h
 			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*`,
-		shows: `XINFO GROUPS KEY POLICY => .*,max-pending,1,rate,50/1h,key-pending,,held-by,max-pending,missed,0
+		shows: `XINFO GROUPS KEY POLICY => .*,max-pending,1,rate,50/1h,key-pending,,held-by,max-pending,(lag-ms,\d*,)?missed,0
 			XREADGROUP GROUP workers bob STREAMS KEY > => ()`,
 		works: `XACK KEY workers 1-0 => 1
 			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[12]-0,[^-]*`,
@@ -271,7 +271,7 @@ var features = []feature{
 		name: "fair",
 		before: `XGROUP CREATE KEY workers 0 FAIR tenant KEY-PENDING 2
 			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*`,
-		shows: `XINFO GROUPS KEY POLICY => .*,fair,tenant,parked,1,.*,key-pending,2,held-by,key-pending,missed,0(,keyless,3)?
+		shows: `XINFO GROUPS KEY POLICY => .*,fair,tenant,parked,1,.*,key-pending,2,held-by,key-pending,(lag-ms,\d*,)?missed,0(,keyless,3)?
 			XPENDING KEY workers - + 9 => 1-0,ann,\d+,1,2-0,ann,\d+,1`,
 		works: `XREADGROUP GROUP workers bob STREAMS KEY > => ()
 			XACK KEY workers 2-0 => 1

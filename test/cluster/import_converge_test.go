@@ -74,8 +74,8 @@ func TestImportScansMillrace(t *testing.T) {
 	}
 	r.wantSame(source, []any{"DBSIZE"}, []any{"XSCHED", "LIST", "small"}, []any{"XADD", "small", "IDMP", "p", "1", "FENCE", 7, "*", "f", "v"})
 	r.wantReplies(`
-		XINFO GROUPS small POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{small}:dead` + strings.Repeat(",*", 18) + `
-		XINFO GROUPS large POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{large}:dead` + strings.Repeat(",*", 18) + `
+		XINFO GROUPS small POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{small}:dead` + strings.Repeat(",*", 20) + `
+		XINFO GROUPS large POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{large}:dead` + strings.Repeat(",*", 20) + `
 		PTTL large => -1`)
 	r.run(12, `equal +5 (?s:.*)the key large is different: its delayed`, "verify", from)
 
@@ -161,7 +161,7 @@ func TestImportUnderPolicies(t *testing.T) {
 	r.run(10, `has ended(?s:.*)keys +4 `, r.cutOver(from)...)
 	lengths["full:large"]++
 	r.wantLengths(lengths)
-	r.wantReplies("XINFO GROUPS own POLICY => name,g,ack-timeout,,backoff,,max-deliveries,5" + strings.Repeat(",*", 20))
+	r.wantReplies("XINFO GROUPS own POLICY => name,g,ack-timeout,,backoff,,max-deliveries,5" + strings.Repeat(",*", 22))
 }
 
 // TestCutOverAfterLimitsWereRaised wants the entries back that an earlier, tighter limit has deleted.

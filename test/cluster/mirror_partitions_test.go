@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -28,11 +29,12 @@ func TestMirrorOfPartitions(t *testing.T) {
 			do(n, fmt.Sprint("XADD eu:orders * customer ", key))
 		}
 	}
+	lagAge := regexp.MustCompile(`lag-ms\W+\d+`) // it grows between the two calls
 	same := func(copied *Node) {
 		t.Helper()
 		mirrored(t, copied)
 		for _, line := range []string{"XRANGE eu:orders - +", "XREVRANGE eu:orders + - COUNT 3", "XINFO GROUPS eu:orders POLICY", "XLEN {eu:orders}:dead"} {
-			if x, y := do(a, line), do(b, line); x != y {
+			if x, y := lagAge.ReplaceAllString(do(a, line), ""), lagAge.ReplaceAllString(do(b, line), ""); x != y {
 				t.Fatalf("%s answers\n%s\nand\n%s", line, x, y)
 			}
 		}

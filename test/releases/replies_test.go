@@ -67,7 +67,7 @@ type exchange struct {
 }
 
 // volatile are the fields that depend on the present time or on the layout of the data.
-var volatile = []string{"radix-tree-keys", "radix-tree-nodes", "pids-tracked", "iids-tracked"}
+var volatile = []string{"radix-tree-keys", "radix-tree-nodes", "pids-tracked", "iids-tracked", "lag-ms"}
 
 // maxPlain is the length of the longest string that a file of replies has in full.
 const maxPlain = 100

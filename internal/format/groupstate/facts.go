@@ -8,12 +8,15 @@ type Facts struct {
 	NowMS        int64 // zero: the facts are unknown
 	AckTimeoutMS int64 // a duration; zero: off
 
-	ReadMS     int64 // a consumer last asked for entries
+	ReadMS     int64 // a consumer last asked for entries, or was created
+	ReadyMS    int64 // since then, the census has seen ready entries and the same position; zero unless Ready
 	ProgressMS int64 // an entry was last delivered, claimed or finished, or the group got work after it had none
 	RetryMS    int64 // the first retry is due; it may lie ahead
 	SpentMS    int64 // the first entry is spent that will get no dead letter; it may lie ahead
 	FinishedMS int64 // the census last saw that an entry had left the pending ones
-	MissedMS   int64 // a trim last took an undelivered entry
+	MissedMS   int64 // a limit last took an entry that the group had not finished
+
+	SkipsUntilMS int64 // until then, new entries land behind the position, because that is beyond the end of the stream
 
 	// These describe the oldest pending entry.
 	KeysWait          bool  // parked entries may be waiting for it
@@ -25,6 +28,7 @@ type Facts struct {
 	FilterFailed       bool  // it has failed at all, if only for a missing field
 	FilterKeepsFailing bool  // it has failed several times in a row, other than for a missing field
 
+	Mirrored     bool // a mirror writes the stream, so nobody may read the group
 	Paused       bool
 	CountsMisses bool // false in a mirror, whose groups may follow the source later than its trims
 	Pending      bool // entries are pending
@@ -45,6 +49,7 @@ func (f *Facts) Add(part Facts) {
 	f.ProgressMS = max(f.ProgressMS, part.ProgressMS)
 	f.RetryMS = earliest(f.RetryMS, part.RetryMS)
 	f.SpentMS = earliest(f.SpentMS, part.SpentMS)
+	f.SkipsUntilMS = max(f.SkipsUntilMS, part.SkipsUntilMS)
 	f.BlockerMS = earliest(f.BlockerMS, part.BlockerMS)
 	f.BlockerDeliveries = max(f.BlockerDeliveries, part.BlockerDeliveries)
 	f.FilterFailedMS = max(f.FilterFailedMS, part.FilterFailedMS)
@@ -62,8 +67,9 @@ func earliest(aMS, bMS int64) int64 {
 	return min(aMS, bMS)
 }
 
-// In a reply, the facts are an array of integers: the flags as bits from the lowest on, and then the numbers. New ones go to
-// the ends of these lists. MissedMS and FinishedMS are left out, because only the census knows them.
+// In a reply, the facts are an array of integers: the flags as bits from the lowest on, and then the numbers. Parse needs
+// all of these numbers, so SkipsUntilMS, which nodes of 1.2 do not send, travels beside them in the row of the group.
+// ReadyMS, MissedMS, FinishedMS and Mirrored are left out, because only the census knows them.
 
 func (f *Facts) flags() []*bool {
 	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing, &f.KeysWait}

@@ -10,6 +10,7 @@ type State string
 // The states that need no person.
 const (
 	Unknown State = "unknown" // a partition has not reported its facts
+	Standby State = "standby" // the group is a copy in a mirror that is not promoted
 	Idle    State = "idle"    // no entry waits or is pending
 	Working State = "working"
 	Held    State = "held" // a limit, a busy key or a SCALE keeps entries back for now
@@ -18,19 +19,20 @@ const (
 // The states of a stuck group.
 const (
 	Paused        State = "paused"
+	BeyondEnd     State = "beyond-end" // new entries land behind its position
 	FilterFailing State = "filter-failing"
-	LosingEntries State = "losing-entries" // trims take entries before their delivery
+	LosingEntries State = "losing-entries" // limits take entries that it has not finished
 	Spent         State = "spent"          // entries were given up, and stay pending
-	NoConsumers   State = "no-consumers"   // entries are ready, and nobody reads
+	NoConsumers   State = "no-consumers"   // entries are ready, and nobody takes them
 	Stalled       State = "stalled"        // nobody finishes a pending entry, and the retry policy will not end that
 )
 
 // Stuck reports whether a group in this state needs a person.
 func (s State) Stuck() bool {
-	return s != "" && s != Unknown && s != Idle && s != Working && s != Held
+	return s != "" && s != Unknown && s != Standby && s != Idle && s != Working && s != Held
 }
 
-// recentMS is how long an event counts: a read, an acknowledgement, a failure of the filter, or a loss.
+// recentMS is how long an event counts: a delivery, an acknowledgement, a failure of the filter, or a loss.
 const recentMS = 60_000
 
 // poisonDeliveries is the number of deliveries from which an entry is not expected to succeed.
@@ -42,8 +44,12 @@ func Of(f Facts, heldBy string) State {
 	switch {
 	case f.NowMS == 0:
 		return Unknown
+	case f.Mirrored: // the source reports the state of the group
+		return Standby
 	case f.Paused:
 		return Paused
+	case f.NowMS < f.SkipsUntilMS:
+		return BeyondEnd
 	case f.Overtaken || f.recent(f.MissedMS):
 		return LosingEntries
 	case f.filterFails():
@@ -87,14 +93,18 @@ func (f *Facts) onlyRetries() bool {
 	return f.BlockerDeliveries >= poisonDeliveries && !f.recent(f.FinishedMS)
 }
 
-// unattended reports whether a read would get an entry, and nobody reads. Silence alone proves nothing, because a blocked
+// unattended reports whether a read would get an entry, and nobody takes it. Silence alone proves nothing, because a blocked
 // consumer is silent too. But it would have got that entry.
+//
+// A consumer that asked in vain before the entries were ready may be about to ask again. One that has asked in vain since then
+// does not ask for them: its read loop is dead, and a timer sends claims or heartbeats.
 func (f *Facts) unattended() bool {
 	retryIsOverdue := f.reached(f.RetryMS) && !f.recent(f.RetryMS)
 	if !f.Ready && !retryIsOverdue {
 		return false
 	}
-	lastSignMS := max(f.ReadMS, f.ProgressMS)
+	lastPollMS := min(f.ReadMS, f.ReadyMS)
+	lastSignMS := max(lastPollMS, f.ProgressMS)
 	mayBeInLongJob := f.Pending && f.NowMS-lastSignMS < f.AckTimeoutMS
 	return !f.recent(lastSignMS) && !mayBeInLongJob
 }

@@ -17,9 +17,15 @@ func TestOf(t *testing.T) {
 		want   State
 	}{
 		{"consumers block on an empty stream", Facts{ReadMS: longAgo}, "", Idle},
-		{"a backlog is read", Facts{Lags: true, Ready: true, ReadMS: justNow}, "", Working},
+		{"a backlog is read", Facts{Lags: true, Ready: true, ProgressMS: justNow}, "", Working},
+		{"an entry comes between two polls", Facts{Lags: true, Ready: true, ReadMS: justNow, ReadyMS: now}, "", Working},
+		{"empty claims beside ready entries", Facts{Lags: true, Ready: true, ReadMS: now, ReadyMS: longAgo}, "", NoConsumers},
+		{"empty claims beside a due retry", Facts{Pending: true, ReadMS: now, RetryMS: longAgo, AckTimeoutMS: 1000}, "", NoConsumers},
+		{"a position in the future", Facts{SkipsUntilMS: now + hour}, "", BeyondEnd},
+		{"the time of the position has come", Facts{SkipsUntilMS: justNow}, "", Idle},
+		{"a copy of a paused group", Facts{Mirrored: true, Paused: true, Lags: true}, "paused", Standby},
 		{"a large batch is acknowledged slowly", Facts{Lags: true, Ready: true, Pending: true, ReadMS: longAgo, ProgressMS: justNow}, "", Working},
-		{"a long job within its timeout", Facts{Lags: true, Ready: true, Pending: true, ReadMS: longAgo, AckTimeoutMS: 2 * hour}, "", Working},
+		{"a long job within its timeout", Facts{Lags: true, Ready: true, Pending: true, ProgressMS: longAgo, AckTimeoutMS: 2 * hour}, "", Working},
 		{"a long backoff", Facts{Pending: true, RetryMS: now + hour}, "", Working},
 		{"a retry has just become due", Facts{Pending: true, RetryMS: justNow}, "", Working},
 		{"a last delivery", Facts{Pending: true, AckTimeoutMS: hour, SpentMS: now + 1}, "", Working},

@@ -56,6 +56,10 @@ func runXInfoGroups(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if err != nil {
 				return tx.sized(resp.Value{}, err)
 			}
+			rows[i], err = lags.withAge(g, rows[i])
+			if err != nil {
+				return tx.sized(resp.Value{}, err)
+			}
 			rows[i] = withKeyless(tx.withMissed(h, g, rows[i]), g.keyless())
 			continue
 		}

@@ -21,7 +21,8 @@ import (
 //	        its ORDERED field or "", parked entries, 1 if it waits for its parent, hashes of its consumers,
 //	        and with limits or a stopped position: its FAIR field or "", MAX-PENDING, the number and the ms of RATE, KEY-PENDING,
 //	        the limit that holds it back or "",
-//	        and from the index 19 on: missed entries, failures of its filter, groupstate.Facts. Nulls stand for the parts that it lacks
+//	        and from the index 19 on: missed entries, failures of its filter, groupstate.Facts, its lag-ms,
+//	        the time until which new entries would land behind its position. Nulls stand for the parts that it lacks
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -189,7 +190,15 @@ func (c *censusWalk) endRow(h *Head, g *group, row []resp.Value) ([]resp.Value, 
 		return row, nil
 	}
 	facts, err := c.facts(h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
-	return append(row, countValue(g.filterFailures()), facts.Value()), err
+	row = append(row, countValue(g.filterFailures()), facts.Value())
+	hasAge := c.tx.state == nil || c.tx.Level >= level.LagHasAge
+	if err != nil || !hasAge {
+		return row, err
+	}
+	counter := lagCounter{tx: c.tx, h: h, left: lagRecords}
+	ageMS, err := counter.ageMS(g)
+	c.work += lagRecords - counter.left
+	return append(row, ageMS, resp.Int(g.skipsUntilMS(h))), err
 }
 
 // eachGroup calls f with the groups of h from a name on, until it returns false or an error.

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"math"
+
 	"millrace/internal/format/groupstate"
 	"millrace/internal/state/keyspace"
 )
@@ -100,4 +102,25 @@ func (c *censusWalk) addActivity(f *groupstate.Facts, h *Head, g *group) error {
 		f.ProgressMS = max(f.ProgressMS, member.activeMS)
 		return true, nil
 	})
+}
+
+// skipsUntilMS returns the time until which a new entry of h would land behind the position of g, so that g never gets it.
+// It returns 0 if the position is not beyond the end of h.
+//
+// A position after the last ID is usual where IDs are times. A group that begins an hour ago in a quiet stream gets the next
+// entry, and so does a partition that has had no entry lately.
+func (g *group) skipsUntilMS(h *Head) int64 {
+	end := h.Last
+	if h.isPartition() {
+		end = h.closedUpTo()
+	}
+	getsEntries := !h.isRoot() && !h.isOrigin()
+	if !getsEntries || !end.Less(g.delivered) {
+		return 0
+	}
+	isNumbered := !h.isPartition() && !end.IsZero() && end.MS < firstTimeMS
+	if isNumbered {
+		return math.MaxInt64
+	}
+	return max(int64(min(g.delivered.MS, math.MaxInt64))-futureMS, 0)
 }

@@ -27,12 +27,15 @@ func GroupState(g *admin.Group) string {
 // IsStuck reports whether g needs a person.
 func IsStuck(g *admin.Group) bool { return groupstate.State(g.State).Stuck() }
 
+// IsBeyondEnd reports whether g skips new entries. Its lag is zero then, however many it has skipped.
+func IsBeyondEnd(g *admin.Group) bool { return groupstate.State(g.State) == groupstate.BeyondEnd }
+
 // StuckGroups returns the groups that need a person.
 func StuckGroups(groups []admin.Group) []admin.Group {
 	return slices.DeleteFunc(slices.Clone(groups), func(g admin.Group) bool { return !IsStuck(&g) })
 }
 
-// Advice explains the state of a group. It is zero for a group that works or is idle.
+// Advice explains the state of a group. It is zero for a group that works, is idle or is a standby.
 type Advice struct {
 	Cause, Remedy string // sentences
 	Command       string // for a shell, or in capitals for a Redis client
@@ -49,6 +52,12 @@ func Advise(g *admin.GroupInfo) Advice {
 			remedy = "If DEAD-PAUSE has stopped it, mend the workers first: millrace dlq peek shows their failures. Then resume it."
 		}
 		return Advice{"The group is paused, and delivers nothing.", remedy, "millrace group resume " + names}
+	case groupstate.BeyondEnd:
+		return Advice{
+			"The position of the group is beyond the end of the stream, so it skips each new entry up to that ID.",
+			"Move it to the end. To get the entries that it has skipped, name the ID before the first of them instead.",
+			"millrace group reset " + names + " --to end",
+		}
 	case groupstate.FilterFailing:
 		return Advice{
 			"The filter fails on entries, and the group passes over them.",
@@ -66,7 +75,7 @@ func Advise(g *admin.GroupInfo) Advice {
 		return adviseStalled(g, names)
 	case groupstate.Held:
 		return adviseHeld(g, names)
-	case groupstate.Unknown, groupstate.Idle, groupstate.Working:
+	case groupstate.Unknown, groupstate.Standby, groupstate.Idle, groupstate.Working:
 	}
 	return Advice{}
 }
@@ -93,7 +102,7 @@ func adviseUnread(g *admin.GroupInfo, group, names string) Advice {
 }
 
 func adviseLosing(g *admin.GroupInfo, stream, names string) Advice {
-	const cause = "Trims take entries before the group has delivered them."
+	const cause = "Trims or deadlines take entries before the group has finished them."
 	if g.Consumers == 0 {
 		return Advice{cause + " It has no consumers.", "If nobody needs the group, delete it. Otherwise start its workers.", "millrace group delete " + names}
 	}

@@ -67,6 +67,14 @@ func foldGreatest(values []resp.Value) resp.Value {
 	return slices.MaxFunc(values, func(a, b resp.Value) int { return cmp.Compare(a.Int, b.Int) })
 }
 
+// foldLongest returns the greatest duration, or null if one of them is not known.
+func foldLongest(values []resp.Value) resp.Value {
+	if slices.ContainsFunc(values, func(v resp.Value) bool { return v.IsNull() }) {
+		return resp.Null()
+	}
+	return foldGreatest(values)
+}
+
 // foldEarliest returns the least number, or null if all values are null.
 func foldEarliest(values []resp.Value) resp.Value {
 	least := resp.Null()

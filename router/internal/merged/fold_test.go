@@ -25,3 +25,13 @@ func TestHeldByOfPartitions(t *testing.T) {
 		}
 	}
 }
+
+func TestLagAgeOfPartitions(t *testing.T) {
+	fold := policyFolds["lag-ms"]
+	if got := fold([]resp.Value{resp.Int(0), resp.Int(9), resp.Int(3)}); got.Int != 9 {
+		t.Errorf("the greatest age is %v", got)
+	}
+	if got := fold([]resp.Value{resp.Int(9), resp.Null()}); !got.IsNull() {
+		t.Errorf("with an unknown age, the greatest is %v", got)
+	}
+}

@@ -18,7 +18,7 @@ func init() {
 
 var policyFolds = folds{
 	"redeliveries": foldSum, "spent": foldSum, "dead-letters": foldSum, "parked": foldSum, "missed": foldSum,
-	"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy,
+	"paused": foldYes, "walk": foldYes, "next-retry-ms": foldEarliest, "held-by": foldHeldBy, "lag-ms": foldLongest,
 }
 
 // groupPolicies answers XINFO GROUPS key POLICY. It leaves out a group that some partition lacks, because that one is being created or
