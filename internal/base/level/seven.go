@@ -22,6 +22,3 @@ const StreamedSnapshots = Seven
 // ReplicasDropState lets a replica delete its outdated state to make room for a copy. Release 1.2 would let such a replica vote as
 // an intact one, so this waits until no node can go back to that release.
 const ReplicasDropState = Seven
-
-// LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
-const LagHasAge = Seven

@@ -1,0 +1,4 @@
+package level
+
+// LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
+const LagHasAge = Seven
