@@ -84,6 +84,9 @@ type Filter struct {
 	nodes   int
 	extra   int            // units of slow functions
 	uses    map[string]int // how often the expression names each field
+
+	fallible bool  // whether it can fail although all fields are there
+	root     *term // for Decide; nil unless it is fallible
 }
 
 // CompileCost returns the units that Compile may take for an expression.
@@ -140,6 +143,12 @@ func (l *language) compile(text string) (f *Filter, err error) {
 	if f.program, err = l.env.PlanProgram(tree); err != nil {
 		return nil, fmt.Errorf("FILTER: %w", err)
 	}
+	if !f.fallible {
+		return f, nil
+	}
+	if f.root, err = l.planTerm(tree, tree.Expr()); err != nil {
+		return nil, fmt.Errorf("FILTER: %w", err)
+	}
 	return f, nil
 }
 
@@ -172,6 +181,7 @@ func (f *Filter) survey(e ast.Expr) error {
 			return errors.New("a list may have only constants")
 		}
 	case ast.CallKind:
+		f.fallible = f.fallible || slices.Contains(fallibleFunctions, e.AsCall().FunctionName())
 		if err := f.surveyCall(e.AsCall()); err != nil {
 			return err
 		}
@@ -230,6 +240,22 @@ var ErrNoField = fmt.Errorf("%w: a field is missing", ErrNoVerdict)
 // Match reports whether an entry matches, and the units that this took. fields yields its fields with their values;
 // of a field that comes twice, the last value counts. idMS is the first part of its ID.
 func (f *Filter) Match(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, cost int, err error) {
+	values, cost := f.read(fields)
+	if cost > maxCost {
+		return false, maxCost, ErrNoVerdict
+	}
+	out, _, err := f.program.Eval(variables(idMS, values))           // it turns a panic into an error
+	if err != nil && strings.HasPrefix(err.Error(), "no such key") { // cel-go exports no type for it
+		return false, cost, ErrNoField
+	}
+	if err != nil {
+		return false, cost, ErrNoVerdict
+	}
+	return out == types.True, cost, nil
+}
+
+// read returns the values of the fields that the expression names, and the units of a verdict on them.
+func (f *Filter) read(fields iter.Seq2[[]byte, []byte]) (values map[string]string, cost int) {
 	values, steps, bytes := make(map[string]string, len(f.uses)), f.nodes, 0
 	for field, value := range fields {
 		steps++
@@ -238,15 +264,10 @@ func (f *Filter) Match(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, c
 			bytes += n * len(value)
 		}
 	}
-	if cost = 1 + f.extra + steps/nodesUnit + bytes/bytesUnit; cost > maxCost {
-		return false, maxCost, ErrNoVerdict
-	}
-	out, _, err := f.program.Eval(map[string]any{"f": values, "id_ms": idMS}) // it turns a panic into an error
-	if err != nil && strings.HasPrefix(err.Error(), "no such key") {          // cel-go exports no type for it
-		return false, cost, ErrNoField
-	}
-	if err != nil {
-		return false, cost, ErrNoVerdict
-	}
-	return out == types.True, cost, nil
+	return values, 1 + f.extra + steps/nodesUnit + bytes/bytesUnit
+}
+
+// variables returns the input of a program.
+func variables(idMS int64, values map[string]string) map[string]any {
+	return map[string]any{"f": values, "id_ms": idMS}
 }
