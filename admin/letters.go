@@ -199,10 +199,10 @@ func (p *LetterPlan) IDs() []string { return slices.Clone(p.ids) }
 func (c *Conn) PlanReplay(key, group string, readd bool, which LetterChoice) (LetterPlan, error) {
 	dead, ids, letters, err := c.chooseLetters(key, group, which)
 	command, effect := []string{"XREPLAY", dead, key}, "The group gets "+letters+" again."
-	missing := "the others, or their entries, are gone (see --readd of replay)"
+	missing := "the others, or their entries, are gone (see --readd of replay), or the group's filter still fails on them"
 	if readd {
 		command, effect = append(command, "READD"), effect+" An entry that the stream has deleted is added anew, for all groups."
-		missing = "the others are gone, or their stream is compacted and has deleted their entries"
+		missing = "the others are gone, or their stream is compacted and has deleted their entries, or the group's filter still fails on them"
 	}
 	return newLetterPlan(command, ids, effect, missing), err
 }

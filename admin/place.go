@@ -37,3 +37,37 @@ func Place(s string, now time.Time) (string, error) {
 	// A group shows this ID as its position, and many clients read both halves as signed numbers.
 	return fmt.Sprint(t.UnixMilli()-1, "-", int64(math.MaxInt64)), nil
 }
+
+// IsTime reports whether s, which [Place] accepts, is a time or an age.
+func IsTime(s string) bool {
+	s = strings.TrimSpace(s)
+	return s != "start" && !IsID(s)
+}
+
+// noSuchKey begins the refusal of XINFO for a missing stream.
+const noSuchKey = "ERR no such key"
+
+// maxIDLead is how far an ID may be ahead of this machine's clock, and still count as a time.
+const maxIDLead = 24 * time.Hour
+
+// PlaceIn is [Place] for the stream at key. It refuses a time if the last ID of the stream is no time, because all entries would
+// be on one side of it. In a stream that has never had an entry, a time means the start, because any IDs may come.
+func (c *Conn) PlaceIn(key, s string, now time.Time) (string, error) {
+	id, err := Place(s, now)
+	if err != nil || !IsTime(s) {
+		return id, err
+	}
+	stream, err := c.Stream(key)
+	lastMS := idMS(stream.LastID)
+	switch {
+	case Refused(err, "NOPERM"): // a reader needs no right to XINFO
+		return id, nil
+	case Refused(err, noSuchKey), stream.LastID == "0-0":
+		return "0-0", nil
+	case err != nil:
+		return "", err
+	case lastMS < firstTimeMS, lastMS > uint64(now.Add(maxIDLead).UnixMilli()):
+		return "", fmt.Errorf("the IDs of %v are no times in milliseconds (the last one is %s), so a time or an age names no place in it: name an ID", Text(key), stream.LastID)
+	}
+	return id, nil
+}

@@ -118,15 +118,15 @@ var actions = map[string]action{
 
 	// Groups, consumers and pending entries.
 	"new-group": {
-		title: "New group", command: "XGROUP CREATE $key g 0", back: "group",
+		title: "New group", command: "XGROUP CREATE $key g 0", retype: "group", back: "group",
 		inputs: []input{
 			{Name: "group", Label: "Name"},
-			{Name: "from", Label: "From", Value: "end", Hint: "start, end, an ID, a time, or an age like 15m."},
+			{Name: "from", Label: "From", Hint: "start, end, an ID, a time, or an age like 15m. Empty means end, or start if the entries wait for their first group."},
 			{Name: "ordered", Label: "Ordered by", Hint: "Optional: a field. Entries with the same value are delivered one at a time."},
 		},
-		plan: func(_ *admin.Conn, a args) (admin.Plan, error) {
-			p, err := admin.PlanCreate(a["key"], a["group"], a["from"], a.now())
-			return p.Ordered(a["ordered"]), err
+		propose: func(c *admin.Conn, a args) (proposal, error) {
+			p, skipsBacklog, err := c.PlanCreate(a["key"], a["group"], a["from"], a.now())
+			return proposal{Plan: p.Ordered(a["ordered"]), harmless: !skipsBacklog}, err
 		},
 	},
 	"reset": {

@@ -119,7 +119,7 @@ func (v *view) browse(s *section, key string, column partitionColumn) {
 	until, filter := "+", v.param("filter")
 	if place := v.param("until"); place != "" {
 		var err error
-		if until, err = admin.Place(place, time.Now()); s.failed(err) {
+		if until, err = v.conn.PlaceIn(key, place, time.Now()); s.failed(err) {
 			return
 		}
 		s.Links = []link{{Text: "Newest", Href: v.here("until", "")}}

@@ -124,6 +124,7 @@ func TestConsolePurgeHasABound(t *testing.T) {
 func TestConsoleReadsValues(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
 	asker(t, client)("XGROUP CREATE s g 0")
+	asker(t, client)("XADD s 1767229200000-0 k v")
 	const retain, retry, newGroup = "do/retain?key=s", "do/retry?key=s&group=g", "do/new-group?key=s"
 	const now, moment = "1767229200000", "g2 1767225599999-9223372036854775807" // an hour after 2026 has begun, and just before it
 	for _, c := range []struct {
@@ -167,6 +168,18 @@ func TestConsoleReadsValues(t *testing.T) {
 			t.Errorf("after the refusal of %q, the form has lost it", c.typed)
 		}
 	}
+}
+
+func TestConsoleNewGroupKeepsBacklog(t *testing.T) {
+	b, client := consoleNode(t, func(*Config) {})
+	ask := asker(t, client)
+	ask("XADD jobs 1-0 n 1")
+	ask("XCFGSET jobs TRIM-MAXLEN 0 TRIM-REFS ACKED")
+	const page = "do/new-group?key=jobs"
+	form := b.want(page, "", 200)
+	b.want(page, formOf(form, "group", "g"), 200, "XGROUP CREATE jobs g 0-0")
+	b.want(page, formOf(form, "group", "g", "from", "end"), 200, "skips 1 entry", "Type the name to confirm")
+	b.want(page, formOf(form, "group", "g", "from", "1h"), 400, "are no times")
 }
 
 func TestConsolePolicyForms(t *testing.T) {

@@ -24,7 +24,10 @@ func groupCommand() *cobra.Command {
 		if in.cmd.Flags().Changed("fair") && (fair == "" || ordered != "") {
 			return admin.Plan{}, usageError("--fair needs the name of a field, and excludes --ordered")
 		}
-		p, err := admin.PlanCreate(in.args[0], in.args[1], from, time.Now())
+		p, skipsBacklog, err := in.PlanCreate(in.args[0], in.args[1], from, time.Now())
+		if err == nil && skipsBacklog && !o.dryRun {
+			err = o.confirm(in.cmd, p.Effect)
+		}
 		if fair != "" {
 			p.Words, p.Effect = append(p.Words, "FAIR", admin.ParseText(fair)), p.Effect+" The values of "+fair+" are served in turn."
 		}
@@ -33,7 +36,8 @@ func groupCommand() *cobra.Command {
 		}
 		return p.Ordered(admin.ParseText(ordered)), err
 	})
-	create.Flags().StringVar(&from, "from", "end", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m")
+	create.Flags().StringVar(&from, "from", "", "deliver the entries after this `place`: start, end, an ID, a time, or an age such as 15m; "+
+		"without it, end, or start for the first group of a stream with refs acked")
 	create.Flags().StringVar(&ordered, "ordered", "", "deliver the entries with the same value of this `field` one at a time, in order")
 	create.Flags().StringVar(&fair, "fair", "", "serve the values of this `field` in turn, so that a flood of one delays no other")
 	reset := o.change("reset STREAM GROUP", "Move a group, so that it gets entries again or skips some", true, func(in *invocation) (admin.Plan, error) {

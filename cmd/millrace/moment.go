@@ -29,30 +29,29 @@ func findMoment(ctx context.Context, cmd *cobra.Command, r *backup.Repository, a
 }
 
 // echoPlaces echoes each flag of cmd that names a place in a stream by a time or an age. It sets the
-// flag to the ID for that time, so that the command acts on the very time that was shown.
+// flag to that time, so that the command acts on the very time that was shown.
 func echoPlaces(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if placeholder, _ := pflag.UnquoteUsage(f); placeholder != "place" || err != nil {
 			return
 		}
 		typed := f.Value.String()
-		if id, t, ok := timeOfPlace(typed, time.Now().Truncate(time.Millisecond)); ok {
+		if t, ok := timeOfPlace(typed, time.Now().Truncate(time.Millisecond)); ok {
 			echoTime(cmd, "--"+f.Name, typed, t)
-			err = f.Value.Set(id)
+			err = f.Value.Set(t.Format(time.RFC3339Nano))
 		}
 	})
 	return err
 }
 
-// timeOfPlace returns the ID and the time of a place that is given as a time or an age. The command reports a wrong place.
-func timeOfPlace(typed string, now time.Time) (id string, t time.Time, ok bool) {
+// timeOfPlace returns the time of a place that is given as a time or an age. The command reports a wrong place.
+func timeOfPlace(typed string, now time.Time) (t time.Time, ok bool) {
 	if _, err := strconv.Atoi(typed); err == nil && strings.ContainsAny(typed, "+-") {
-		return "", t, false // a number of entries
+		return t, false // a number of entries
 	}
-	id, err := admin.Place(typed, now)
-	if err != nil || id == typed || id == typed+"-0" {
-		return "", t, false
+	if _, err := admin.Place(typed, now); err != nil || !admin.IsTime(typed) {
+		return t, false
 	}
-	t, err = input.Time(typed, now)
-	return id, t, err == nil
+	t, err := input.Time(typed, now)
+	return t, err == nil
 }

@@ -152,7 +152,7 @@ func similarStream(in *invocation, name string) string {
 func tailStart(in *invocation, from string) (string, error) {
 	back, relative := map[string]int{"": 10, "end": 0}[from]
 	if !relative {
-		return placeFlag(from)
+		return placeFlag(in, from)
 	}
 	newest, err := in.Newest(in.args[0], "+", back+1)
 	if admin.Unreadable(err) { // new entries need no bucket
@@ -168,12 +168,13 @@ func tailStart(in *invocation, from string) (string, error) {
 	return newest[back].ID, err
 }
 
-func placeFlag(from string) (string, error) {
-	id, err := admin.Place(from, time.Now())
-	if err != nil {
+// placeFlag returns the ID that --from names in the stream of a verb.
+func placeFlag(in *invocation, from string) (string, error) {
+	now := time.Now()
+	if _, err := admin.Place(from, now); err != nil {
 		return "", usageError("--from: %v", err)
 	}
-	return id, nil
+	return in.PlaceIn(in.args[0], from, now)
 }
 
 func streamExportCommand() *cobra.Command {
@@ -181,7 +182,7 @@ func streamExportCommand() *cobra.Command {
 	from := ""
 	cmd := o.endless(o.verb("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *invocation) error {
 		s, err := in.Stream(in.args[0])
-		after, bad := placeFlag(from)
+		after, bad := placeFlag(in, from)
 		if err = cmp.Or(bad, err); err != nil {
 			return err
 		}
