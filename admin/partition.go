@@ -142,7 +142,6 @@ const lostByConvert = `From then on it refuses:
   - reads, XGROUP and DEL in a transaction
   - a transaction that also writes other keys, such as with HSET, even under one {tag}
 These will differ, so check your programs:
-  - XTRIM MINID with a worker's last ID deletes jobs that nobody has had yet. Add ACKED.
   - An ID from XADD or XREADGROUP is no cursor: a lower one may follow.
   - XREADGROUP may answer less than COUNT while more wait, and IDs that do not rise.
   - A cap leaves gaps: one partition drops entries while another keeps older ones.

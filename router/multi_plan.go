@@ -32,6 +32,8 @@ type execPlan struct {
 	refusal error
 	// unchecked says that a refusal follows from a layout that no shard is going to check.
 	unchecked bool
+	// trims need the first round, also on one shard.
+	trims sparingTrims
 }
 
 // A plannedCommand is a command with its parts: one for each of its partitions, or one for an ordinary key.

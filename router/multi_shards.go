@@ -63,6 +63,9 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
 	if err := q.dropRepeats(p); err != nil {
 		return err
 	}
+	if p.trims, err = q.sparingTrimsOf(p); err != nil {
+		return err
+	}
 	pieces := p.pieces()
 	shards := make([]uint32, len(pieces))
 	for i, pc := range pieces {
@@ -80,7 +83,7 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
 		}
 		return q.runIntent(in, within)
 	}
-	if p.unchecked {
+	if p.unchecked || len(p.trims) > 0 {
 		err = q.checkShards(p, view, nil)
 	}
 	if err != nil || len(pieces) == 0 {
@@ -159,7 +162,8 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error 
 		checks.askLeader(pc)
 	}
 	var stale []byte
-	for i, res := range checks.cluster.Do(checks.calls) {
+	results := checks.cluster.Do(slices.Concat(checks.calls, p.trims.calls()))
+	for i, res := range results[:len(checks.calls)] {
 		v, err := fanout.Decode(res)
 		if err != nil {
 			return errorOf(call.Read, err)
@@ -173,7 +177,7 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error 
 	if stale != nil {
 		return rerouted(stale)
 	}
-	return nil
+	return p.trims.spare(results[len(checks.calls):])
 }
 
 // learnLayouts caches the answers to _XLAYOUTs. It returns a name that is changing or about which view is wrong, or nil.

@@ -12,6 +12,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout"
+	"millrace/internal/state/streams"
 	"millrace/resp"
 )
 
@@ -24,7 +25,8 @@ type belief struct {
 	layout *partition.Layout
 	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE or the CONVERT.
 	forgotten []atomic.Bool
-	trimmed   atomic.Pointer[spreadTrim] // the last one, or nil
+	trimmed   atomic.Pointer[spreadTrim]   // the last one, or nil
+	doomed    atomic.Pointer[[]streams.ID] // by partition; see belief.doomedBefore
 }
 
 func newBelief(l *partition.Layout) *belief {

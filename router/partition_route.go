@@ -58,11 +58,15 @@ func (c *conn) addToPartition(q *request, b *belief, argv [][]byte) {
 	case b.spreadsTrim(argv, c.r):
 		(&division{argv: argv, key: 1}).start(q)
 	default:
-		c.toPartition(q, b.layout.For(p, argv, 1), 1)
+		wrapped := b.layout.For(p, argv, 1)
+		if _, spares := c.r.sparingMinID(b.layout, argv); spares {
+			wrapped = merged.CapMinID(wrapped, b.doomedBefore(p))
+		}
+		c.toPartition(q, wrapped, 1)
 	}
 }
 
-// approxTrimSlack is how far the other partitions may fall behind XADD's MINID ~, in time and in the threshold.
+// approxTrimSlack is how far the partitions may fall behind XADD's MINID ~, in time and in the threshold.
 const approxTrimSlack = time.Second
 
 // A spreadTrim is a MINID ~ that a node has sent to all partitions of a stream.
@@ -137,12 +141,17 @@ func (d *division) start(q *request) {
 	d.number = l.Number
 	parts, refusal := merged.DivideRest(l, q.cmd, d.argv, d.done, c.r.stepIDs(q.cmd))
 	_, isLongTrim := q.trimSteps(d.argv)
+	minID, spares := c.r.sparingMinID(l, d.argv)
 	switch {
 	case refusal != nil:
 		c.serially(q, func() ([]byte, error) { return q.refusePartitioned(name, *refusal) })
 	case len(parts) == 0: // only the part of an origin was left, and that has retired
 		reply, err := d.reply(q)
 		c.finish(q, reply, err)
+	case spares:
+		b := c.routes.view.of(name)
+		q.again = d.start
+		c.serially(q, func() ([]byte, error) { return d.runSparing(q, b, minID, parts) })
 	case len(parts) > 1 && c.r.rehearsesParts(q.cmd),
 		len(oneStep(parts, c.r.stepIDs(q.cmd))) < len(parts), isLongTrim:
 		q.again = d.start

@@ -674,7 +674,7 @@ func testRefusedAddTrimsNothing(t *testing.T) {
 	c := g.dial()
 	c.ids(adds(0, 32, false))
 	const full = "FULL The command was not done."
-	g.tap.answerFor("XADD", 1, errorReply(full))
+	g.tap.answerFor("XADD", 2, errorReply(full))
 	c.want(fmt.Sprint("XADD orders MINID ", g.nowMS.Add(1000), " * k a"), "-"+full)
 	c.want("XTRIM orders MINID 99999999999999 _OFADD", "-ERR syntax error")
 	c.want("XLEN orders", ":32")

@@ -14,6 +14,7 @@ const (
 	NameXLayout     = "_XLAYOUT"
 	NameXLoad       = "_XLOAD"
 	NameXPage       = "_XPAGE"
+	NameXPositions  = "_XPOSITIONS"
 	NameXReadOn     = "_XREADON"
 	NameXReady      = "_XREADY"
 	NameXRetake     = "_XRETAKE"
@@ -62,6 +63,9 @@ func XClose(id []byte) Command { return Command{[]byte(NameXClose), id} }
 
 // XPage reads a page of entries from each partition, as an encoded query describes it.
 func XPage(query []byte) Command { return Command{[]byte(NameXPage), query} }
+
+// XPositions reads how far the groups of each partition have come.
+func XPositions() Command { return Command{[]byte(NameXPositions)} }
 
 // XStatus reads the length of each partition, and the number of its waiting groups.
 func XStatus() Command { return Command{[]byte(NameXStatus)} }

@@ -24,6 +24,7 @@ type Part struct {
 	at        []int       // where its IDs are among the words of the command; nil: it has the whole command
 	origin    bool        // Partition stands for the origin, whose index a SCALE changes
 	trims     bool        // it is an XTRIM for the MINID of an XADD
+	untrimmed bool        // it is an XADD that leaves its MINID to such an XTRIM
 }
 
 // Follows reports whether p may run only after the part before it has succeeded. A refused XADD must not trim.
@@ -145,7 +146,7 @@ func toAll(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
 	for i := range done {
 		if done[i].origin {
 			skip[l.Len()] = true
-		} else {
+		} else if !done[i].untrimmed {
 			skip[done[i].Partition] = true
 		}
 	}

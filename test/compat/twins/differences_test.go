@@ -23,6 +23,7 @@ var differences = []struct{ function, page, words string }{
 	{"readPatiently", "reference/partitions.md", "A read without BLOCK waits for that, for two seconds at most"},
 	{"nextAs", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
+	{"finishPending", "reference/partitions.md", "A pending entry stays too"},
 	{"mayScale", "reference/partitions.md", "SCALE is refused while the stream, or its stream of dead letters, has COMPACT"},
 	{"convertLetters", "reference/partitions.md", "A stream of letters that no group names stays ordinary"},
 	{"keepConsumers", "reference/partitions.md", "Consumers that have read nothing since the CONVERT go with it"},
@@ -92,6 +93,22 @@ func (p *program) deletable(names, refs []string) []string {
 		}
 	}
 	return names
+}
+
+// finishPending acknowledges the entries up to a mark, before a MINID with the option refs that would spare them in partitions.
+func (p *program) finishPending(mark int, refs []string) {
+	if slices.Contains(refs, "ACKED") {
+		return
+	}
+	for _, w := range p.twins {
+		for group := range p.groups {
+			for _, row := range w.pending(group) {
+				if id := w.idOf[row[0]]; compareIDs(id, w.marks[mark]) <= 0 {
+					w.must("XACK", w.stream, group, id)
+				}
+			}
+		}
+	}
 }
 
 // mayScale reports whether SCALE or CONVERT is allowed, and checks the refusal if it is not.

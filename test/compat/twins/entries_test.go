@@ -94,6 +94,7 @@ func (p *program) addDirectly() {
 
 func (p *program) addAndTrim() {
 	a, mark, refs := p.addition(), p.oldMark(), p.trimRefs(p.refs())
+	p.finishPending(mark, refs)
 	p.same("XADD MINID", func(w *twin) string {
 		a.options = append(slices.Clone(refs), "MINID", w.above(mark))
 		name := w.add([]addition{a}, func(addition) string { return w.stream })
@@ -150,6 +151,9 @@ func (p *program) deletion(refs ...string) func(*twin) []string {
 // trimming draws an exact XTRIM.
 func (p *program) trimming(refs ...string) func(*twin) []string {
 	mark, all := p.oldMark(), p.rng.IntN(8) == 0
+	if !all {
+		p.finishPending(mark, refs)
+	}
 	return func(w *twin) []string {
 		if all {
 			return append([]string{"XTRIM", w.stream, "MAXLEN", "0"}, refs...)
