@@ -386,6 +386,11 @@ func (a *applier) noteTimes(b kv.Batch, r *Record, beforeMS int64) error {
 				return err
 			}
 		}
+		if ms := stepOf(r, beforeMS); ms > 0 {
+			if err := m.ClockStepped(b, r.NowMS, ms); err != nil {
+				return err
+			}
+		}
 	}
 	if m := a.can.CutTimed; m != nil && r.CutMS != 0 {
 		return m.RaiseCutTime(b, r.CutMS)

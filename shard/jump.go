@@ -1,6 +1,10 @@
 package shard
 
-import "math"
+import (
+	"math"
+
+	"millrace/internal/base/level"
+)
 
 // A shard's clock jumps ahead when somebody sets the clocks of the nodes, or when a node with a faster clock begins to lead. A
 // machine that measures a period, such as that of a RATE, would see it end early. So the leader compares the clock with its
@@ -40,9 +44,23 @@ func (c *shardClock) stamp() (nowMS, jumpMS int64) {
 	return nowMS, jumpMS
 }
 
+// measures reports whether the stopwatch has run since the record before.
+func (c *shardClock) measures() bool { return c.lead.Load() != unknownLead }
+
 // heard notes the time of a new record of another leader. If this replica leads next, it measures its first jump from here. The
 // travel time of the record then counts as a jump, which errs on the safe side.
 func (c *shardClock) heard(ms int64) { c.lead.Store(ms - c.watch.now()/1e6) }
 
 // jumpOf returns how much of the time from beforeMS to a record may not have passed. All replicas compute the same.
 func jumpOf(r *Record, beforeMS int64) int64 { return max(min(r.JumpMS, r.NowMS-beforeMS), 0) }
+
+// stepOf is jumpOf for a machine that deletes by age. A node may start with any clock, so it doubts all the time that nothing has measured.
+func stepOf(r *Record, beforeMS int64) int64 {
+	switch {
+	case r.Level < level.AgesOutlastSteps:
+		return 0
+	case r.Unmeasured:
+		return max(r.NowMS-beforeMS, 0)
+	}
+	return jumpOf(r, beforeMS)
+}

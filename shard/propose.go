@@ -334,6 +334,7 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 		}
 	}
 	header := format.Record{Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term}
+	header.Unmeasured = active >= level.AgesOutlastSteps && !p.clock.measures()
 	header.NowMS, header.JumpMS = p.clock.stamp()
 	if len(prop.calls) == 0 { // it may follow a reset that is not applied here yet, and must not undo that
 		header.NowMS, header.ResetsTime = min(header.NowMS, p.clock.own()), prop.resetsTime

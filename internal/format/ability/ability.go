@@ -41,6 +41,8 @@ type Coalescer interface {
 type SteadyClocked interface {
 	// ClockJumped is called before the calls of a record if so much of the time since the record before may not have passed.
 	ClockJumped(b kv.Batch, ms int64) error
+	// ClockStepped is like ClockJumped, but after a start it counts all the time since the record before. atMS is the record's time.
+	ClockStepped(b kv.Batch, atMS, ms int64) error
 }
 
 // TimeResetter is implemented by a Machine that can go on after the shard's time was set back. Other machines never see that.

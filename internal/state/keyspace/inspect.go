@@ -142,7 +142,7 @@ func printSystem(tag byte, value []byte) (string, error) {
 	return fmt.Sprintf("keys=%d modified=%d expires=%d dueMS=%d cleanups=%d nodeMaxEntries=%d nodeMaxBytes=%d idmpSeconds=%d idmpMaxSize=%d",
 		s.Keys, s.Modified, s.Deadlines.Count, s.Deadlines.FirstMS, s.Cleanups,
 		s.Settings.ChunkMaxEntries, s.Settings.ChunkMaxBytes, s.Settings.IdmpSeconds, s.Settings.IdmpMaxSize) + s.Agenda.print() + s.printWalk() +
-		printLeases(&s.Leases) + printPartitions(s.Partitions) + s.printJumps() + s.Reset.print(), nil
+		printLeases(&s.Leases) + printPartitions(s.Partitions) + s.printJumps() + s.Steps.print() + s.Reset.print(), nil
 }
 
 // Findings keeps the error of the first failed check.

@@ -18,6 +18,7 @@ import (
 //	| u8 = 4  | the same, and then: agenda: count uvarint, firstMS                     |
 //	|         | uvarint | walk uvarint                                                 |
 //	| u8 = 5  | the same as 4, and then: level u8                                      |
+//	| u8 = 6  | the same as 5, and then: steps (steps.go)                              |
 //	| + 64    | any of these, and then: partitions uvarint                             |
 //	| + 32    | any of these, and nothing more: the shard has had tiering              |
 //	| + 16    | any of these, and then: leases: count uvarint, firstMS                 |
@@ -44,6 +45,7 @@ type System struct {
 	CountsJumps bool
 	JumpedMS    int64
 	Reset       TimeReset
+	Steps       ClockSteps
 	Dirty       bool // whether Flush has to write it
 }
 
@@ -67,11 +69,12 @@ var defaultSettings = Settings{
 }
 
 // The versions of the record. It has the second one only while a stream is on the agenda, or a walk is under way,
-// and the third one from feature level 3 on.
+// the third one from feature level 3 on, and the fourth one if it has steps of the clock.
 const (
 	systemVersion       = 3
 	systemVersionAgenda = 4
 	systemVersionLevel  = 5
+	systemVersionSteps  = 6
 	// systemPartitioned is added to the version once the shard has had a root or a partition.
 	systemPartitioned = 64
 	systemTiered      = 32
@@ -85,6 +88,8 @@ const (
 func (s *System) Encode() []byte {
 	version := byte(systemVersion)
 	switch {
+	case s.Steps.n > 0:
+		version = systemVersionSteps
 	case s.Level > 0:
 		version = systemVersionLevel
 	case s.Agenda.Count > 0 || s.Walk > 0:
@@ -101,6 +106,9 @@ func (s *System) Encode() []byte {
 	}
 	if version >= systemVersionLevel {
 		b = append(b, s.Level)
+	}
+	if version >= systemVersionSteps {
+		b = s.Steps.append(b)
 	}
 	if s.Tiered {
 		b[0] |= systemTiered
@@ -131,7 +139,7 @@ func decodeSystem(b []byte) (*System, error) {
 	v, reset := v&^systemReset, v&systemReset != 0
 	v, leases := v&^systemLeases, v&systemLeases != 0
 	v, partitioned, tiered := v&^(systemPartitioned|systemTiered), v&systemPartitioned != 0, v&systemTiered != 0
-	if v < systemVersion || v > systemVersionLevel {
+	if v < systemVersion || v > systemVersionSteps {
 		return nil, fmt.Errorf("stream: system record has version %d: not known here", v)
 	}
 	s := &System{Keys: r.U64(), Modified: r.U64(), Tiered: tiered}
@@ -144,6 +152,9 @@ func decodeSystem(b []byte) (*System, error) {
 	}
 	if v >= systemVersionLevel {
 		s.Level = r.U8()
+	}
+	if v >= systemVersionSteps {
+		s.Steps = readClockSteps(&r)
 	}
 	if partitioned {
 		s.Partitioned, s.Partitions = true, r.Uvarint()

@@ -249,6 +249,9 @@ func (w *resetWalk) repeating(h *Head) (done bool, err error) {
 		}
 		w.left -= len(s.entry) >> 10
 		_, nextMS, err := s.runs(tx.NowMS, tx.NowMS)
+		if err == nil && nextMS == 0 && tx.hasEnded(ticket, s) {
+			return true, tx.unschedule(h, ticket, s)
+		}
 		if err != nil || nextMS == 0 || uint64(nextMS) >= ticket.MS {
 			return true, err
 		}

@@ -286,8 +286,12 @@ func (tx *Tx) admitMirror(argv [][]byte) (resp.Value, error) {
 // putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
 func (tx *Tx) putOff(h *Head) error {
 	if p := h.policy; p != nil && len(p.ages.marks) > 2*ageParts { // no trim drops them meanwhile
-		ageMS, _ := p.maxAgeMS.get()
-		p.ages.keep(tx.NowMS - int64(ageMS))
+		maxAgeMS, _ := p.maxAgeMS.get()
+		ageMS, _, err := tx.apparentAge(int64(maxAgeMS))
+		if err != nil {
+			return err
+		}
+		p.ages.keep(tx.NowMS - ageMS)
 		tx.dirty(h)
 	}
 	if h.compaction.field == "" {

@@ -70,7 +70,7 @@ type scheduled struct {
 	name    []byte // of a repeating entry; empty: it is promoted once
 	everyMS uint64 // its period; zero: see times
 	times   []byte // a cron.Times
-	untilMS uint64 // no ticket is later; zero: it repeats for ever
+	untilMS uint64 // no run is later (queue_until.go); zero: it repeats for ever
 }
 
 const scheduledVersion = 1
@@ -410,12 +410,18 @@ func (tx *Tx) promoteOne(h *Head, ticket ID, record []byte) (again ID, err error
 	}
 	if again = MaxID; s.repeats() {
 		lastMS, nextMS, err := s.runs(int64(ticket.MS), tx.NowMS)
+		if nextMS == 0 && err == nil {
+			nextMS = tx.keptUntilMS(s)
+		}
 		if nextMS != 0 {
 			again = ID{uint64(nextMS), ticket.Seq}
 			err = tx.schedule(h, again, s)
 		}
 		if err = keyspace.FirstError(err, tx.Step(repeatUnits)); err != nil {
 			return MaxID, err
+		}
+		if tx.hasEnded(ticket, s) {
+			return again, nil
 		}
 		words = s.withTime(words, lastMS)
 	}

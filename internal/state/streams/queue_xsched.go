@@ -194,7 +194,8 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Int(int64(ticket.MS)), nil
 	}
 	_, dueMS, err := a.runs(tx.NowMS, tx.NowMS)
-	if old != nil && old.everyMS == a.everyMS && bytes.Equal(old.times, a.times) && (a.untilMS == 0 || ticket.MS <= a.untilMS) {
+	sameRhythm := old != nil && old.everyMS == a.everyMS && bytes.Equal(old.times, a.times) && !tx.hasEnded(ticket, old)
+	if sameRhythm && (a.untilMS == 0 || ticket.MS <= a.untilMS) {
 		dueMS = int64(ticket.MS)
 	}
 	endedLongAgo := a.untilMS != 0 && int64(a.untilMS) < tx.NowMS-yearMS

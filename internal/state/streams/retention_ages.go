@@ -151,3 +151,14 @@ func (a *agesHead) endsMS(id ID, maxAgeMS int64) int64 {
 	}
 	return int64(min(at, math.MaxInt64/2)) + maxAgeMS + 1
 }
+
+// apparentAge returns how old an entry must look to be maxAgeMS old, if the recent steps of the clock were wrong (keyspace/steps.go).
+// At changesMS the result becomes less; zero: it is maxAgeMS.
+func (tx *Tx) apparentAge(maxAgeMS int64) (ageMS, changesMS int64, err error) {
+	sys, err := tx.System()
+	if err != nil {
+		return 0, 0, err
+	}
+	lagMS, changesMS := sys.Steps.Lag(tx.NowMS, maxAgeMS)
+	return maxAgeMS + lagMS, changesMS, nil
+}

@@ -157,6 +157,7 @@ func TestStampedAfter(t *testing.T) {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(AppendHeader(nil, Record{Level: 6, NowMS: 9000, ResetsTime: true}, 0))
+	f.Add(AppendHeader(nil, Record{Level: 7, NowMS: 9000, JumpMS: 4000, Unmeasured: true}, 0))
 	f.Add(AppendHeader(nil, Record{Level: 4, NowMS: 9000, CutMS: 9500, JumpMS: 2000}, 0))
 	f.Add(AppendHeader(nil, Record{}, 0))
 	f.Add(AppendCall(AppendHeader(nil, Record{Level: 4, NowMS: 9000, JumpMS: 2000}, 1), Call{Commands: [][][]byte{words("A")}}))

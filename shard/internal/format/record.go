@@ -37,6 +37,7 @@ import (
 //
 // From level 4 on, the two highest bits of ncalls announce fields of Record that stand before the calls. With bit 30 comes
 // cutMS i64, and after it with bit 31 jumpMS u64. From level.TimeResets on, bit 29 stands for Record.ResetsTime.
+// From level.AgesOutlastSteps on, bit 28 stands for Record.Unmeasured.
 //
 // The halvings are a number from 0 to 3, and 0 below level 4; see Call.Halvings. The flag of a trial needs level.TrialBudgets.
 //
@@ -58,9 +59,10 @@ const (
 	flagTrial  = 1 << 5
 	flagGrowth = 1 << 6
 
-	flagReset = 1 << 29
-	flagCut   = 1 << 30
-	flagJump  = 1 << 31
+	flagUnmeasured = 1 << 28
+	flagReset      = 1 << 29
+	flagCut        = 1 << 30
+	flagJump       = 1 << 31
 
 	halvingsShift = 3
 	halvingsMask  = 3 << halvingsShift
@@ -77,6 +79,8 @@ type Record struct {
 	NowMS       int64 // the author's clock; the shard's clock is the greatest since the last reset
 	// JumpMS is how much further the author's clock has advanced than its stopwatch, since the record before. It is zero below level 4.
 	JumpMS int64
+	// Unmeasured says that the author has started since the record before, so that JumpMS is only a guess.
+	Unmeasured bool
 	// CutMS is zero, or a time after NowMS that a backup must have reached to hold this record. It is zero below level 4.
 	CutMS int64
 	// ResetsTime asks that the shard's clock goes back to NowMS. Such a record has no calls.
@@ -117,6 +121,9 @@ func AppendHeader(dst []byte, r Record, ncalls int) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.NowMS))
 	count, at := uint32(ncalls), len(dst)
 	dst = append(dst, 0, 0, 0, 0)
+	if r.Unmeasured {
+		count |= flagUnmeasured
+	}
 	if r.ResetsTime {
 		count |= flagReset
 	}
@@ -277,6 +284,11 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 		ncalls, rec.JumpMS = ncalls&^flagJump, int64(r.U64())
 		r.Require(rec.Level >= level.Four && rec.JumpMS > 0)
 	}
+	if ncalls&flagUnmeasured != 0 {
+		ncalls &^= flagUnmeasured
+		rec.Unmeasured = true
+		r.Require(rec.Level >= level.AgesOutlastSteps)
+	}
 	if ncalls&flagReset != 0 {
 		ncalls, rec.ResetsTime = ncalls&^flagReset, true
 		r.Require(rec.Level >= level.TimeResets && rec.NowMS > 0 && ncalls == 0)
@@ -370,6 +382,9 @@ func PrintRecord(data []byte) string {
 	}
 	if r.JumpMS != 0 {
 		fmt.Fprintf(&b, " jump=%d", r.JumpMS)
+	}
+	if r.Unmeasured {
+		b.WriteString(" unmeasured")
 	}
 	switch {
 	case r.ResetsTime:
