@@ -234,11 +234,11 @@ func TestKeyedWithoutFaults(t *testing.T) {
 // TestQueueAndTrims stops and starts nodes while streams with delays, dead letters and trims are converted and scaled.
 func TestQueueAndTrims(t *testing.T) {
 	n := startNodes(t, 3, 400)
-	e, _ := n.work(t, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Queue: *inTime, Trimmed: *inTime}, *inTime, 0)
+	e, _ := n.work(t, workload.Load{Writers: 1, Depth: 1, Rate: 10, Consumers: 1, ManyStreams: 1, Queue: *inTime, Trimmed: *inTime, Unclaimed: *inTime}, *inTime, 0)
 	if err := e.Finish(everywhere); err != nil {
 		t.Error(err)
 	}
-	n.mustHaveSeen(t, keyed.SawDelayed, keyed.SawDone, keyed.SawTrimmed)
+	n.mustHaveSeen(t, keyed.SawDelayed, keyed.SawDone, keyed.SawTrimmed, keyed.SawDelivered)
 	n.report(t)
 }
 

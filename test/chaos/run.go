@@ -236,6 +236,7 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	load.Keyed = took
 	load.Limits = took
 	load.Trimmed = took
+	load.Unclaimed = took
 	if load.Recorded == 0 {
 		load.Queue = took
 		load.Values, load.Backlog = true, true

@@ -8,7 +8,7 @@
 // delayed entries and dead letters (D1, D2), and a [Trimmed] the trims of a partitioned stream (D3).
 //
 // The checkers of other small loads share the [Tally]: a [Counter], a [Lock] and a [Set] check a [Key] of one database (V1 to V4),
-// and a [Backlog] checks FULL-BYTES and DEAD-PAUSE (P1, P2).
+// a [Backlog] checks FULL-BYTES and DEAD-PAUSE (P1, P2), and [Deliveries] checks workers that never claim (W1).
 //
 // A write with an unknown outcome may happen at any later time, and a delivery may happen without a reply. So no check
 // concludes anything from the order of two calls, unless the first one had its reply before the second one began.
@@ -40,6 +40,8 @@
 //   - P1: a stream at its FULL-BYTES does not grow, loses no acked entry, and adds no refused one.
 //   - P2: a group that DEAD-PAUSE has stopped delivers no new entry; once it runs again, each rejected entry has exactly one dead
 //     letter.
+//   - W1: workers that never claim, and reread their pending entries only after an unknown outcome, see every entry, in a plain and
+//     in an ordered group, also across CONVERT and SCALE.
 //
 // Transactions, and other values than streams:
 //

@@ -70,6 +70,8 @@ const (
 	SawFull          Sight = "P1 XADDs that FULL-BYTES refused"
 	SawPaused        Sight = "P2 reads of a group that DEAD-PAUSE had stopped"
 	SawBacklogLetter Sight = "P2 dead letters of a group with DEAD-PAUSE"
+
+	SawDelivered Sight = "W1 entries that had to reach workers without claims"
 )
 
 var sights = []Sight{
@@ -78,6 +80,7 @@ var sights = []Sight{
 	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts, SawReached,
 	SawDelayed, SawHandedOver, SawLetter, SawDone, SawTrimmed,
 	SawIncr, SawWatched, SawAborted, SawExpired, SawKept, SawSet, SawDatabase, SawFull, SawPaused, SawBacklogLetter,
+	SawDelivered,
 }
 
 // Tally counts the sights of all eras. The zero value is ready, and safe for concurrent use.

@@ -18,6 +18,8 @@
 // The clients of values.go raise counters, take locks and change a set, under the same names in two databases. Those of backlog.go fill a
 // stream with FULL-BYTES while DEAD-PAUSE stops its group. They tell a keyed.Counter, Lock, Set and Backlog.
 //
+// The workers of unclaimed.go never claim an entry. They tell a keyed.Deliveries.
+//
 // If the nodes have a bucket, the clients of tiered.go read, consume, delete and trim cold entries.
 //
 // A run consists of eras. An [Era] has streams of its own. At its end they are read back

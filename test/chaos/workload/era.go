@@ -67,6 +67,8 @@ type Load struct {
 	Queue time.Duration
 	// Trimmed is the same for a stream that is trimmed (trimmed.go).
 	Trimmed time.Duration
+	// Unclaimed is the same for a stream whose workers never claim (unclaimed.go).
+	Unclaimed time.Duration
 	// Lists adds the clients of lists.go, with blocking pops.
 	Lists bool
 	// Scripts adds a client for each shard that moves tokens with a script.
@@ -101,6 +103,8 @@ type Era struct {
 	scripts  *scriptLoad  // nil: see Load.Scripts
 	values   []*valueLoad // one for each database: see Load.Values
 	backlog  *backlogLoad // nil: see Load.Backlog
+
+	unclaimed *unclaimedLoad // nil: see Load.Unclaimed
 
 	stopWriting context.CancelFunc
 	stopReading context.CancelFunc
@@ -168,6 +172,7 @@ func (e *Era) createOptional(ctx context.Context) (err error) {
 		{e.load.Limits > 0, func() { e.limits, err = e.newLimitLoad(ctx) }},
 		{e.load.Queue > 0, func() { e.queue, err = e.newQueueLoad(ctx) }},
 		{e.load.Trimmed > 0, func() { e.trimmed, err = e.newTrimmedLoad(ctx) }},
+		{e.load.Unclaimed > 0, func() { e.unclaimed, err = e.newUnclaimedLoad(ctx) }},
 		{e.load.Lists, func() { e.lists, err = e.newListLoad(ctx) }},
 		{e.env.Tier != "", func() { e.tiered, err = e.newTieredLoad(ctx) }},
 		{e.load.Scripts, func() { e.scripts, err = e.newScriptLoad(ctx, e.load.Recorded == 0) }},
@@ -288,6 +293,9 @@ func (e *Era) runOptional(writer, reader func(func(context.Context, uint64))) {
 	if e.trimmed != nil {
 		e.trimmed.run(writer)
 	}
+	if e.unclaimed != nil {
+		e.unclaimed.run(writer, reader)
+	}
 	for _, v := range e.values {
 		v.run(writer)
 	}
@@ -385,6 +393,7 @@ func (e *Era) finishOptional() error {
 		{e.limits != nil, e.limits.finish},
 		{e.queue != nil, e.queue.finish},
 		{e.trimmed != nil, e.trimmed.finish},
+		{e.unclaimed != nil, e.unclaimed.finish},
 		{e.backlog != nil, e.backlog.finish},
 		{e.keyed != nil, e.keyed.finish},
 	} {
