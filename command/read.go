@@ -30,6 +30,8 @@ type Read struct {
 	// Joined says that the reply will be joined with other entries, so that it must not have an entry's last delivery.
 	// Its option, _JOINED, is for a router's calls to shards.
 	Joined bool
+	// Share is an isolation.Share that a router has decided, or zero. Its option, _SHARE, is for the router's calls to shards.
+	Share uint8
 
 	// Room is like MaxSize, but gives the first streams of an XREAD no priority. Its option, _ROOM, is for a router's calls to shards.
 	Room int64
@@ -190,6 +192,11 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 	case group && IsWord(word, "_JOINED"):
 		r.Joined = true
 		return 1, nil
+	case group && IsWord(word, "_SHARE") && more > 0:
+		if n, _ := ParseInt(words[1]); n > 0 && n <= math.MaxUint8 {
+			r.Share = uint8(n)
+			return 2, nil
+		}
 	case !group && IsWord(word, "_ROOM") && more > 0:
 		if r.Room, _ = ParseInt(words[1]); r.Room > 0 {
 			return 2, nil
@@ -230,6 +237,9 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	}
 	if r.Joined {
 		out = append(out, []byte("_JOINED"))
+	}
+	if r.Share > 0 {
+		number("_SHARE", int64(r.Share))
 	}
 	if r.Room > 0 {
 		number("_ROOM", r.Room)
