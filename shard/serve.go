@@ -187,7 +187,7 @@ func (w *waits) stockLocked(q *keyQueue, n int) {
 func (w *waits) serveLocked(q *keyQueue) {
 	for e := q.waiters.Front(); e != nil && q.stock > 0; e = e.Next() {
 		wt := e.Value.(*waiter)
-		if wt.state == waiterIdle && !(q.pops && wt.ready) { // a ready pop is counted against another element
+		if wt.state == waiterIdle && !wt.aside && !(q.pops && wt.ready) { // a ready pop is counted against another element
 			w.readyLocked(wt)
 			q.stock -= min(wt.most, q.stock)
 		}
@@ -242,6 +242,9 @@ func (w *waits) restLocked(wt *waiter) {
 	for _, q := range wt.queues {
 		w.recountLocked(q)
 	}
+	if wt.pop == nil && !wt.aside {
+		w.unfed = append(w.unfed, wt)
+	}
 	if aged {
 		w.passAllLocked(wt.queues)
 	}
@@ -288,6 +291,7 @@ func (w *waits) applied(keys [][]byte, all bool) (serve bool) {
 	}
 	clear(w.served)
 	w.served = w.served[:0]
+	w.setAsideLocked()
 	if all {
 		for _, k := range w.registry.keys {
 			w.touchedLocked(k)
@@ -317,7 +321,7 @@ func (w *waits) touchedLocked(k *waitedKey) {
 
 // countLocked asks how many entries wait for the calls of q.
 func (w *waits) countLocked(q *keyQueue) {
-	if q.stock == 0 && q.waiters.Len() > 0 && !mutant.LeftForgotten {
+	if q.stock == 0 && q.waiters.Len() > q.aside && !mutant.LeftForgotten {
 		w.stockLocked(q, w.views.stock(q.key, q.group))
 	}
 }

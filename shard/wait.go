@@ -48,6 +48,7 @@ type waits struct {
 	stocked  []*keyQueue // queues of takers for which entries wait
 	served   []*keyQueue // queues to look at after the record under way, because it serves their calls
 	ready    []*waiter   // idle takers that may find something: the next record serves them
+	unfed    []*waiter   // takers of entries that have found nothing in the records under way
 
 	wake wake.Signal // a timer or an aging waiter is the new first
 	quit chan struct{}
@@ -271,7 +272,7 @@ func (w *waits) open(term uint64) {
 	for _, q := range w.served {
 		q.recount = false
 	}
-	w.stocked, w.served, w.ready = nil, nil, nil
+	w.stocked, w.served, w.ready, w.unfed = nil, nil, nil, nil
 }
 
 // close ends the term. Every waiter is refused, except those with a proposed command: the

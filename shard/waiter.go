@@ -51,6 +51,7 @@ type waiter struct {
 	ready      bool  // it is in waits.ready
 	late       bool  // it is a pop that was made ready for a push of the record that is being made
 	aged       bool  // a look has found that time made it ready
+	aside      bool  // the stock does not count for it; see serve_aside.go
 	expired    bool  // its time is over, and it is answered as soon as it may be
 	canceled   bool  // likewise, for a call that was canceled
 	deadlineNS int64 // on the stopwatch; used only when it is in the timer heap

@@ -38,6 +38,7 @@ type keyQueue struct {
 	pops       bool       // whether its waiters pop
 	waiters    *list.List // of *waiter
 	aging      int        // how many of them the passing of time may make ready
+	aside      int        // how many of them are set aside; see serve_aside.go
 
 	// stock is how many entries wait for the group, as far as the next record has to serve them. The
 	// queue is in waits.stocked while it is not zero.
@@ -114,6 +115,19 @@ func (r *registry) add(wt *waiter) {
 	}
 }
 
+// setAside makes wt an aging waiter for which the stock does not count.
+func (r *registry) setAside(wt *waiter) {
+	_, aged := r.aging[wt]
+	r.aging[wt] = struct{}{}
+	wt.aside = true
+	for _, q := range wt.queues {
+		q.aside++
+		if !aged {
+			q.aging++
+		}
+	}
+}
+
 // addTimer notes when the time of wt ends. It reports whether that is the first to end.
 func (r *registry) addTimer(wt *waiter, deadlineNS int64) bool {
 	wt.deadlineNS = deadlineNS
@@ -131,6 +145,9 @@ func (r *registry) remove(wt *waiter) {
 		if ages {
 			q.aging--
 		}
+		if wt.aside {
+			q.aside--
+		}
 		if q.waiters.Len() == 0 {
 			r.drop(q)
 		}
@@ -146,7 +163,8 @@ func (q *keyQueue) toLookAt() (list []*waiter) {
 	for e := q.waiters.Front(); e != nil; e = e.Next() {
 		wt := e.Value.(*waiter)
 		wt.touched = wt.state == waiterCold
-		if wt.state == waiterIdle && (!wt.takes || wt.blocked.Ages() && !wt.ready) {
+		ages := wt.aside || wt.blocked.Ages()
+		if wt.state == waiterIdle && (!wt.takes || ages && !wt.ready) {
 			list = append(list, wt)
 		}
 	}
