@@ -185,11 +185,11 @@ var (
 		"millrace events shows the change of leader; producers that use IDMP can repeat such writes")
 	ClockSkew = kind("clock-skew", Warning, "The clock of a node differs from the others by more than a second.",
 		"repair the time service of its machine")
-	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows.",
-		"millrace consumer list shows whether its consumers still read; start more of them")
-	_ = kind("group-stuck", Warning, "A group is paused, its filter fails, it keeps spent entries, or its workers neither read nor acknowledge.",
+	GroupLag = kind("group-lag", Warning, "A group reads more slowly than its stream grows, or its entries wait long.",
+		"millrace group info shows its state and the age of its lag; start more consumers")
+	_ = kind("group-stuck", Warning, "A group is paused or beyond the end of its stream, its filter fails, it keeps spent entries, or its workers neither take nor acknowledge entries.",
 		"millrace group list --sort state names the reason, and millrace group info shows the command that mends it")
-	_ = kind("group-losing-entries", Warning, "Trims take entries before a group has delivered them.",
+	_ = kind("group-losing-entries", Warning, "Trims or deadlines take entries before a group has finished them.",
 		"start more workers, and trim with ACKED; millrace group info shows the command, and the number of missed entries")
 	QueueGrowing = kind("queue-growing", Warning, "Jobs arrive in a list faster than its workers take them.",
 		"millrace queue info shows its rates and its waiting workers; start more workers")

@@ -21,11 +21,11 @@ func groupPage(v *view) error {
 	}
 	v.Actions = v.offer(args{"key": key, "group": name}, "reset", "delete-group")
 	s := v.add(&section{ID: "info", Live: true, Tiles: []tile{
-		{Label: "Lag", Value: g.LagText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
+		{Label: "Lag", Value: g.LagText()}, {Label: "Lag age", Value: g.LagAgeText()}, {Label: "Pending", Value: admin.Number(g.Pending)},
 		{Label: "Oldest pending", Value: oldestPending(&g.Group)}, {Label: "Position", Value: g.Position, Tone: "small"},
 	}})
 	if g.Retry.DeadLetter != "" {
-		s.Tiles = slices.Insert(s.Tiles, 3, deadTile(&g.Group))
+		s.Tiles = slices.Insert(s.Tiles, 4, deadTile(&g.Group))
 	}
 	if a := figures.Advise(&g); a.Cause != "" {
 		s.warn(a.Cause + " " + a.Remedy)

@@ -94,7 +94,7 @@ func streamsPage(v *view) error {
 
 func groupsPage(v *view) error {
 	v.Title = "Groups"
-	s, q := v.listing("name", groupColumns, "name", "", "state", "consumers", "lag", "pending", "age", "depth")
+	s, q := v.listing("name", groupColumns, "name", "", "state", "consumers", "lag", "lag-age", "pending", "age", "depth")
 	l, err := v.conn.Groups(q)
 	s.groupRows(l.Rows)
 	endListing(v, s, &l)
@@ -120,12 +120,12 @@ func stateTone(g *admin.Group) string {
 	return ""
 }
 
-var groupColumns = []string{"Stream", "Group", "State", "#Consumers", "#Lag", "#Pending", "#Oldest pending", "#Dead letters"}
+var groupColumns = []string{"Stream", "Group", "State", "#Consumers", "#Lag", "#Lag age", "#Pending", "#Oldest pending", "#Dead letters"}
 
 func (s *section) groupRows(groups []admin.Group) {
 	for _, g := range groups {
 		s.row(streamCell(g.Stream), groupCell(&g), stateCell(&g),
-			number(g.Consumers), figure(g.LagText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), deadCell(&g))
+			number(g.Consumers), figure(g.LagText()), figure(g.LagAgeText()), number(g.Pending), figure(admin.Age(g.OldestPendingMS)), deadCell(&g))
 	}
 }
 

@@ -150,7 +150,7 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#certificate-expires'
       - alert: MillraceGroupStuck
-        expr: millrace:group_state:max{state=~"paused|filter-failing|spent"}
+        expr: millrace:group_state:max{state=~"paused|beyond-end|filter-failing|spent"}
         for: 5m
         labels: {severity: warning, code: group-stuck}
         annotations:
@@ -169,17 +169,26 @@ groups:
         for: 0s
         labels: {severity: warning, code: group-losing-entries}
         annotations:
-          summary: "{{ $labels.group }} of {{ $labels.stream }} loses entries to a trim."
+          summary: "{{ $labels.group }} of {{ $labels.stream }} loses entries to a trim or a deadline."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-losing-entries'
+      # Nobody may read a group in a mirror, so the alerts on lag leave it out.
       - alert: MillraceGroupLagGrowing
-        expr: millrace:group_lag:max > 1000 and deriv(millrace:group_lag:max[10m]) > 0
+        expr: millrace:group_lag:max > 1000 and deriv(millrace:group_lag:max[10m]) > 0 unless on (job, stream, group) millrace:group_state:max{state="standby"}
         for: 15m
         labels: {severity: warning, code: group-lag}
         annotations:
           summary: "{{ $labels.group }} of {{ $labels.stream }} is {{ $value }} entries behind, and falls back."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-lag'
+      # A group that catches up after a move backwards needs nobody, and neither does one that waits for its RATE.
+      - alert: MillraceGroupLagOld
+        expr: millrace:group_lag_seconds:max > 900 unless deriv(millrace:group_lag_seconds:max[5m]) < -0.5 unless on (job, stream, group) max_over_time(millrace_group_held{limit="rate"}[5m]) > 0 unless on (job, stream, group) millrace:group_state:max{state="standby"}
+        for: 10m
+        labels: {severity: warning, code: group-lag}
+        annotations:
+          summary: "{{ $labels.group }} of {{ $labels.stream }} has an entry that has waited for {{ $value | humanizeDuration }}."
+          runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#group-lag'
       - alert: MillraceGroupLagUnknown
-        expr: max by (job, stream, group) (millrace_group_pending) unless millrace:group_lag:max
+        expr: max by (job, stream, group) (millrace_group_pending) unless millrace:group_lag:max unless on (job, stream, group) millrace:group_state:max{state="standby"}
         for: 15m
         labels: {severity: warning, code: group-lag}
         annotations:
@@ -230,7 +239,7 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.stream }} do not answer, so the lags of its groups are unknown."
           runbook_url: '{{ range query "topk(1, millrace_http_info)" }}{{ .Labels.scheme }}://{{ .Labels.instance }}/runbook{{ else }}docs/reference/problems.md{{ end }}#partitions-uncounted'
       - alert: MillracePendingOld
-        expr: max by (job, stream, group) (millrace_group_oldest_pending_seconds) > 900
+        expr: max by (job, stream, group) (millrace_group_oldest_pending_seconds) > 900 unless on (job, stream, group) millrace:group_state:max{state="standby"}
         for: 5m
         labels: {severity: warning, code: pending-old}
         annotations:

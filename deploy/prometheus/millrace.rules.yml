@@ -29,6 +29,8 @@ groups:
       # A group has no series for a moment after a change of leader. It keeps its last state meanwhile, so that no alert starts anew.
       - record: millrace:group_state:max
         expr: max by (job, stream, group, state) (millrace_group_state or (last_over_time(millrace_group_state[2m]) unless on (job, stream, group) millrace_group_state))
+      - record: millrace:group_lag_seconds:max
+        expr: max by (job, stream, group) (millrace_group_lag_seconds or (last_over_time(millrace_group_lag_seconds[2m]) unless on (job, stream, group) millrace_group_state))
       # The lists that workers should drain: only these raise alerts. Add your own logs and histories to the pattern. It leaves out
       # the running, paused and logged jobs of BullMQ and asynq, Laravel's tokens, RQ's running jobs, and Celery's replies and events.
       - record: millrace:job_queue_depth:max

@@ -32,6 +32,7 @@ tests:
       - {series: 'millrace_group_state{instance="a",stream="s",group="b",state="stalled"}', values: '1x60'}
       - {series: 'millrace_group_state{instance="a",stream="s",group="c",state="losing-entries"}', values: '1x60'}
       - {series: 'millrace_group_lag{stream="s",group="g"}', values: '0+100x60'}
+      - {series: 'millrace_group_lag_seconds{stream="s",group="g"}', values: '0+60x60'}
       - {series: 'millrace_group_pending{stream="s",group="far"}', values: '0x60'}
       - {series: 'millrace_group_held{stream="s",group="g",limit="parked"}', values: '1x60'}
       - {series: 'millrace_group_oldest_pending_seconds{stream="s",group="g"}', values: '0+60x60'}
@@ -83,6 +84,7 @@ tests:
           - {labels: '{alertname="MillraceGroupUnattended"}', value: 1}
           - {labels: '{alertname="MillraceGroupLosingEntries"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagGrowing"}', value: 1}
+          - {labels: '{alertname="MillraceGroupLagOld"}', value: 1}
           - {labels: '{alertname="MillraceGroupLagUnknown"}', value: 1}
           - {labels: '{alertname="MillraceGroupParkedFull"}', value: 1}
           - {labels: '{alertname="MillraceQueueGrowing"}', value: 1}
@@ -201,6 +203,7 @@ tests:
     input_series:
       - {series: 'millrace_group_state{instance="a",stream="s",group="paused",state="paused"}', values: '1x30'}
       - {series: 'millrace_group_state{instance="a",stream="s",group="filter-failing",state="filter-failing"}', values: '1x30'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="beyond-end",state="beyond-end"}', values: '1x30'}
       - {series: 'millrace_group_state{instance="a",stream="s",group="spent",state="spent"}', values: '1x30'}
       - {series: 'millrace_group_state{instance="a",stream="s",group="no-consumers",state="no-consumers"}', values: '1x30'}
       - {series: 'millrace_group_state{instance="a",stream="s",group="stalled",state="stalled"}', values: '1x30'}
@@ -218,11 +221,35 @@ tests:
         exp_samples:
           - {labels: '{group="paused"}', value: 1}
           - {labels: '{group="filter-failing"}', value: 1}
+          - {labels: '{group="beyond-end"}', value: 1}
           - {labels: '{group="spent"}', value: 1}
           - {labels: '{group="no-consumers"}', value: 1}
           - {labels: '{group="stalled"}', value: 1}
           - {labels: '{group="losing-entries"}', value: 1}
           - {labels: '{group="moves"}', value: 1}
+  - name: an old lag fires, also through a change of leader, unless the group catches up, has a rate or is in a mirror
+    interval: 1m
+    input_series:
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="moves"}', values: '3600+60x6 stale'}
+      - {series: 'millrace_group_lag_seconds{instance="b",stream="s",group="moves"}', values: '_x8 4080+60x6 stale'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="steady"}', values: '1000x40'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="young"}', values: '600x40'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="replays"}', values: '0x5 86400-2000x35'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="limited"}', values: '3600+60x40'}
+      - {series: 'millrace_group_held{instance="a",stream="s",group="limited",limit="rate"}', values: '1x10 0 1x29'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="copy",state="standby"}', values: '1x40'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="copy"}', values: '3600+60x40'}
+      - {series: 'millrace_group_lag{instance="a",stream="s",group="copy"}', values: '2000+100x40'}
+      - {series: 'millrace_group_oldest_pending_seconds{instance="a",stream="s",group="copy"}', values: '3600+60x40'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="far-copy",state="standby"}', values: '1x40'}
+      - {series: 'millrace_group_pending{instance="a",stream="s",group="far-copy"}', values: '0x40'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="promoted",state="standby"}', values: '1x20 stale'}
+      - {series: 'millrace_group_state{instance="a",stream="s",group="promoted",state="working"}', values: '_x21 1x19'}
+      - {series: 'millrace_group_lag_seconds{instance="a",stream="s",group="promoted"}', values: '3600+60x40'}
+    promql_expr_test:
+      - expr: count by (group) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples: [{labels: '{group="moves"}', value: 1}, {labels: '{group="steady"}', value: 1}, {labels: '{group="promoted"}', value: 1}]
   - name: the first dead job fires, and so does a set at its cap, but an old set does not
     interval: 1m
     input_series:

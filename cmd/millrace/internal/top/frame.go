@@ -174,8 +174,8 @@ func table[T any](m *model, t columns.Of[T], rows []T) []string {
 }
 
 // groupColumns have the state before the numbers, because a narrow screen cuts the last columns off.
-var groupColumns = columns.Of[admin.Group]{Head: "STREAM,GROUP,STATE,#CONSUMERS,#LAG,#PENDING,#OLDEST,#EVER DEAD", Row: func(g admin.Group) []any {
-	return []any{g.Stream, g.Name, figures.GroupState(&g), g.Consumers, columns.Lag(&g), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+var groupColumns = columns.Of[admin.Group]{Head: "STREAM,GROUP,STATE,#CONSUMERS,#LAG,#LAG AGE,#PENDING,#OLDEST,#EVER DEAD", Row: func(g admin.Group) []any {
+	return []any{g.Stream, g.Name, figures.GroupState(&g), g.Consumers, columns.Lag(&g), g.LagAgeText(), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
 }}
 
 var shardColumns = columns.Of[admin.ShardStatus]{Head: "#SHARD,SLOTS,LEADER,#TERM,#SIZE,#CALLS/S,#BUSY,#HEALTHY", Row: func(s admin.ShardStatus) []any {

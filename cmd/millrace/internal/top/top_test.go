@@ -29,7 +29,7 @@ func TestFrames(t *testing.T) {
 			{Name: "\033[2J", Type: admin.ListQueue, Waiting: 4}, {Name: "d", Type: admin.ListQueue}, {Name: "e", Type: admin.ListQueue},
 		},
 		Streams: []admin.Stream{{Name: "注文", Entries: 1200, Rate: 3.5}, {Name: admin.Text("\033[2J" + strings.Repeat("x", 99)), RateUnknown: true}},
-		Groups:  []admin.Group{{Stream: "orders", Name: "billing", State: "held", HeldBy: "rate", Lag: 4711, OldestPendingMS: 90_000}},
+		Groups:  []admin.Group{{Stream: "orders", Name: "billing", State: "held", HeldBy: "rate", Lag: 4711, LagMS: new(int64(300_000)), OldestPendingMS: 90_000}},
 		Clients: []admin.Client{{ID: 1, Name: "queue", User: "ann"}, {ID: 2, Name: "web", User: "bob"}},
 	}
 	datadriven.RunTest(t, "testdata/frames", func(t *testing.T, d *datadriven.TestData) string {
