@@ -22,3 +22,10 @@ const StreamedSnapshots = Seven
 // ReplicasDropState lets a replica delete its outdated state to make room for a copy. Release 1.2 would let such a replica vote as
 // an intact one, so this waits until no node can go back to that release.
 const ReplicasDropState = Seven
+
+// TrimsSpareJobs makes a trim pass over the entries that are pending in a group with retries, and a careful MINID over those that
+// an ordered group has held back.
+const TrimsSpareJobs = Seven
+
+// LossesAreCounted adds to a group's missed entries the pending ones that a limit takes, and those whose deadline passes.
+const LossesAreCounted = Seven

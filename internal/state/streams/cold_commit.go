@@ -38,6 +38,9 @@ func runTierCommit(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	reply := errUploadDiffers
 	if len(s.Rows) == 0 || !ID(s.Rows[0].First).Less(u.from) && !u.to.Less(lastOf(&s)) {
+		if err := tx.forgetSpared(h); err != nil {
+			return resp.Value{}, err
+		}
 		if reply, err = commit(h, &s); err != nil {
 			return reply, err
 		}

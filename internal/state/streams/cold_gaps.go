@@ -151,6 +151,7 @@ func (tx *Tx) dropColdBlock(h *Head, c chunk) error {
 	}
 	h.tier.entries -= c.Live
 	h.Length -= c.Live
+	h.spared.forget(&c, c.Last, c.Live)
 	ends := streamEnds(0)
 	if !h.First.Less(c.First) || h.Length == 0 {
 		ends |= firstEnd

@@ -340,7 +340,7 @@ func TestDelRefOfColdBlocks(t *testing.T) {
 	r.pass(1000)
 	r.wantField("trimmed-pending", 20)
 	fetches := r.fetches
-	if n := r.do("XTRIM s MINID 65 DELREF").Int; n != 24 || r.fetches != fetches+1 {
+	if n := r.do("XTRIM s MAXLEN 42 DELREF").Int; n != 24 || r.fetches != fetches+1 {
 		t.Errorf("XTRIM deletes %d entries after %d fetches", n, r.fetches-fetches)
 	}
 	r.script(`XPENDING s g => [:36, "65-0", "100-0", [["c", "36"]]]`)

@@ -267,6 +267,9 @@ func (p *coldPlayer) trim() {
 		by, to = "MINID", p.early()
 	}
 	refs := p.refs()
+	if p.plain != nil && refs != "ACKED" {
+		by, to = p.spareNothing(by, to)
+	}
 	exact := fmt.Sprint(by, " ", to, " ", refs)
 	loose := p.any(exact, fmt.Sprint(by, " ~ ", to, " ", p.any("", "LIMIT 3", "LIMIT 0"), " ", refs))
 	ordinary, line := "XTRIM s "+exact, "XTRIM s "+loose
@@ -287,6 +290,30 @@ func (p *coldPlayer) trim() {
 		p.one("XTRIM s " + exact)
 	}
 	p.align(refs)
+}
+
+// spareNothing returns a trim like the given one that spares no entry, because a tiered stream would spare a whole block for it.
+func (p *coldPlayer) spareNothing(by, to string) (string, string) {
+	ids := idsIn(p.plain.Do("XRANGE s - +"))
+	isOrdered := slices.ContainsFunc(p.groups, func(i int) bool { return twinGroups[i].create != "" })
+	if by == "MINID" && isOrdered {
+		by, to = "MAXLEN", fmt.Sprint(len(p.plain.Do("XRANGE s "+to+" +").Elems))
+	}
+	end := to
+	if by == "MAXLEN" {
+		end = "+"
+		if kept := len(ids) - msOf(to) + 1; kept < len(ids) { // an XADD takes one more
+			end = ids[max(kept, 0)]
+		}
+	}
+	for _, i := range p.groups {
+		g := twinGroups[i]
+		pending := idsIn(p.plain.Do("XPENDING s " + g.name + " - " + end + " 10000"))
+		if len(pending) > 0 && strings.Contains(g.options, "ACK-TIMEOUT") {
+			p.both("XACK s %s %s", g.name, strings.Join(pending, " "))
+		}
+	}
+	return by, to
 }
 
 // align removes from both shards what a trim has removed from only one.

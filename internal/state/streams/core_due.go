@@ -39,7 +39,7 @@ var duties []duty
 
 // The list is set here, because commands refer to it.
 func init() {
-	duties = []duty{endEntries, sweepEnds, finishTrims, retain, trimCapped, tendRetries, promote, tendCompaction, freeReleased, releaseChildren, borrow, tendTier, retireOrigin}
+	duties = []duty{endEntries, sweepEnds, finishTrims, retain, trimCapped, evictSpared, tendRetries, promote, tendCompaction, freeReleased, releaseChildren, borrow, tendTier, retireOrigin}
 }
 
 // The bounds of one _DUE. It takes a few milliseconds. A stream with more work than dueOfStream goes back to the agenda,
@@ -256,6 +256,7 @@ const (
 	Promoted     // a scheduled entry was added to its stream
 	Replaced     // compaction has deleted an entry
 	FilterFailed // the filter of a group could not be computed for an entry
+	DeadTrimmed  // an entry has become a dead letter, because its stream spared too many
 	numEvents
 )
 

@@ -23,6 +23,7 @@ import (
 //	|          | sched (queue_scheduled.go) | compaction (retention_compaction.go)  |
 //	| 5        | the same, and then: origin: epoch, number: uvarints                |
 //	| 6        | the same, and then: rests (retention_trim_rest.go)                 |
+//	| 7        | the same, and then: spared (retention_trim_spared.go)              |
 //	| + 128    | any of these, and then: span (entries_block.go)                    |
 //	|          | garbage (entries_block_holes.go)                                   |
 //	| + 64     | any of these, and then: part (partition.go)                        |
@@ -71,6 +72,8 @@ type Head struct {
 
 	held heldHead // entries that trims with ACKED need not look at; see retention_trim_refs.go
 
+	spared sparedHead // entries that other trims pass over; see retention_trim_spare.go
+
 	trimmed trimmedHead // entries before First that are still stored; see retention_trim_deferred.go
 
 	rests trimRests // of trims that have stopped at their bound; see retention_trim_rest.go
@@ -109,6 +112,8 @@ const (
 	headVersionMore = 4
 	headVersionCopy = 5 // of a stream that a mirror has written
 	headVersionRest = 6 // of a stream with trimRests, which exist from level.TrimsFinish on
+	// headVersionSpared is that of a stream with a sparedHead, which exists from level.TrimsSpareJobs on.
+	headVersionSpared = 7
 	// headBlocks is added to the version of a stream that has blocks or garbage, which exist from level 3 on.
 	headBlocks = 128
 	// headPart is added to the version of a root or a partition.
@@ -127,6 +132,9 @@ func (h *Head) more() bool {
 }
 
 func (h *Head) version() byte {
+	if !h.spared.none() {
+		return headVersionSpared
+	}
 	if len(h.rests) > 0 {
 		return headVersionRest
 	}
@@ -145,7 +153,7 @@ func (h *Head) dropGroups() { h.groups, h.allGroups, h.groupsCached = nil, nil, 
 // knownHead reports whether a head can have a version.
 func knownHead(version byte) bool {
 	version &^= headBlocks | headPart | headTier | headDraft | headRemovals
-	return keyspace.MetaVersion <= version && version <= headVersionRest
+	return keyspace.MetaVersion <= version && version <= headVersionSpared
 }
 
 func newStreamHead(name []byte, set *keyspace.Settings) *Head {
@@ -178,8 +186,11 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 	if version >= headVersionCopy {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
 	}
-	if version == headVersionRest {
+	if version >= headVersionRest {
 		b = h.rests.append(b)
+	}
+	if version == headVersionSpared {
+		b = h.spared.append(b)
 	}
 	if !h.span.none() || h.garbage != (garbageHead{}) {
 		b, version = h.garbage.append(h.span.append(b)), version|headBlocks
@@ -222,8 +233,11 @@ func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 	if v >= headVersionCopy {
 		h.Origin = Origin{r.Uvarint(), r.Uvarint()}
 	}
-	if v == headVersionRest {
+	if v >= headVersionRest {
 		h.rests = readTrimRests(&r)
+	}
+	if v == headVersionSpared {
+		h.spared = readSpared(&r)
 	}
 	if blocks {
 		h.span, h.garbage = readSpan(&r), readGarbage(&r)

@@ -30,7 +30,7 @@ type finder struct {
 	h       *Head
 	entries entryCursor
 	chunks  kv.Iterator // over the chunk records before the last chunk; nil until needed
-	trims   bool        // whether it deletes entries for a trim
+	cause   deletionCause
 
 	chunk   chunk // in hand: of the latest entries
 	held    bool  // whether there is one
@@ -100,7 +100,7 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 	if tombstone && h.MaxDeleted.Less(id) {
 		h.MaxDeleted = id
 	}
-	if tombstone && f.tx.countsRemovals(h) {
+	if tombstone && f.tx.countsRemovals(h) && !h.spared.has(id) {
 		h.removed.deleted++
 	}
 	h.Length--
@@ -118,6 +118,7 @@ func (f *finder) dropEntry(id ID, tombstone bool) error {
 	if err := f.hold(id); err != nil {
 		return err
 	}
+	h.spared.forget(&f.chunk, id, 1)
 	f.chunk.drop(1)
 	f.changed = true
 	return nil

@@ -64,7 +64,7 @@ func (tx *Tx) keepsSize(h *Head, a *addArgs) (bool, error) {
 // can make by deleting large entries. A stream above the limit has entries that the policy cannot delete.
 func (h *Head) atMaxBytes(featureLevel uint8) bool {
 	most, ok := h.policy.maxBytes.get()
-	size := h.policy.sizes.bytes
+	size := h.policy.sizes.bytes - min(h.spared.bytes, h.policy.sizes.bytes)
 	switch {
 	case !ok || !h.policy.sizes.complete() || h.hasCold() || size > most:
 		return false

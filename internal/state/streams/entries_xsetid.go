@@ -143,6 +143,9 @@ func (tx *Tx) cutTail(h *Head, last ID) error {
 // the range tombstones that would otherwise come after the new entries. It skips the number of a group, so that no seal of
 // before is right any more; see group_xhistory.go.
 func (tx *Tx) mayReturn(h *Head) error {
+	if err := tx.forgetSpared(h); err != nil {
+		return err
+	}
 	h.held = heldHead{}
 	h.ends.again = h.ends.count > 0
 	h.NextGID++

@@ -174,7 +174,7 @@ func (tx *Tx) destroyGroup(h *Head, g *group) error {
 	}
 	pending := g.pending + g.leftoverCount()
 	g.gone = true
-	h.held.letGo(g.minPending, g.maxPending)
+	h.letGo(g.minPending, g.maxPending)
 	h.Pending -= pending
 	h.GroupCount--
 	h.groupsCached -= 1 + len(g.members)

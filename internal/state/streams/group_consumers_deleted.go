@@ -83,7 +83,7 @@ func (tx *Tx) leave(h *Head, g *group, c *consumer) error {
 	g.leftovers = slices.Insert(g.leftovers, i, leftover{cid: c.cid, count: c.pending, from: c.minOwned})
 	g.pending -= c.pending
 	tx.noteDisowned(h, g)
-	h.held.letGo(c.minOwned, g.maxPending)
+	h.letGo(c.minOwned, g.maxPending)
 	tx.changedGroup(h, g)
 	return tx.queueCleanup(h.Name, g.name)
 }

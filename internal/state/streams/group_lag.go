@@ -16,8 +16,11 @@ const unknownRead = -1
 
 // tombstoneFrom reports whether the greatest deleted ID is at or after id, and not before
 // the first live entry. For example, after 2-0 of 1-0, 2-0 and 3-0 was deleted, the answer
-// is true for 2-0 and false for 3-0.
+// is true for 2-0 and false for 3-0. It is also true if a trim has passed spared entries and may have deleted some after id.
 func (h *Head) tombstoneFrom(id ID) bool {
+	if h.spared.count > 0 && h.spared.has(following(id)) {
+		return true
+	}
 	if h.Length == 0 || h.MaxDeleted.IsZero() || h.MaxDeleted.Less(h.First) {
 		return false
 	}

@@ -24,6 +24,8 @@ import (
 //
 // Where the entries behind a position cannot be counted, the group assumes too many. So the result may be too low, but it does not
 // blame a trim for entries that were skipped on purpose. It is exact again once the group has reached an end of the stream.
+//
+// group_missed_held.go counts the other losses: pending and parked entries, and those whose deadline has passed.
 
 // removals counts the entries that have left a stream while it had groups, from level.TrimsAreCounted on.
 //
@@ -58,36 +60,51 @@ const groupMisses = 8
 
 // missCount is a group's count of missed entries, as of its last move.
 //
-//	+---------------+----------------+----------------+
-//	| seen removals | behind uvarint | missed uvarint |
-//	+---------------+----------------+----------------+
+//	+---------------+----------------+----------------+--------------------------------+
+//	| seen removals | behind uvarint | missed uvarint | lostMS uvarint, unless it is 0 |
+//	+---------------+----------------+----------------+--------------------------------+
 type missCount struct {
 	kept   bool     // false until a group from an earlier level, a RESTORE or a mirror moves; then the rest is zero
 	seen   removals // Head.removed
-	behind uint64   // at least the number of live entries up to the position
+	behind uint64   // at least the number of live entries up to the position, without spared ones
 	missed uint64
+	lostMS uint64 // when Tx.countLost last counted an entry; zero: never
 }
 
 // unknownBehind is missCount.behind for a position after the last ID, where entries may yet be added behind it.
 const unknownBehind = math.MaxInt64
 
 func (m missCount) append(b []byte) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(m.seen.append(b), m.behind), m.missed)
+	b = keyspace.AppendUvarints(m.seen.append(b), m.behind, m.missed)
+	if m.lostMS == 0 {
+		return b
+	}
+	return binary.AppendUvarint(b, m.lostMS)
 }
 
+// readMissCount reads the end of a group's record.
 func readMissCount(r *keyspace.Reader) missCount {
-	return missCount{kept: true, seen: readRemovals(r), behind: r.Uvarint(), missed: r.Uvarint()}
+	m := missCount{kept: true, seen: readRemovals(r), behind: r.Uvarint(), missed: r.Uvarint()}
+	if len(r.Rest) > 0 {
+		m.lostMS = r.Uvarint()
+		r.Require(m.lostMS != 0)
+	}
+	return m
 }
 
 func (m missCount) print() string {
 	if !m.kept {
 		return ""
 	}
-	return fmt.Sprintf(" seen=%d,%d behind=%d missed=%d", m.seen.trimmed, m.seen.deleted, m.behind, m.missed)
+	text := fmt.Sprintf(" seen=%d,%d behind=%d missed=%d", m.seen.trimmed, m.seen.deleted, m.behind, m.missed)
+	if m.lostMS != 0 {
+		text += fmt.Sprintf(" lostMS=%d", m.lostMS)
+	}
+	return text
 }
 
-// startsAfter reports whether h has no entry up to id.
-func (h *Head) startsAfter(id ID) bool { return h.Length == 0 || id.Less(h.First) }
+// startsAfter reports whether h has no entry up to id, apart from spared ones.
+func (h *Head) startsAfter(id ID) bool { return h.unspared() == 0 || id.Less(h.unsparedFrom()) }
 
 // missesNow returns the misses of g, with the removals from h since its last move.
 func (g *group) missesNow(h *Head) missCount {
@@ -109,7 +126,7 @@ func (g *group) missesNow(h *Head) missCount {
 
 // firstMisses is missesNow for a group that keeps no misses yet. It relies on entries-read.
 func (g *group) firstMisses(h *Head) missCount {
-	m := missCount{kept: true, seen: h.removed, behind: h.Length}
+	m := missCount{kept: true, seen: h.removed, behind: h.unspared()}
 	gone, read := h.Added-h.Length, uint64(g.entriesRead)
 	readIsExact := g.entriesRead != unknownRead && !g.delivered.Less(h.MaxDeleted)
 	switch {
@@ -132,9 +149,11 @@ func (g *group) firstMisses(h *Head) missCount {
 func (tx *Tx) advance(h *Head, g *group, id ID) {
 	if tx.Level >= level.TrimsAreCounted {
 		g.misses = g.missesNow(h)
-		g.misses.behind = min(g.misses.behind+1, h.Length)
+		if !h.spared.has(id) {
+			g.misses.behind = min(g.misses.behind+1, h.unspared())
+		}
 		if id == h.LastEntry {
-			g.misses.behind = h.Length
+			g.misses.behind = h.unspared()
 		}
 	}
 	g.advance(h, id)
@@ -150,7 +169,7 @@ func (tx *Tx) skipTo(h *Head, g *group, id ID) {
 		return
 	}
 	g.misses = g.missesNow(h)
-	g.delivered, g.misses.behind = id, h.Length
+	g.delivered, g.misses.behind = id, h.unspared()
 	// All partitions get the same position, which is after the last ID of most. But their next IDs come from the clock.
 	isPast := h.isPartition() && id.MS <= uint64(tx.PeakMS())+futureMS
 	if h.Last.Less(id) && !isPast {
@@ -165,18 +184,18 @@ func (tx *Tx) countBehind(h *Head, g *group) error {
 		return nil
 	}
 	if ahead, known := g.unread(h); known && ahead > 0 && uint64(ahead) <= h.Length {
-		g.misses.behind = h.Length - uint64(ahead)
+		g.misses.behind = h.unspared() - min(uint64(ahead), h.unspared())
 		return nil
 	}
 	counter := lagCounter{tx: tx, h: h, left: lagRecords}
 	ahead, exact, err := counter.countUnread(g)
 	if exact {
-		g.misses.behind = h.Length - uint64(ahead)
+		g.misses.behind = h.unspared() - min(uint64(ahead), h.unspared())
 	}
 	return keyspace.FirstError(err, tx.Step(lagRecords-counter.left))
 }
 
-// addMissed counts n entries that missesNow cannot derive: parked ones, or those of a retired origin.
+// addMissed counts n entries that missesNow cannot derive: those of a retired origin, and parked ones below level.LossesAreCounted.
 func (tx *Tx) addMissed(h *Head, g *group, n uint64) {
 	if n > 0 && tx.Level >= level.TrimsAreCounted {
 		g.misses = g.missesNow(h)

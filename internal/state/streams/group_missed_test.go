@@ -36,14 +36,16 @@ func TestMissedEntries(t *testing.T) {
 		want         int64
 	}{
 		{"never read", from0 + "XTRIM s MAXLEN 4", 6},
-		{"only delivered entries", from0 + read + "XTRIM s MINID 4", 0},
-		{"two trims", from0 + read + "XTRIM s MAXLEN 8; XTRIM s MAXLEN 3", 4},
-		{"reads between trims", from0 + "XTRIM s MAXLEN 8; " + read + "XTRIM s MAXLEN 4; " + read + "XTRIM s MAXLEN 0", 4},
-		{"XADD", from0 + read + "XADD s MAXLEN 5 11-0 k a; XADD s MINID 9 12-0 k a", 5},
-		{"DELREF", from0 + read + "XTRIM s MAXLEN 3 DELREF", 4},
+		{"only finished entries", from0 + read + "XACK s g 1-0 2-0 3-0; XTRIM s MINID 4", 0},
+		{"pending entries", from0 + read + "XACK s g 1-0; XTRIM s MINID 3; XTRIM s MINID 4; XTRIM s MINID 4", 2},
+		{"pending after the position", from0 + read + "XGROUP SETID s g 1; XTRIM s MINID 5", 4},
+		{"two trims", from0 + read + "XTRIM s MAXLEN 8; XTRIM s MAXLEN 3", 7},
+		{"reads between trims", from0 + "XTRIM s MAXLEN 8; " + read + "XTRIM s MAXLEN 4; " + read + "XTRIM s MAXLEN 0", 10},
+		{"XADD", from0 + read + "XADD s MAXLEN 5 11-0 k a; XADD s MINID 9 12-0 k a", 8},
+		{"DELREF", from0 + read + "XTRIM s MAXLEN 3 DELREF", 7},
 		{"ACKED", from0 + read + "XACK s g 2-0; XTRIM s MAXLEN 0 ACKED", 0},
-		{"after ACKED", from0 + read + "XACK s g 2-0; XTRIM s MAXLEN 0 ACKED; XTRIM s MAXLEN 5", 2},
-		{"policy", from0 + read + "XCFGSET s TRIM-MAXLEN 0", 7},
+		{"after ACKED", from0 + read + "XACK s g 2-0; XTRIM s MAXLEN 0 ACKED; XTRIM s MAXLEN 5", 4},
+		{"policy", from0 + read + "XCFGSET s TRIM-MAXLEN 0", 10},
 		{"earlier trims", "XGROUP CREATE s h 0; XTRIM s MAXLEN 4; " + from0 + "XTRIM s MAXLEN 3", 1},
 		{"created at the end", "XGROUP CREATE s g $; XADD s 11-0 k a; XTRIM s MAXLEN 0", 1},
 		{"created in the middle", "XGROUP CREATE s g 4; XTRIM s MAXLEN 5", 1},
@@ -53,14 +55,14 @@ func TestMissedEntries(t *testing.T) {
 		{"moved back", "XGROUP CREATE s g $; XTRIM s MAXLEN 4; XGROUP SETID s g 0", 0},
 		{"moved by LASTID", from0 + "XCLAIM s g c 0 1-0 LASTID 7-0; XTRIM s MAXLEN 3", 0},
 		{"XDEL alone", from0 + "XDEL s 1-0 2-0", 0},
-		{"XDEL ahead", from0 + read + "XDEL s 5-0; XTRIM s MINID 8", 3},
-		{"XDEL behind", from0 + read + "XACKDEL s g IDS 2 2-0 3-0; XTRIM s MINID 8", 4},
-		{"XSETID", from0 + read + "XSETID s 10-0 ENTRIESADDED 99; XTRIM s MAXLEN 3", 4},
+		{"XDEL ahead", from0 + read + "XDEL s 5-0; XTRIM s MINID 8", 6},
+		{"XDEL behind", from0 + read + "XACKDEL s g IDS 2 2-0 3-0; XTRIM s MINID 8", 5},
+		{"XSETID", from0 + read + "XSETID s 10-0 ENTRIESADDED 99; XTRIM s MAXLEN 3", 7},
 		{"RENAME", from0 + "XTRIM s MAXLEN 4; RENAME s {s}2; RENAME {s}2 s", 6},
 		{"parked before an XACKDEL", "XGROUP CREATE s g 0 ORDERED k; XADD s 11-0 k b; " + read + "XACKDEL s g IDS 1 11-0; XACK s g 1-0; " +
 			"XTRIM s MAXLEN 0; XADD s 12-0 k c; " + read, 9},
-		{"parked", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4; " + read, 5},
-		{"parked, DELREF", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4 DELREF", 5},
+		{"parked", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4; " + read, 6},
+		{"parked, DELREF", "XGROUP CREATE s g 0 ORDERED k; " + read + "XTRIM s MAXLEN 4 DELREF", 6},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := &crew{changeRig: newChangeRig(t)}
@@ -108,7 +110,7 @@ func TestTrimToAWorkersLastID(t *testing.T) {
 	for p := range c.holders() {
 		c.at(p, "XTRIM @ MINID "+c.held[2].id)
 	}
-	c.wantMissed(5)
+	c.wantMissed(5 + 2) // the worker has not acknowledged its entries
 }
 
 // The count of an origin goes to partition 0 when the origin retires.

@@ -240,7 +240,7 @@ type claimable struct {
 func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claimArgs) (resp.Value, claimOutcome, error) {
 	switch {
 	case !e.exists, tx.ended(h, e.raw):
-		return resp.Value{}, claimDeleted, tx.dropPending(h, g, e.id)
+		return resp.Value{}, claimDeleted, tx.dropGone(h, g, e.id)
 	case !e.pending.claimable(tx.NowMS, a.minIdleMS):
 		return resp.Value{}, claimYoung, nil
 	}

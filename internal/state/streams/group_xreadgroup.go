@@ -434,7 +434,7 @@ func (tx *Tx) fillFresh(r *groupRead, c *consumer, a *command.Read, take *readTa
 			return false, err
 		}
 		ok, err := tx.matchesNew(r.g, only, id, raw, limit)
-		passes := !ok || r.h.ends.over(raw, tx.NowMS) // if its time is over, endEntries has left it to _DUE
+		passes := !ok || tx.missEnded(r.h, r.g, raw) // if its time is over, endEntries has left it to _DUE
 		if err == nil && !passes {
 			passes, err = tx.passesPending(r, id)
 		}
@@ -487,7 +487,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 		}
 		if raw == nil {
 			gone--
-			return true, tx.dropPending(r.h, r.g, id)
+			return true, tx.dropGone(r.h, r.g, id)
 		}
 		v, err := entryValueWith(id, raw, 2)
 		if err != nil {

@@ -295,6 +295,7 @@ func (c *valueCheck) Finish() error {
 	err.That(h.LastEntry == last, "last entry %v, not %v", h.LastEntry, last)
 	c.checkChunks(&err)
 	c.checkCold(&err)
+	c.checkSpared(&err)
 	err.Count("deadlines of entries", h.ends.count, uint64(len(c.keys)))
 	for _, e := range c.keys {
 		err.That(h.ends.first.atMS < e.atMS || h.ends.first.atMS == e.atMS && !e.id.Less(h.ends.first.id), "a deadline is before the first, %v", h.ends.first)

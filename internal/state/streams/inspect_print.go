@@ -251,7 +251,7 @@ func (h *Head) PrintMeta() string {
 	if h.compaction != (compaction{}) {
 		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
 	}
-	rest += h.policy.print() + h.part.print() + h.tier.print() + h.removed.print() + h.rests.print()
+	rest += h.policy.print() + h.part.print() + h.tier.print() + h.removed.print() + h.rests.print() + h.spared.print()
 	m := &h.IDMP
 	return fmt.Sprintf(" added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",

@@ -164,9 +164,7 @@ func (f *finder) unpark(g *group, id ID) error {
 		return err
 	}
 	f.looks += unparkLooks
-	if f.trims {
-		f.tx.addMissed(f.h, g, 1)
-	}
+	f.missParked(g, id)
 	f.tx.changedGroup(f.h, g)
 	return b.drop(k, id)
 }
@@ -250,7 +248,7 @@ func (tx *Tx) clearOrder(h *Head, g *group) error {
 	if !g.scattered() {
 		return tx.orderSpans(h, g, tx.Batch.Delete, nil)
 	}
-	h.held.letGo(g.order.first, g.order.last)
+	h.letGo(g.order.first, g.order.last)
 	lo := appendGIDKey(nil, h.Prefix, kindOrder, g.gid)
 	tx.state.Removed = append(tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
 	return nil

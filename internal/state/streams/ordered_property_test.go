@@ -143,9 +143,12 @@ func (m *orderedModel) step() {
 		m.do("XGROUP DELCONSUMER s g c1")
 		maps.DeleteFunc(m.owners, func(_ int, c string) bool { return c == "c1" })
 	case p == 92 && m.first == 1:
+		isCareful := n <= groupNumber(m.t, m.do("XINFO GROUPS s"), "g", "last-delivered-id")
 		m.do("XTRIM s MINID %d", n)
-		for ; n > 0; n-- {
-			m.deleted(n-1, false)
+		for older := range n {
+			if isSpared := isCareful && (m.todo[older] || m.owners[older] != ""); !isSpared {
+				m.deleted(older, false)
+			}
 		}
 	case p == 93:
 		n = min(n, m.last)

@@ -3,6 +3,7 @@ package streams
 import (
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 )
 
@@ -71,6 +72,7 @@ func (b busyKeys) list(hash keyHash, id ID) error {
 		b.first = id
 	}
 	b.last = maxID(b.last, id)
+	b.h.spared.hold(id, false)
 	return keyspace.FirstError(b.tx.Batch.Set(b.parkedKey(id), hash[:]), b.tx.Step(parkUnits))
 }
 
@@ -167,7 +169,7 @@ func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	}
 	// Workers that delete their entries raise MaxDeleted too. But only compaction deletes parked entries as a rule.
 	wasTrimmed := b.h.startsAfter(id) && (b.h.MaxDeleted.Less(id) || b.h.removed.trimmed > 0 && b.h.compaction.field == "")
-	if wasTrimmed {
+	if wasTrimmed && b.tx.Level < level.LossesAreCounted {
 		b.tx.addMissed(b.h, b.g, 1)
 	}
 	switch {
@@ -199,7 +201,7 @@ func (b busyKeys) dropAll() (err error) {
 	}
 	lo := appendEpochKey(nil, b.h.Prefix, b.g.gid, b.epoch)
 	b.tx.state.Removed = append(b.tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
-	b.h.held.letGo(b.first, b.last)
+	b.h.letGo(b.first, b.last)
 	b.epoch++
 	b.g.wait.listed, b.g.wait.relay = 0, relayState{released: b.g.wait.relay.released}
 	b.parked, b.first, b.last = 0, ID{}, ID{}

@@ -153,7 +153,7 @@ func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 		return o.change(k, id, o.nextRank-1)
 	}
 	o.examine(raw)
-	if !exists || o.tx.ended(o.h, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
+	if !exists || o.tx.missEnded(o.h, o.g, raw) || o.hashOf(raw) != k.hash { // after XSETID, another entry may have the ID
 		return o.drop(k, id)
 	}
 	if k.rank == o.firstRank {
@@ -195,7 +195,7 @@ func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) e
 		o.examine(raw)
 		o.tx.advance(o.h, o.g, id)
 		ok, err := o.tx.matchesNew(o.g, only, id, raw, limit)
-		if ok && err == nil && !o.tx.ended(o.h, raw) {
+		if ok && err == nil && !o.tx.missEnded(o.h, o.g, raw) {
 			o.countKeyless(raw)
 			err = f(id, raw)
 		}

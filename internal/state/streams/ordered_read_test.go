@@ -159,7 +159,7 @@ func TestOrderedPositionStops(t *testing.T) {
 	r.Do("XACK s g 1-0")
 	wantOrdered(r, 2) // and 4-0 is parked
 	r.State.Touched()
-	r.Do("XTRIM s MINID 4")
+	r.Do("XTRIM s MAXLEN 2")
 	if names, _ := r.State.Touched(); len(names) == 0 {
 		t.Error("the trim wakes no blocked reader")
 	}

@@ -134,13 +134,13 @@ func TestOriginRetires(t *testing.T) {
 	r.plain("XADD s 1-0 k a", "XADD s 2-0 k a", "XADD s IDMP p 1 * k a -> 1000-0", "XCFGSET s TRIM-MAXLEN 99", "XGROUP CREATE s g 0",
 		"XGROUP CFGSET s g ACK-TIMEOUT 1d DEAD-LETTER {s}:dead", "XREADGROUP GROUP g c STREAMS s >")
 	r.change("XPART CONVERT s 2 BY k")
-	r.inOrigin("XTRIM @s MAXLEN 2 -> 1", "XACK @s g 1-0 -> 1", "XNACK @s g FATAL IDS 1 2-0")
+	r.inOrigin("XACK @s g 1-0 -> 1", "XTRIM @s MAXLEN 2 -> 1", "XNACK @s g FATAL IDS 1 2-0")
 	r.settle(time.Second)
-	r.inOrigin("XRANGE @{s}:dead - + -> 2000-256 k a _dead-stream s _dead-id 2-0", "XTRIM @s MAXLEN 0 -> 2")
+	r.inOrigin("XRANGE @{s}:dead - + -> 2000-256 k a _dead-stream s _dead-id 2-0", "XTRIM @s MAXLEN 0 -> 1")
 	for _, step := range []string{
 		"XACK @s g 1000-0 -> 1",
 		"XREPLAY @{s}:dead @s READD IDS 1 2000-256 -> 2",
-		"XTRIM @s MAXLEN 0 -> 1",
+		"XTRIM @s MAXLEN 0 -> 2",
 	} {
 		r.settle(time.Hour)
 		r.wantOrigin("s", true)

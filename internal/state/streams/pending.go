@@ -163,6 +163,7 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 	}
 	g.pending++
 	h.Pending++
+	h.spared.hold(id, g.retry.on())
 	if id.Less(g.minPending) {
 		g.minPending = id
 	}
@@ -214,7 +215,7 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 	}
 	g.pending--
 	h.Pending--
-	h.held.letGo(id, id)
+	h.letGo(id, id)
 	g.checkEmpty()
 	tx.changedGroup(h, g)
 	if g.ordered() {

@@ -68,6 +68,8 @@ func (t turn) reason() (string, Event) {
 		return "failed", DeadFailed
 	case turnRejected:
 		return "rejected", DeadRejected
+	case turnTrimmed:
+		return "trimmed", DeadTrimmed
 	}
 	return "timeout", DeadTimedOut
 }
@@ -158,8 +160,24 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 		return false, err
 	}
 	if !exists || tx.ended(h, raw) {
-		return true, tx.dropPending(h, g, id)
+		return true, tx.dropGone(h, g, id)
 	}
+	if added, err := tx.addLetter(h, g, id, e, raw); !added {
+		return false, err
+	}
+	p := g.retry
+	if !p.failedBeforeResume(e) {
+		p.deadRun++
+	}
+	if p.deadPause > 0 && p.deadRun >= p.deadPause {
+		p.paused, p.deadRun = true, 0
+		tx.count(GroupPaused, 1)
+	}
+	return true, tx.dropPending(h, g, id)
+}
+
+// addLetter adds the dead letter of the pending entry id, which has the record raw. It reports whether the stream of letters has taken it.
+func (tx *Tx) addLetter(h *Head, g *group, id ID, e pendingEntry, raw []byte) (bool, error) {
 	p, name := g.retry, h.beside(g.retry.deadLetter)
 	tx.changedGroup(h, g)
 	// A name that has expired is left to _EXPIRE, because its removal would change the agenda during the walk over it.
@@ -187,14 +205,7 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 	tx.count(event, 1)
 	p.stuckMS, p.stuckUntilMS = 0, 0
 	p.deadLetters++
-	if !p.failedBeforeResume(e) {
-		p.deadRun++
-	}
-	if p.deadPause > 0 && p.deadRun >= p.deadPause {
-		p.paused, p.deadRun = true, 0
-		tx.count(GroupPaused, 1)
-	}
-	return true, tx.dropPending(h, g, id)
+	return true, nil
 }
 
 // failedBeforeResume reports whether the spent entry e says nothing about the workers since the last PAUSED NO.

@@ -31,6 +31,9 @@ func appendRetryKey(dst, prefix, group []byte) []byte {
 
 // setRetry gives g the policy p, or none if p is empty.
 func (tx *Tx) setRetry(h *Head, g *group, p *retryPolicy) error {
+	if p.on() != g.retry.on() {
+		h.switchRetries(g)
+	}
 	had := g.retry != nil
 	if g.retry = p; p.empty() {
 		g.retry = nil

@@ -42,7 +42,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 			return false, tx.cutAt(r, take.limit, err)
 		case !exists || r.h.ends.over(raw, tx.NowMS):
 			gone--
-			return true, tx.dropPending(r.h, r.g, id)
+			return true, tx.dropGone(r.h, r.g, id)
 		case tx.Level >= level.Three && r.g.retry.usedUp(p): // MAX-DELIVERIES was lowered just now
 			gone--
 			return true, tx.giveUp(r.h, r.g, id, p)

@@ -13,7 +13,7 @@ import (
 // entries themselves go later, many with one range tombstone (retention_trim_deferred.go). Tx.trimRefs
 // (retention_trim_refs.go) looks each entry up in the groups, because with DELREF the entry must leave them too, and with
 // ACKED it must stay while a group needs it. That is far more work, so it stops sooner. Both have a bound, and retention_trim_rest.go
-// says what becomes of the entries beyond it.
+// says what becomes of the entries beyond it. Both end before an entry whose job is under way, and retention_trim_spare.go goes on behind it.
 //
 // A policy turns each of its limits into a MAXLEN or a MINID, and uses the cheap way as far as it can:
 //
@@ -27,7 +27,7 @@ import (
 //
 //	groups        TRIM-REFS   after the call   after _DUE
 //	none          DELREF      1,050            1,000
-//	one pending   DELREF      1,250            1,000; the first entry is gone, and no longer pending
+//	one pending   DELREF      1,250            1,000; the first entry is gone, no longer pending, and missed
 //	one pending   ACKED       1,250            1,000; the first entry stays, and the next 250 are gone
 //
 // The code relies on these invariants:
@@ -202,6 +202,9 @@ func (r *retention) trimAge(maxAgeMS int64) error {
 func (r *retention) trimBytes(most uint64) error {
 	h, sizes := r.h, &r.h.policy.sizes
 	for h.Length > 0 && sizes.bytes > most {
+		if h.spared.count > 0 && !h.policy.keepsUnacked() {
+			return r.trimUnsparedBytes(most)
+		}
 		front, err := r.tx.frontChunk(h)
 		if err != nil {
 			return err
@@ -216,14 +219,38 @@ func (r *retention) trimBytes(most uint64) error {
 				return err
 			}
 		}
-		before := h.Length
+		length, spared := h.Length, h.spared.count
 		if err := r.trim(trimArgs{by: trimMaxLen, maxLen: h.Length - n}); err != nil {
 			return err
 		}
-		if h.Length == before || !sizes.complete() {
+		if stuck := h.Length == length && h.spared.count == spared; stuck || !sizes.complete() {
 			break
 		}
 	}
+	return nil
+}
+
+// trimUnsparedBytes is trimBytes for a stream with spared entries, whose bytes come on top of the limit.
+func (r *retention) trimUnsparedBytes(most uint64) error {
+	h, sizes := r.h, &r.h.policy.sizes
+	for h.spared.count > 0 {
+		length, n := h.unspared(), uint64(0)
+		if allowed := most + h.spared.bytes; r.exact && length > 0 && sizes.bytes > allowed {
+			front, err := r.tx.firstUnsparedChunk(h)
+			if err != nil {
+				return err
+			}
+			over := min(sizes.bytes-allowed, front.size())
+			n = min((over*front.Live+front.size()-1)/front.size(), length)
+		}
+		if err := r.trim(trimArgs{by: trimMaxLen, maxLen: length - n}); err != nil {
+			return err
+		}
+		if h.spared.count > 0 && h.unspared() == length {
+			return nil
+		}
+	}
+	r.at(r.tx.NowMS) // trimBytes goes on
 	return nil
 }
 
@@ -233,6 +260,9 @@ func (r *retention) trim(t trimArgs) error {
 	switch {
 	case r.left <= 0:
 		r.at(tx.NowMS)
+		return nil
+	case !r.exact && h.spared.count > 0: // no whole chunks can go behind spared entries
+		r.at(tx.NowMS + retainPauseMS)
 		return nil
 	case refs == keepRef || refs == delRef && h.Pending == 0:
 		r.free = MaxID

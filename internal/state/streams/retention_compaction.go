@@ -155,7 +155,7 @@ func (tx *Tx) compact(h *Head, id ID, raw []byte) error {
 			id, other = other, id
 		}
 		tx.count(Replaced, 1)
-		err = tx.discard(h, other)
+		err = tx.discardFor(h, other, byCompaction)
 	case !known:
 		if c.keys++; c.piled(h) {
 			err = tx.wake(h, tx.NowMS)

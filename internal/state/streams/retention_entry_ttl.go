@@ -264,7 +264,7 @@ func (f *finder) end(e entryEnd) error {
 	if err != nil || !ok || endOf(raw) != e.atMS {
 		return err
 	}
-	return keyspace.FirstError(f.dropReferences(e.id, nil), f.dropEntry(e.id, true))
+	return f.dropWithReferences(e.id, byLimit)
 }
 
 func sortByID(ends []entryEnd) {

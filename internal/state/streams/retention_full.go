@@ -113,7 +113,7 @@ func (tx *Tx) makesRoom(h *Head, w *write) (bool, error) {
 	}
 	// A stream that is longer than its target already has entries that the policy cannot delete, unless they are part of a cold block.
 	refs := h.policy.refs.policy()
-	if n, ok := h.policy.maxLen.get(); ok && (h.Length <= n || h.isCold(h.First)) && (refs != ackedRef || h.GroupCount > 0) {
+	if n, ok := h.policy.maxLen.get(); ok && (h.unspared() <= n || h.isCold(h.First)) && (refs != ackedRef || h.GroupCount > 0) {
 		if err := r.trim(&trimArgs{by: trimMaxLen, maxLen: n, refs: refs, work: roomEntries}); err != nil {
 			return false, err
 		}
@@ -129,6 +129,7 @@ type room struct {
 	added, freed uint64 // bytes of the records of entries
 	gone         map[ID]bool
 	onDisk       bool // see write
+	from         ID   // where the present trim begins
 }
 
 // enough reports whether the write has made its room.
@@ -210,12 +211,17 @@ func (r *room) trim(t *trimArgs) error {
 		whole           = true // whether the trim goes on behind c
 		looked, deleted uint64
 	)
-	if h.isCold(h.First) {
+	r.from = h.First
+	if t.refs != ackedRef && h.spared.count > 0 { // these stay, and come on top of MAXLEN
+		r.from = h.unsparedFrom()
+		t.maxLen += h.spared.count
+	}
+	if h.isCold(r.from) {
 		if passed, err := r.trimCold(f, t); !passed || r.enough() {
 			return f.close(err)
 		}
 	}
-	return f.close(tx.eachEntry(h, h.hotFrom(), MaxID, false, func(id ID, raw []byte) (_ bool, err error) {
+	return f.close(tx.eachEntry(h, maxID(h.hotFrom(), r.from), MaxID, false, func(id ID, raw []byte) (_ bool, err error) {
 		if t.by == trimMaxLen && r.length <= t.maxLen || t.by == trimMinID && !id.Less(t.minID) {
 			return false, nil
 		}

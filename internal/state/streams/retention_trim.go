@@ -115,9 +115,10 @@ type trimArgs struct {
 	resumed  bool         // whether an earlier run has stopped at its bound
 	stepWork int          // a lower bound of work than the usual one; unlike work, it changes no rule of the trim
 
-	// Only policies set these; see retention.go.
-	until ID  // whole chunks go only before it; 0-0: all may
-	work  int // operations on the key space after which the trim ends; zero: its usual bound
+	givenMinID ID // the MINID of the client, if a later step has lowered minID
+
+	until ID  // entries go only before it, because a group may hold the next; 0-0: all may
+	work  int // only for policies: operations on the key space after which the trim ends; zero: its usual bound
 	// worked is set by the trim: about the operations that it has made.
 	worked int
 	// stopped is set by the trim: it has ended at its bound of work, and another run would get further.
@@ -230,10 +231,13 @@ func (t *trimArgs) effectiveLimit(chunkMaxEntries uint64) uint64 {
 // with KEEPREF; with DELREF and ACKED it only sets a limit.
 func (t *trimArgs) chunksOnly() bool { return t.approx && t.refs == keepRef }
 
+// endsBy reports whether until keeps the trim from the entry id.
+func (t *trimArgs) endsBy(id ID) bool { return !t.until.IsZero() && !id.Less(t.until) }
+
 // whole reports whether the trim may delete all of c, the first chunk of a stream with
 // length entries.
 func (t *trimArgs) whole(c *chunk, length uint64) bool {
-	if !t.until.IsZero() && !c.Last.Less(t.until) {
+	if t.endsBy(c.Last) {
 		return false
 	}
 	if t.by == trimMaxLen {
@@ -244,7 +248,7 @@ func (t *trimArgs) whole(c *chunk, length uint64) bool {
 
 // all reports whether the trim may delete h with all its chunks.
 func (t *trimArgs) all(h *Head) bool {
-	if !t.until.IsZero() && !h.Tail.Last.Less(t.until) {
+	if t.endsBy(h.Tail.Last) {
 		return false
 	}
 	if t.by == trimMaxLen {
@@ -275,14 +279,32 @@ func (tx *Tx) trim(h *Head, t *trimArgs) (uint64, error) {
 
 // trimStart is trim for h alone.
 func (tx *Tx) trimStart(h *Head, t *trimArgs) (uint64, error) {
+	if t.idle(h) {
+		return tx.dropStart(h, t)
+	}
+	spares := tx.Level >= level.TrimsSpareJobs && h.GroupCount > 0 && !tx.mirroring
+	if spares && t.refs != ackedRef {
+		return tx.trimAround(h, t)
+	}
+	if mayDropChunks := !spares || h.hasCold(); mayDropChunks && h.spared.count > 0 {
+		if err := tx.forgetSpared(h); err != nil {
+			return 0, err
+		}
+	}
+	return tx.dropCounted(h, t)
+}
+
+// dropCounted is dropStart, and counts the entries for the groups. Spared ones were counted before.
+func (tx *Tx) dropCounted(h *Head, t *trimArgs) (uint64, error) {
+	before := h.unspared()
 	n, err := tx.dropStart(h, t)
 	if tx.countsRemovals(h) {
-		h.removed.trimmed += n
+		h.removed.trimmed += before - h.unspared()
 	}
 	return n, err
 }
 
-// dropStart deletes the entries for trimStart. The rule is that of
+// dropStart deletes the entries of a trim that spares none. The rule is that of
 // Redis's streamTrim. It works in two steps: first it deletes whole chunks, and then
 // entries at the start of the next chunk, unless only whole chunks may go.
 func (tx *Tx) dropStart(h *Head, t *trimArgs) (uint64, error) {
@@ -359,7 +381,7 @@ func (tx *Tx) trimWithin(h *Head, c chunk, t *trimArgs) (uint64, error) {
 // countWithin returns the number of entries of the first chunk of h that go, and the first
 // entry of h that stays.
 func (tx *Tx) countWithin(h *Head, t *trimArgs) (count uint64, upTo ID, err error) {
-	if t.by == trimMaxLen {
+	if t.by == trimMaxLen && t.until.IsZero() {
 		if h.Length <= t.maxLen {
 			return 0, ID{}, nil
 		}
@@ -368,7 +390,11 @@ func (tx *Tx) countWithin(h *Head, t *trimArgs) (count uint64, upTo ID, err erro
 		return count, upTo, err
 	}
 	err = tx.eachFrontID(h, func(id ID) (bool, error) {
-		if id.Less(t.minID) {
+		isNamed := id.Less(t.minID)
+		if t.by == trimMaxLen {
+			isNamed = h.Length-count > t.maxLen
+		}
+		if isNamed && !t.endsBy(id) {
 			count++
 			return true, tx.Step(1)
 		}
@@ -551,7 +577,8 @@ func (tx *Tx) cutFromStart(h *Head, front chunk, t *trimArgs, limit uint64) (cut
 func (tx *Tx) cutFromEnd(h *Head, t *trimArgs) (cut chunkCut, found bool, err error) {
 	kept, chunks := uint64(0), uint64(0)
 	stays := func(c *chunk) bool {
-		if t.by == trimMaxLen && kept >= t.maxLen || t.by == trimMinID && c.Last.Less(t.minID) {
+		isNamed := t.by == trimMaxLen && kept >= t.maxLen || t.by == trimMinID && c.Last.Less(t.minID)
+		if isNamed && !t.endsBy(c.Last) {
 			return false
 		}
 		cut.first = *c

@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 
@@ -106,14 +105,12 @@ func (tx *Tx) references(h *Head, g *group, c *chunk, most int) (ids []ID, err e
 		ids = append(ids, id)
 		return len(ids) < most, nil
 	})
-	if err != nil || len(ids) > 0 || g.parked() == 0 || c.Last.Less(g.order.first) || g.order.last.Less(from) {
+	if err != nil || len(ids) > 0 {
 		return ids, err
 	}
-	keys := busyKeys{tx, h, g, g.order}
-	lo := bytes.Clone(keys.parkedKey(maxID(from, g.order.first)))
-	err = tx.Scan(lo, append(bytes.Clone(keys.parkedKey(c.Last)), 0), func(key, _ []byte) (bool, error) {
-		ids = append(ids, idOfKey(key))
-		return len(ids) < most, nil
+	err = tx.eachParkedWithin(h, g, span{from, c.Last}, func(id ID) bool {
+		ids = append(ids, id)
+		return len(ids) < most
 	})
 	return ids, err
 }
@@ -222,12 +219,15 @@ func (tx *Tx) coldEntriesOver(h *Head, overBytes uint64) (n uint64, err error) {
 func (r *room) trimCold(f *finder, t *trimArgs) (passed bool, err error) {
 	tx, h, blocks := r.tx, r.h, 0
 	coldEntries := h.coldPart().entries
+	if h.First.Less(r.from) {
+		coldEntries -= h.spared.count
+	}
 	takesAll := t.by == trimMaxLen && r.length >= t.maxLen+coldEntries || t.by == trimMinID && !t.minID.Less(h.hotFrom())
 	if r.onDisk && t.refs == keepRef && takesAll { // the blocks free nothing, so none needs a look, however many they are
 		r.length -= coldEntries
 		return true, nil
 	}
-	return tx.eachColdChunk(h, func(c chunk) (bool, error) {
+	return tx.eachColdChunkFrom(h, r.from, func(c chunk) (bool, error) {
 		if blocks++; blocks > maxHeldBlocks || r.enough() || t.by == trimMaxLen && r.length <= t.maxLen {
 			return false, nil
 		}

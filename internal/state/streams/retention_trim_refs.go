@@ -31,7 +31,7 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 		f: tx.finder(h, int(n)), t: t, limit: t.effectiveLimit(tx.Settings().ChunkMaxEntries), unread: MaxID,
 		pending: h.Pending,
 	}
-	w.f.trims = true
+	w.f.cause = byLimit
 	if err := w.f.listHolders(); err != nil {
 		return 0, w.f.close(err)
 	}
@@ -39,6 +39,9 @@ func (tx *Tx) trimRefs(h *Head, t *trimArgs) (deleted uint64, err error) {
 		w.unread = w.f.holders.unread
 	}
 	if last, err := t.end.Pred(); err == nil { // or ACKED would take newer entries in place of held ones
+		w.unread = minID(w.unread, last)
+	}
+	if last, err := t.until.Pred(); err == nil {
 		w.unread = minID(w.unread, last)
 	}
 	rest := span{h.First, h.LastEntry}
@@ -248,6 +251,10 @@ type heldHead struct {
 
 // span is a range of IDs, both included.
 type span struct{ from, to ID }
+
+// meets reports whether s and o have an ID in common, and covers whether s has all of o.
+func (s span) meets(o span) bool  { return !minID(s.to, o.to).Less(maxID(s.from, o.from)) }
+func (s span) covers(o span) bool { return !o.from.Less(s.from) && !s.to.Less(o.to) }
 
 // maxFreeSpans bounds heldHead.free, because it stands in the head. Beyond it, the two spans with the least
 // time between them become one.

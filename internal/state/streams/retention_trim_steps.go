@@ -66,6 +66,7 @@ func (tx *Tx) trimStep(name []byte, h *Head, t trimArgs, mark []byte) (resp.Valu
 		return tx.missedStep(name, p.number)
 	case t.by == trimMinID:
 		t = rest
+		t.givenMinID = t.minID
 		t.minID = minID(t.minID, following(p.last))
 	default:
 		newer, err := tx.entriesSince(h, p)
