@@ -70,7 +70,22 @@ func (j *objects) next() (Row, error) {
 	if id, fields := exportedEntry(members, words); fields != nil {
 		return Row{Line: f.first, ID: id, Words: fields}, j.followMarks()
 	}
-	return Row{Line: f.first, Words: words}, nil
+	fields := withoutNulls(members, words)
+	if len(fields) == 0 && len(words) > 0 {
+		return Row{}, errorAt(f.first, `all values of the object are null, and an entry needs a field; null leaves a field out, and "" is an empty value`)
+	}
+	return Row{Line: f.first, Words: fields}, nil
+}
+
+// withoutNulls removes from words the fields whose value is JSON's null. As a text, it would be one key that all such rows share.
+func withoutNulls(members, words []string) []string {
+	kept := words[:0]
+	for i := 0; i < len(words); i += 2 {
+		if members[i+1] != "null" {
+			kept = append(kept, words[i], words[i+1])
+		}
+	}
+	return kept
 }
 
 // refuseFullExport returns an error if the input begins like a file of "millrace export". The line of a string has only
