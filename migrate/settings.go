@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/timeunit"
 	"millrace/resp"
 	"millrace/stream/rdb"
 )
@@ -51,12 +52,12 @@ func (s settings) known() bool { return len(s.policy.Elems) > 0 }
 // number returns a counter of the policy.
 func (s settings) number(name string) int64 { return admin.Field(s.policy, name).Int }
 
-// own returns the value that XCFGSET has given to an option, or DEFAULT.
+// own returns the value that XCFGSET has given to an option, with its unit, or DEFAULT.
 func (s settings) own(option string) string {
 	if !slices.Contains(texts(admin.Field(s.policy, "own").Elems), option) {
 		return "DEFAULT"
 	}
-	return cmp.Or(field(s.policy, option), "OFF")
+	return timeunit.Explicit(option, cmp.Or(field(s.policy, option), "OFF"))
 }
 
 // limits returns the command that sets all limits of the stream at key, and so ends a holdPolicy.
@@ -98,7 +99,7 @@ func (s settings) others(key string) (commands [][]string) {
 		var options []string
 		for _, option := range groupOptions {
 			if value := field(g, option); value != "" && (option != "paused" || value == "YES") {
-				options = append(options, option, value)
+				options = append(options, option, timeunit.Explicit(option, value))
 			}
 		}
 		if options != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/format/timeunit"
 	"millrace/internal/state/streams"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -295,7 +296,7 @@ func (b *builder) entry(e rdb.Entry) {
 	words := make([]string, 0, 3+len(e.Words))
 	words = append(words, "XADD", b.key)
 	if e.EndMS != 0 {
-		words = append(words, "PXAT", fmt.Sprint(e.EndMS))
+		words = append(words, "PXAT", timeunit.Explicit("PXAT", fmt.Sprint(e.EndMS)))
 	}
 	words = append(words, e.ID.String())
 	for _, w := range e.Words {

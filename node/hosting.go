@@ -16,7 +16,6 @@ import (
 
 	"millrace/internal/base/wake"
 	"millrace/internal/service/room"
-	"millrace/internal/service/unitwarn"
 	"millrace/internal/state"
 	"millrace/internal/tool/datadir"
 	"millrace/kv/pebblekv"
@@ -44,7 +43,6 @@ type hosting struct {
 	space    *space
 	limits   *limits
 	peers    *peer.Peers
-	units    *unitwarn.Warner
 	common   shard.Config // the part that all replicas share
 	// status asks the leader of a shard for its status.
 	status      func(ctx context.Context, id uint32) (shard.Status, error)
@@ -201,7 +199,6 @@ func (h *hosting) open(s *placement.Shard) error {
 	sm.CountKeys(h.replicas.counts.keys.Count)
 	sm.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
 	sm.ObserveTakes(&h.space.ledger)
-	state.ObserveUnits(sm, h.units.Warn)
 	sm.OnUnattended(h.replicas.unattended.Send)
 	sm.ShareLargeCalls(&h.limits.largeCall)
 	replicas := func() int { return len(h.replicas.all()) }

@@ -15,7 +15,6 @@ import (
 	"millrace/internal/base/repeat"
 	"millrace/internal/base/wake"
 	"millrace/internal/service/sentinel"
-	"millrace/internal/service/unitwarn"
 	"millrace/internal/tool/datadir"
 	"millrace/kv"
 	"millrace/kv/pebblekv"
@@ -306,7 +305,7 @@ func (n *Node) startReplicas() error {
 	n.hosting = &hosting{
 		id: ms.id, dir: n.cfg.DataDir, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, space: n.space,
 		peers: n.peers, common: n.shardConfig(), status: shards.shardStatus, learn: n.learn, shardFailed: n.shardFailed,
-		limits: n.limits, units: unitwarn.New(n.log), changed: wake.NewSignal(), met: make(map[string]bool),
+		limits: n.limits, changed: wake.NewSignal(), met: make(map[string]bool),
 	}
 	n.meta = &metaGroup{
 		id: ms.id, cfg: &n.cfg, log: n.log, machine: machine, members: ms, gate: n.gate, replicas: n.replicas, disks: n.disks, hosting: n.hosting,

@@ -219,7 +219,7 @@ func (c *conn) setEverywhere(q *request, changes []change, cmds [][][]byte) {
 	for i := range calls {
 		calls[i].Cmds, calls[i].Multi = cmds, len(cmds) > 1
 	}
-	c.send(q, func(q *request, r round) ([]byte, error) {
+	join := func(q *request, r round) ([]byte, error) {
 		for _, j := range r.all {
 			v, err := j.value()
 			if at := slices.IndexFunc(v.Elems, resp.Value.IsErr); at >= 0 { // the shard has refused one of several settings
@@ -231,7 +231,22 @@ func (c *conn) setEverywhere(q *request, changes []change, cmds [][][]byte) {
 		}
 		c.r.apply(changes)
 		return q.ok(nil)
-	}, calls...)
+	}
+	text := suspectPolicies(cmds)
+	if text == nil {
+		c.send(q, join, calls...)
+		return
+	}
+	c.serially(q, func() ([]byte, error) {
+		if err := q.refuseNewUnits(text); err != nil {
+			return nil, err
+		}
+		r, err := q.do(forever, calls...)
+		if err != nil {
+			return nil, err
+		}
+		return join(q, r)
+	})
 }
 
 // CONFIG RESETSTAT

@@ -36,6 +36,10 @@ func (c *conn) replacePolicies(q *request, old, text []byte) {
 		c.refuse(q, fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", ifPolicies, level.Four, r.level()))
 		return
 	}
+	if refusal := streams.RefuseUnitsOfPolicies(text, old); refusal != nil {
+		c.answer(q, *refusal)
+		return
+	}
 	c.serially(q, func() ([]byte, error) {
 		first := c.r.topology().Shards()[0].ID
 		r, err := q.do(forever, newCall(first, call.Write, op.SetPolicies(old, text)))
@@ -58,6 +62,30 @@ func (c *conn) replacePolicies(q *request, old, text []byte) {
 		}
 		return nil, fanout.Refusal(textPoliciesPartly)
 	})
+}
+
+// suspectPolicies returns the text of stream-policies among the commands of a CONFIG SET, if it has a number that looks like the
+// wrong unit. Otherwise it returns nil.
+func suspectPolicies(cmds [][][]byte) []byte {
+	for _, argv := range cmds {
+		if string(argv[1]) == streams.PoliciesSetting && streams.RefuseUnitsOfPolicies(argv[2], nil) != nil {
+			return argv[2]
+		}
+	}
+	return nil
+}
+
+// refuseNewUnits refuses a text of stream-policies with a number in the wrong unit, unless the stored rules have that number already.
+func (q *request) refuseNewUnits(text []byte) error {
+	first := q.c.r.topology().Shards()[0].ID
+	stored, err := q.readPolicies(newCall(first, call.Read, op.Settings()))
+	if err != nil {
+		return err
+	}
+	if refusal := streams.RefuseUnitsOfPolicies(text, stored[0]); refusal != nil {
+		return fanout.Refusal(refusal.Str)
+	}
+	return nil
 }
 
 // copyPolicies gives all shards the rules of the first one, and reports whether each has taken them. It reads the first

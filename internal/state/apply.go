@@ -223,7 +223,10 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 // undoesExec reports whether the reply to a command of an EXEC is a refusal that Redis does not have. The other commands
 // must not be kept then, because one of them may have taken the job that this one was to keep.
 func (tx *call) undoesExec(in *keyspace.Invocation, reply *resp.Value) bool {
-	if !reply.IsErr() || in.DB == 0 || tx.Level < level.RefusalsUndo || !tx.Metered() {
+	if !reply.IsErr() || tx.Level < level.RefusalsUndo || !tx.Metered() {
+		return false
+	}
+	if in.DB == 0 && !ownerror.IsWrongUnit(reply.Str) { // that one may be the XADD DELAY behind an XACK
 		return false
 	}
 	ofScript := in.Cmd != nil && in.Cmd.Group == keyspace.ScriptGroup // it undoes its call by itself, and may answer FULL for reasons of its own

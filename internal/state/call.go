@@ -182,9 +182,6 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 	if tx.Changed && c.NeedsRoom() {
 		tx.noteGrowth(in.Args, written)
 	}
-	if s.proposed && s.units != nil && !v.IsErr() {
-		tx.CheckUnits(c, in.Args, s.units)
-	}
 	if in.Enveloped {
 		v = streams.NameRoots(in, v)
 	}
@@ -218,6 +215,13 @@ func (tx *call) taken(replies []resp.Value) (bytes int, took bool) {
 
 // runChecked is the part of run behind the checks.
 func (tx *call) runChecked(in *keyspace.Invocation) (resp.Value, error) {
+	refusal, err := tx.RefuseUnits(in.Cmd, in.Args)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	if refusal != nil {
+		return *refusal, tx.EndCommand()
+	}
 	v, err := tx.RefuseHeavyPattern(tx.runBare(in.Cmd, in.Args))
 	if err != nil {
 		return v, err

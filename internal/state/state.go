@@ -41,7 +41,6 @@ type State struct {
 	proposed    bool                  // see SetProposed
 	useDatabase func(database.Number) // see OnDatabase; may be nil
 	takes       keyspace.TakeObserver // see ObserveTakes; may be nil
-	units       streams.UnitObserver  // see ObserveUnits; may be nil
 	changed     *changes.Log          // see LogChanges; nil: not logged
 
 	halvings    uint8         // see SetMemoryHalvings
@@ -161,10 +160,6 @@ func LimitFronts(s *State, bytes func() int) { s.streams.FrontBytes = bytes }
 
 // LimitCopies is LimitFronts for the copies of lists that are searched often.
 func LimitCopies(s *State, bytes func() int) { s.streams.Copies.MaxBytes = bytes }
-
-// ObserveUnits makes s tell o about numbers in the wrong unit, in the records that this replica has proposed. It is no method,
-// because package stream exports those.
-func ObserveUnits(s *State, o streams.UnitObserver) { s.units = o }
 
 // ObserveTakes makes s tell o about the calls that take jobs.
 func (s *State) ObserveTakes(o keyspace.TakeObserver) { s.takes = o }

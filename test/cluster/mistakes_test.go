@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A misspelled key field and a number in the wrong unit are valid, but each leaves a trace where an operator looks.
+// A misspelled key field is valid, but it leaves a trace where an operator looks.
 func TestMistakesLeaveATrace(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -27,13 +27,6 @@ func TestMistakesLeaveATrace(t *testing.T) {
 		XINFO GROUPS KEY POLICY => .*,keyless,1(,.*)?`)
 	shows(`stream add orders [{"K":1},{"k":""},{"k":2},{"n":3}]`, `has "K" but lacks the field "k", by which the stream is partitioned`, "2 rows lack")
 	shows("stream info orders", "2 entries so far")
-	mustPlay(t, n, "orders", `until XREADGROUP GROUP g c STREAMS KEY > => .*,K,1.*
-		XADD KEY DELAY 30000000000 * k a
-		XCFGSET KEY TRIM-MAXAGE 86400
-		XGROUP CFGSET KEY g ACK-TIMEOUT 3600
-		SELECT 3
-		EVAL redis.call('XADD',KEYS[1],'AT',ARGV[1],'*','k','a') 1 mail 1777636800`)
+	mustPlay(t, n, "orders", `until XREADGROUP GROUP g c STREAMS KEY > => .*,K,1.*`)
 	shows("group info orders g", "3 entries so far")
-	shows("events", "stream orders, option DELAY", "stream orders, option TRIM-MAXAGE", "stream orders, option ACK-TIMEOUT",
-		"db 3, stream mail, option AT")
 }

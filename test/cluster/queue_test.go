@@ -63,7 +63,7 @@ func TestTimeWakesBlockedReaders(t *testing.T) {
 	defer cl.Close()
 	for _, step := range [][2]string{
 		{"XGROUP CREATE s g 0 MKSTREAM", "OK"},
-		{"XGROUP CFGSET s g ACK-TIMEOUT 300 MAX-DELIVERIES 2 DEAD-LETTER {s}:dead FILTER f.k=='group'", "OK"},
+		{"XGROUP CFGSET s g ACK-TIMEOUT 300ms MAX-DELIVERIES 2 DEAD-LETTER {s}:dead FILTER f.k=='group'", "OK"},
 		{"XADD s DELAY 100 * k miss", "@"},
 		{"XADD s DELAY 700 * k reader", "@"},
 		{"XREAD BLOCK 0 FILTER f.k=='reader' STREAMS s 0", "reader"},

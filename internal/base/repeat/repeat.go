@@ -58,14 +58,9 @@ func (h *Handler) WithGroup(name string) slog.Handler {
 	return &Handler{h.next.WithGroup(name), h.shared}
 }
 
-type boundedKey struct{}
-
-// Bounded returns the context for a record whose sender bounds its rate itself. Such a record is always logged.
-func Bounded() context.Context { return context.WithValue(context.Background(), boundedKey{}, true) }
-
 // Handle logs r or counts it.
 func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level < slog.LevelWarn || ctx.Value(boundedKey{}) != nil || h.shared.admit(h.next, r) {
+	if r.Level < slog.LevelWarn || h.shared.admit(h.next, r) {
 		return h.next.Handle(ctx, r)
 	}
 	return nil

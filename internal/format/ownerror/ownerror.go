@@ -35,6 +35,12 @@ const (
 	ExecUndone   = "EXECABORT Transaction discarded because of: "
 )
 
+// WrongUnit begins, behind ERR, the refusal of a number in the wrong unit. It is of the kind Limit. No command gives it below level 7.
+const WrongUnit = "wrong unit: "
+
+// IsWrongUnit reports whether the text of an error reply is such a refusal.
+func IsWrongUnit(text []byte) bool { return bytes.HasPrefix(text, []byte("ERR "+WrongUnit)) }
+
 // words has the refusals that have a first word of their own.
 var words = map[string]Kind{"OVERBUDGET": Limit, "NOSPACE": Space, "OVERLOADED": Overload, "FULL": Closed, "MIRRORED": Closed}
 
@@ -104,7 +110,7 @@ func ofSentence(text []byte) Kind {
 		return len(text) >= len(start) && strings.EqualFold(string(text[:len(start)]), start)
 	}
 	switch {
-	case slices.ContainsFunc(limits, begins), InLua(text):
+	case slices.ContainsFunc(limits, begins), InLua(text), begins(WrongUnit):
 		return Limit
 	case slices.ContainsFunc(missing, begins), begins("'") && bytes.Contains(text, []byte("' needs feature level")),
 		slices.ContainsFunc(namingCommand, begins) && (IsForeign(quotedName(text)) || slices.Contains(notInScripts, quotedName(text))):

@@ -1,16 +1,20 @@
-// Package timeunit finds durations and times that a program has most likely given in the wrong unit.
+// Package timeunit recognizes durations and times that a program has given in the wrong unit.
 //
-// For example, go-redis sends 30*time.Second as 30000000000, which DELAY reads as 347 days. Such a number is round in the unit
-// that was meant, and odd in the unit that counts. That is only a guess, so no reply and no stored byte may depend on it.
+// For example, go-redis sends 30*time.Second as 30000000000, which DELAY would read as 347 days. Such a number is round in the
+// unit that was meant, and odd in the unit that counts. A program that does mean it writes the unit: 30000000000ms.
+//
+// Replicas refuse commands by [Check], and scripts can store its text. So its rules and its words change only with a feature level.
 package timeunit
 
 import (
 	"bytes"
+	"fmt"
+	"math"
 	"slices"
-	"time"
+	"strconv"
+	"strings"
 
 	"millrace/command"
-	"millrace/internal/base/input"
 )
 
 // Lengths of time in milliseconds.
@@ -20,180 +24,144 @@ const (
 	day    = 24 * 60 * minute
 )
 
-const secondsInDay = day / second
-
-// What a number may have been meant as.
 const (
-	seconds      = "seconds"
-	milliseconds = "milliseconds"
-	nanoseconds  = "nanoseconds"
-	finerUnit    = "microseconds or nanoseconds"
-	duration     = "a duration"
-	unixTime     = "a Unix time"
+	secondsInDay = day / second
+	nanosInMilli = 1_000_000
 )
 
-// Mistake is a bare number that is most likely in the wrong unit.
-type Mistake struct {
-	option *option
-	Number int64
-	Meant  string // what the number looks like, such as "seconds"
+// Unix times in milliseconds.
+const (
+	year1973  = 1e11
+	year2001  = 1e12
+	year33658 = 1e15
+)
+
+// durations has the options that take a duration, each with the test of whether a number of milliseconds was meant as seconds.
+// EX and PX are missing, because they are integers as in Redis, and so could not be given a unit.
+var durations = map[string]func(ms int64) bool{
+	"DELAY":        func(int64) bool { return false }, // programs compute delays, so any short one may be meant
+	"BACKOFF":      isPauseInSeconds,
+	"ACK-TIMEOUT":  isSettingInSeconds,
+	"EVERY":        isSettingInSeconds,
+	"TRIM-MAXAGE":  isSettingInSeconds,
+	"LOCAL-MAXAGE": isSettingInSeconds,
 }
 
-// option is an option of Millrace's own that takes a duration or a time.
-type option struct {
-	name   string
-	unit   time.Duration
-	isTime bool
-	// guess returns what a positive number was most likely meant as, or "" if it is plausible as it is.
-	guess func(n int64) string
+// Check returns an error that shows the right spelling, if the value of an option is a bare number in the wrong unit. The name
+// of the option may have any case. A time is judged against nowMS.
+func Check(option, value []byte, nowMS int64) error {
+	name := strings.ToUpper(string(option))
+	if inSeconds := durations[name]; inSeconds != nil {
+		return checkDuration(name, value, inSeconds)
+	}
+	if n, bare := command.ParseInt(value); bare {
+		return checkTime(name, n, nowMS)
+	}
+	return nil
 }
 
-var options = []option{
-	{name: "DELAY", unit: time.Millisecond, guess: guessDelay},
-	{name: "PX", unit: time.Millisecond, guess: guessDelay},
-	{name: "EX", unit: time.Second, guess: guessSeconds},
-	{name: "BACKOFF", unit: time.Millisecond, guess: guessBackoff},
-	{name: "ACK-TIMEOUT", unit: time.Millisecond, guess: guessSetting},
-	{name: "EVERY", unit: time.Millisecond, guess: guessSetting},
-	{name: "TRIM-MAXAGE", unit: time.Millisecond, guess: guessSetting},
-	{name: "LOCAL-MAXAGE", unit: time.Millisecond, guess: guessSetting},
-	{name: "AT", unit: time.Millisecond, isTime: true, guess: guessUnixMillis},
-	{name: "UNTIL", unit: time.Millisecond, isTime: true, guess: guessUnixMillis},
-	{name: "PXAT", unit: time.Millisecond, isTime: true, guess: guessUnixMillis},
-	{name: "EXAT", unit: time.Second, isTime: true, guess: guessUnixSeconds},
+// Explicit returns a spelling of a stored value that has the same effect, and that Check does not refuse. For example, the
+// BACKOFF 1,2 becomes 1ms,2ms. The values of other options come back unchanged.
+func Explicit(option, value string) string {
+	name := strings.ToUpper(option)
+	if durations[name] != nil {
+		return withUnit(value, "ms")
+	}
+	n, bare := command.ParseInt([]byte(value))
+	switch {
+	case !bare || checkTime(name, n, year2001) == nil:
+		return value
+	case n < year1973:
+		return "1" // at once
+	}
+	return strconv.FormatInt(math.MaxInt64, 10) // never
 }
 
-func optionNamed(name []byte) *option {
-	for i := range options {
-		if command.IsWord(name, options[i].name) {
-			return &options[i]
+// withUnit appends a unit to the bare numbers of a list.
+func withUnit(list, unit string) string {
+	items := strings.Split(list, ",")
+	for i, item := range items {
+		if _, bare := command.ParseInt([]byte(item)); bare {
+			items[i] += unit
+		}
+	}
+	return strings.Join(items, ",")
+}
+
+// maxListBytes is the length of the longest list of BACKOFF. A longer value is no duration, and its command refuses it.
+const maxListBytes = 32 * len("604800000ms,")
+
+func checkDuration(name string, value []byte, inSeconds func(ms int64) bool) error {
+	if len(value) > maxListBytes {
+		return nil
+	}
+	for item := range bytes.SplitSeq(value, []byte(",")) { // BACKOFF takes a list
+		n, bare := command.ParseInt(item)
+		switch {
+		case !bare || n <= 0:
+		case isNanoseconds(n):
+			return fmt.Errorf("%s %d looks like nanoseconds: write %s, or %[2]dms for milliseconds", name, n, fromNanoseconds(n))
+		case inSeconds(n):
+			list := string(value)
+			return fmt.Errorf("%s %s looks like seconds: write %s, or %s for milliseconds", name, list, withUnit(list, "s"), withUnit(list, "ms"))
 		}
 	}
 	return nil
 }
 
-// Check returns the mistake in the value of an option, if there is one. A value with a unit never has one.
-func Check(name, value []byte) (Mistake, bool) {
-	o := optionNamed(name)
-	if o == nil {
-		return Mistake{}, false
+// isNanoseconds reports whether a number of milliseconds is one of Go's durations. 2592000000 is 30 days, but 2000000000 is 2 s.
+func isNanoseconds(n int64) bool {
+	wholeSeconds := n%(second*nanosInMilli) == 0
+	roundFraction := n%(50*nanosInMilli) == 0 && n%day != 0
+	longAndOdd := n > 31*day && n < year2001 && n%second != 0 // as from time.Until
+	return wholeSeconds || roundFraction || longAndOdd
+}
+
+// fromNanoseconds writes a duration in seconds, or else in whole milliseconds.
+func fromNanoseconds(n int64) string {
+	ms := n / nanosInMilli
+	if ms%second == 0 {
+		return fmt.Sprintf("%ds", ms/second)
 	}
-	for item := range bytes.SplitSeq(value, []byte(",")) { // BACKOFF takes a list
-		n, bare := command.ParseInt(item)
-		if !bare || n <= 0 {
-			continue
+	return fmt.Sprintf("%dms", ms)
+}
+
+// customarySeconds are pauses that people write in seconds, and hardly ever in milliseconds.
+var customarySeconds = []int64{30, 60, 120, 3600, 7200, 21_600, 43_200, secondsInDay, 7 * secondsInDay}
+
+// isPauseInSeconds judges a pause between deliveries, as in 1,2,4,8.
+func isPauseInSeconds(ms int64) bool { return ms < 10 || slices.Contains(customarySeconds, ms) }
+
+// isSettingInSeconds judges a duration that a person has chosen. 1500 and 30000 are round as they are, but 300, 3600 and 2592000 are not.
+func isSettingInSeconds(ms int64) bool {
+	wholeMinutes := ms%60 == 0 && ms%(second/2) != 0
+	wholeDays := ms%secondsInDay == 0 && ms%minute != 0
+	return wholeMinutes || wholeDays
+}
+
+// checkTime judges a Unix time. The deadlines PXAT and EXAT are refused only if the entry would have expired decades ago.
+func checkTime(name string, n, nowMS int64) error {
+	longPast := n > 1 && n < year1973 && nowMS >= year2001 // 0 and 1 are the usual ways to say "at once"
+	inSeconds := longPast && n > year2001/second && n < 10*year2001/second
+	tooFine := n >= year33658 && n < 9e18 // the greatest integer stands for "never"
+	takesDates := name == "AT" || name == "UNTIL"
+	switch {
+	case takesDates && inSeconds:
+		return fmt.Errorf("%s %d looks like seconds: write @%[2]d, or %[2]d000 in milliseconds", name, n)
+	case takesDates && tooFine:
+		ms := n / 1000
+		if ms >= year33658 {
+			ms /= 1000
 		}
-		if meant := o.guess(n); meant != "" {
-			return Mistake{o, n, meant}, true
-		}
+		return fmt.Errorf("%s %d looks like microseconds or nanoseconds: write %d in milliseconds", name, n, ms)
+	case name == "PXAT" && inSeconds:
+		return fmt.Errorf("PXAT %d looks like seconds: write EXAT %[1]d, or PXAT %[1]d000", n)
+	case name == "AT" && longPast:
+		return fmt.Errorf("AT %d looks like a duration: write DELAY %[1]ds or DELAY %[1]dms", n)
+	case name == "PXAT" && longPast:
+		return fmt.Errorf("PXAT %d looks like a duration: write PX %[1]d", n)
+	case name == "EXAT" && longPast && n < year1973/second:
+		return fmt.Errorf("EXAT %d looks like a duration: write EX %[1]d", n)
 	}
-	return Mistake{}, false
-}
-
-// Option returns the name of the option, in capitals.
-func (m Mistake) Option() string { return m.option.name }
-
-// ReadAs returns the duration or the time that the server has understood.
-func (m Mistake) ReadAs() string {
-	const farthest = 250 * 365 * 24 * time.Hour // a time.Duration holds little more
-	tooFar := m.Number > int64(farthest/m.option.unit)
-	d := time.Duration(m.Number) * m.option.unit
-	switch {
-	case tooFar:
-		return "centuries from now"
-	case m.option.isTime:
-		return input.FormatTime(time.Unix(0, 0).Add(d))
-	}
-	return input.FormatDuration(d)
-}
-
-// guessLong judges whether a number of milliseconds is too long. 2592000000 is 30 days, but 2000000000 is 2 s.
-func guessLong(ms int64) string {
-	roundAsNanos := ms%int64(50*time.Millisecond) == 0 && ms%day != 0
-	longAndOdd := ms > 31*day && ms%second != 0
-	switch {
-	case ms%int64(time.Second) == 0, roundAsNanos:
-		return nanoseconds
-	case ms > 1e12 && ms < 1e13 && ms%day != 0:
-		return unixTime
-	case longAndOdd:
-		return nanoseconds
-	}
-	return ""
-}
-
-// customarySeconds are durations that people write in seconds, and hardly ever in milliseconds.
-var customarySeconds = []int64{5, 30, 60, 120, 3600, 7200, 21_600, 43_200, secondsInDay, 7 * secondsInDay, 30 * secondsInDay}
-
-// guessDelay judges the milliseconds of one entry. Programs compute these, so a short one is not suspect for being odd.
-func guessDelay(ms int64) string {
-	if slices.Contains(customarySeconds, ms) {
-		return seconds
-	}
-	return guessLong(ms)
-}
-
-// guessBackoff is guessDelay for a pause that a person has chosen, as in 1,2,4,8.
-func guessBackoff(ms int64) string {
-	if ms < 10 {
-		return seconds
-	}
-	return guessDelay(ms)
-}
-
-// guessSetting judges milliseconds that a person has chosen. 1500 and 30000 are round as they are, but 300, 3600 and 2592000 are not.
-func guessSetting(ms int64) string {
-	minutesAsSeconds := ms%60 == 0 && ms%(second/2) != 0
-	daysAsSeconds := ms%secondsInDay == 0 && ms%minute != 0
-	if minutesAsSeconds || daysAsSeconds {
-		return seconds
-	}
-	return guessLong(ms)
-}
-
-// guessSeconds judges a duration in seconds.
-func guessSeconds(s int64) string {
-	wholeDays := s%secondsInDay == 0
-	minutesAsMillis := s%minute == 0 && s%3600 != 0
-	hoursAsMillis := s%(60*minute) == 0 && s <= 30*day // a century in seconds has that form too
-	switch {
-	case s%int64(50*time.Millisecond) == 0:
-		return nanoseconds
-	case minutesAsMillis, hoursAsMillis:
-		return milliseconds
-	case isUnixSeconds(s) && !wholeDays:
-		return unixTime
-	}
-	return ""
-}
-
-// isUnixSeconds reports whether n, as a Unix time in seconds, lies in the years 2001 to 2286.
-func isUnixSeconds(n int64) bool { return n > 1e9 && n < 1e10 }
-
-// guessUnixMillis judges a Unix time in milliseconds.
-func guessUnixMillis(ms int64) string {
-	switch {
-	case ms == 1: // the usual way to say "at once"
-		return ""
-	case isUnixSeconds(ms):
-		return seconds
-	case ms < 1e11: // before 1974
-		return duration
-	case ms >= 1e15 && ms < 9e18: // the greatest integer stands for "never"
-		return finerUnit
-	}
-	return ""
-}
-
-// guessUnixSeconds judges a Unix time in seconds.
-func guessUnixSeconds(s int64) string {
-	switch {
-	case s > 1 && s < 1e8:
-		return duration
-	case isUnixSeconds(s / 1e3):
-		return milliseconds
-	case isUnixSeconds(s / 1e6):
-		return finerUnit
-	}
-	return ""
+	return nil
 }

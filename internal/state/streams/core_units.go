@@ -6,87 +6,172 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/format/detail"
-	"millrace/internal/format/partition"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/format/timeunit"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
 
-// UnitObserver hears of a duration or a time that is most likely in the wrong unit. No result depends on it, and it must not keep key.
-type UnitObserver func(key []byte, m timeunit.Mistake)
+// A command with a number in the wrong unit is refused before it runs; package timeunit recognizes such numbers.
+//
+// A value that is in force already passes, because it changes nothing. So a program can send back what XINFO shows, and can
+// repeat at each start what it has set under an earlier release. Mirrors, RESTORE and the later steps of a partitioned
+// stream's change only copy stored values, so they are not checked.
 
-// CheckUnits tells o about the options of a command that has just succeeded.
-func (tx *Tx) CheckUnits(c *keyspace.Command, argv [][]byte, o UnitObserver) {
-	if tx.mirroring { // the source has warned
-		return
+// RefuseUnits returns the refusal of a command that has a number in the wrong unit, or nil.
+func (tx *Tx) RefuseUnits(c *keyspace.Command, argv [][]byte) (*resp.Value, error) {
+	if tx.Level < level.WrongUnitsAreRefused || tx.mirroring {
+		return nil, nil
 	}
-	switch c.Name {
-	case "xadd":
+	switch c {
+	case &xadd:
 		argv, _ = tx.unmark(argv)
-		o.checkAdd(argv)
-	case "xcfgset":
-		o.checkPairs(argv[1], argv[2:])
-	case "xgroup|cfgset", "xsched|set":
-		o.checkPairs(argv[2], argv[4:])
-	case "xnack":
-		for i := 6; i+1 < len(argv); i++ { // no ID or number can be mistaken for an option
-			o.check(argv[1], argv[i], argv[i+1])
+		return RefuseUnitsOfAdd(argv, tx.NowMS), nil
+	case &xnack:
+		if i := nackDelayIndex(argv); i > 0 {
+			return wrongUnit(timeunit.Check(argv[i], argv[i+1], tx.NowMS)), nil
 		}
-	case "_xchange":
-		if inner, refusal := tx.Machine.Lookup(argv[2:]); inner != nil && refusal == nil {
-			tx.CheckUnits(inner, argv[2:], o)
-		}
-	case "_setpolicies":
-		o.checkPolicies(argv[2])
-	case "_setting":
-		if string(argv[1]) == PoliciesSetting {
-			o.checkPolicies(argv[2])
+	case &xcfgset:
+		return tx.refuseNewUnits(argv[2:], func() (storedTimes, error) { return tx.timesOfStream(argv[1]) })
+	case &xgroupCfgSet:
+		return tx.refuseNewUnits(argv[4:], func() (storedTimes, error) { return tx.timesOfGroup(argv[2], argv[3]) })
+	case &xschedSet:
+		return tx.refuseNewUnits(argv[4:], func() (storedTimes, error) { return tx.timesOfSchedule(argv[2], argv[3]) })
+	case &xchange:
+		if inner, refusal := tx.Machine.Lookup(argv[2:]); refusal == nil {
+			return tx.RefuseUnits(inner, argv[2:])
 		}
 	}
+	return nil, nil
 }
 
-func (o UnitObserver) check(key, option, value []byte) {
-	m, found := timeunit.Check(option, value)
-	if !found {
-		return
+// RefuseUnitsOfAdd is Tx.RefuseUnits for an XADD, which needs no state.
+func RefuseUnitsOfAdd(argv [][]byte, nowMS int64) *resp.Value {
+	if string(argv[2]) == "*" || !slices.ContainsFunc(argv[2:], isTimeOfAdd) {
+		return nil
 	}
-	if root, _, isPartition := partition.ParseName(key); isPartition {
-		key = root
+	a, refusal := parseAdd(argv) // only this can tell an option from a field with the same name
+	if refusal != nil {
+		return nil
 	}
-	o(key, m)
+	if i := a.delay.index; i != 0 {
+		if err := timeunit.Check(argv[i], argv[i+1], nowMS); err != nil {
+			return wrongUnit(err)
+		}
+	}
+	if a.end.Text == nil || a.end.Relative {
+		return nil
+	}
+	option := "PXAT"
+	if a.end.Seconds {
+		option = "EXAT"
+	}
+	return wrongUnit(timeunit.Check([]byte(option), a.end.Text, nowMS))
 }
 
-// checkPairs checks options and their values in turn, up to the "*" with which an entry begins.
-func (o UnitObserver) checkPairs(key []byte, args [][]byte) {
-	for ; len(args) >= 2 && string(args[0]) != "*"; args = args[2:] {
-		o.check(key, args[0], args[1])
-	}
+func isTimeOfAdd(word []byte) bool {
+	return command.IsWord(word, "DELAY") || command.IsWord(word, "AT") || command.IsWord(word, "PXAT") || command.IsWord(word, "EXAT")
 }
 
-// checkAdd checks the options of an XADD. It parses them only after a find, to tell an option from a field of the same name.
-func (o UnitObserver) checkAdd(argv [][]byte) {
-	for i := 2; i+1 < len(argv) && string(argv[i]) != "*"; i++ {
-		if _, found := timeunit.Check(argv[i], argv[i+1]); !found {
+// RefuseUnitsOfPolicies returns the refusal of a plain text of stream-policies that is to replace the text stored, or nil. The
+// router asks, because all shards must take a text or none, and because it copies stored rules between them.
+func RefuseUnitsOfPolicies(text, stored []byte) *resp.Value {
+	before, _ := parsePolicies(stored)
+	number := 0
+	for rule := range bytes.SplitSeq(text, []byte(";")) {
+		args := bytes.Fields(rule)
+		if len(args) == 0 {
 			continue
 		}
-		a, _ := parseAdd(argv)
-		if i >= len(argv)-len(a.words) {
-			return
+		number++
+		var times storedTimes
+		if i := slices.IndexFunc(before, func(r policyRule) bool { return bytes.Equal(r.pattern, args[0]) }); i >= 0 {
+			times = timesOfRules(&before[i].rules)
 		}
-		if i == a.delay.index || bytes.Equal(argv[i+1], a.end.Text) {
-			o.check(argv[1], argv[i], argv[i+1])
+		if err := checkUnits(args[1:], times, 0); err != nil {
+			return keyspace.SettingRefusal(PoliciesSetting, fmt.Sprintf("rule %d: %v", number, err))
 		}
 	}
+	return nil
 }
 
-// checkPolicies checks the rules of stream-policies. The pattern of a rule stands for its streams.
-func (o UnitObserver) checkPolicies(text []byte) {
-	for rule := range bytes.SplitSeq(text, []byte(";")) {
-		if args := bytes.Fields(rule); len(args) > 0 {
-			o.checkPairs(args[0], args[1:])
+// wrongUnit turns an error of timeunit.Check into a refusal, and nil into nil.
+func wrongUnit(err error) *resp.Value {
+	if err == nil {
+		return nil
+	}
+	return new(resp.Err("ERR " + ownerror.WrongUnit + err.Error()))
+}
+
+// refuseNewUnits checks options and their values. It calls load only if one of them is suspect.
+func (tx *Tx) refuseNewUnits(options [][]byte, load func() (storedTimes, error)) (*resp.Value, error) {
+	if checkUnits(options, nil, tx.NowMS) == nil {
+		return nil, nil
+	}
+	stored, err := load()
+	if err != nil {
+		return nil, err
+	}
+	return wrongUnit(checkUnits(options, stored, tx.NowMS)), nil
+}
+
+// checkUnits checks options and their values in turn, up to the "*" with which an entry begins. It skips stored values.
+func checkUnits(options [][]byte, stored storedTimes, nowMS int64) error {
+	for ; len(options) >= 2 && string(options[0]) != "*"; options = options[2:] {
+		if err := timeunit.Check(options[0], options[1], nowMS); err != nil && !stored.has(options[0], options[1]) {
+			return err
 		}
 	}
+	return nil
+}
+
+// storedTimes has the milliseconds of the options that are in force, by their names in capitals. Only BACKOFF has several.
+type storedTimes map[string][]uint64
+
+// has reports whether an option has a value already.
+func (s storedTimes) has(option, value []byte) bool {
+	var given []uint64
+	for item := range bytes.SplitSeq(value, []byte(",")) {
+		ms, _ := parseDuration(item)
+		given = append(given, uint64(ms))
+	}
+	return slices.Equal(given, s[string(bytes.ToUpper(option))])
+}
+
+func timesOfRules(rules *ruleSet) storedTimes {
+	maxAgeMS, _ := rules.maxAgeMS.get()
+	localAgeMS, _ := rules.localAgeMS.get()
+	return storedTimes{"TRIM-MAXAGE": {maxAgeMS}, "LOCAL-MAXAGE": {localAgeMS}}
+}
+
+func (tx *Tx) timesOfStream(key []byte) (storedTimes, error) {
+	h, _, err := tx.stream(key)
+	if err != nil || h == nil || h.policy == nil {
+		return nil, err
+	}
+	return timesOfRules(&h.policy.ruleSet), nil
+}
+
+func (tx *Tx) timesOfGroup(key, name []byte) (storedTimes, error) {
+	_, g, _, err := tx.streamGroup(key, name)
+	if err != nil || g == nil || g.retry == nil {
+		return nil, err
+	}
+	return storedTimes{"ACK-TIMEOUT": {g.retry.ackTimeoutMS}, "BACKOFF": g.retry.backoffMS}, nil
+}
+
+func (tx *Tx) timesOfSchedule(key, name []byte) (storedTimes, error) {
+	h, _, err := tx.stream(key)
+	if err != nil {
+		return nil, err
+	}
+	_, s, err := tx.findScheduled(h, name)
+	if err != nil || s == nil {
+		return nil, err
+	}
+	return storedTimes{"EVERY": {s.everyMS}, "UNTIL": {s.untilMS}}, nil
 }
 
 // durationOptions are the options whose value is a duration, or a list of them.

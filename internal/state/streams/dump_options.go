@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"millrace/internal/format/timeunit"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -19,17 +20,17 @@ import (
 // Options are options of XCFGSET or XGROUP CFGSET with their values. Their names are in lower case, as XINFO has them.
 type Options map[string]string
 
-// Words returns names and values in turn, in the order of the names.
+// Words returns names and values in turn, in the order of the names. Durations get their unit, so that no command refuses them.
 func (o Options) Words() (words []string) {
 	for _, name := range slices.Sorted(maps.Keys(o)) {
-		words = append(words, name, o[name])
+		words = append(words, name, timeunit.Explicit(name, o[name]))
 	}
 	return words
 }
 
 func (o Options) argv() (argv [][]byte) {
-	for _, w := range o.Words() {
-		argv = append(argv, []byte(w))
+	for _, name := range slices.Sorted(maps.Keys(o)) {
+		argv = append(argv, []byte(name), []byte(o[name]))
 	}
 	return argv
 }
@@ -203,16 +204,17 @@ func (s Schedule) RunsAfter(nowMS int64) bool {
 
 // Command returns the command that schedules s in the stream at key. A delayed entry is added at dueMS; a repeating one begins anew.
 func (s Schedule) Command(key string, dueMS uint64) []string {
-	words := []string{"XADD", key, "AT", fmt.Sprint(dueMS)}
+	explicit := func(option string, ms uint64) string { return timeunit.Explicit(option, fmt.Sprint(ms)) }
+	words := []string{"XADD", key, "AT", explicit("AT", dueMS)}
 	switch {
 	case len(s.Times) > 0:
 		words = []string{"XSCHED", "SET", key, string(s.Name), "CRON", "", timesWord, string(s.Times)}
 	case len(s.Name) > 0:
-		words = []string{"XSCHED", "SET", key, string(s.Name), "EVERY", fmt.Sprint(s.EveryMS)}
+		words = []string{"XSCHED", "SET", key, string(s.Name), "EVERY", explicit("EVERY", s.EveryMS)}
 	}
 	option := func(name string, ms uint64) {
 		if ms != 0 {
-			words = append(words, name, fmt.Sprint(ms))
+			words = append(words, name, explicit(name, ms))
 		}
 	}
 	option("PX", s.TTLMS)

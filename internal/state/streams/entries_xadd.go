@@ -66,6 +66,7 @@ type addArgs struct {
 	id         ID
 	pid, iid   []byte   // producer ID and idempotent ID; pid is nil when there is no IDMP
 	autoIID    bool     // whether iid is computed from words (IDMPAUTO)
+	timedIID   bool     // whether the delay is a part of that iid; see entries_idmp_auto.go
 	words      [][]byte // fields and values in turn
 	delay      delayArg
 	into       *Head // the partition that gets the entry; nil: it is an ordinary stream
@@ -228,6 +229,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
+	a.timedIID = a.hasTimedIID(tx.Level)
 	h, refusal, err := tx.stream(argv[1])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
@@ -347,18 +349,13 @@ func (tx *Tx) add(h *Head, name []byte, a *addArgs, id ID) (*Head, error) {
 	return h, err
 }
 
-// idempotentID returns the idempotent ID. With IDMPAUTO it is computed from the words.
-func (a *addArgs) idempotentID() []byte {
-	if a.autoIID && a.iid == nil {
-		a.iid = AutoIID(a.words)
-	}
-	return a.iid
-}
-
 // knownIID returns the ID of the entry that was added with the same idempotent ID before, and
 // counts the duplicate. ok is false when there is no such entry.
 func (tx *Tx) knownIID(h *Head, a *addArgs) (id ID, ok bool, err error) {
 	rec, ok, err := tx.findIID(h, a.pid, a.idempotentID())
+	if err == nil && !ok && a.timedIID {
+		rec.id, ok, err = tx.peekUntimedIID(h, a)
+	}
 	if ok {
 		h.IDMP.Duplicates++
 		tx.dirty(h)

@@ -63,12 +63,20 @@ type nackArgs struct {
 	force   bool
 }
 
-// resolveNack makes the value of the last DELAY plain, which is the one that counts. No ID or number can be mistaken for that word.
-func resolveNack(argv [][]byte) ([][]byte, *resp.Value) {
+// nackDelayIndex returns the index of the last DELAY, which is the one that counts, or zero. No ID or number can be mistaken for that word.
+func nackDelayIndex(argv [][]byte) int {
 	for i := len(argv) - 2; i >= 6; i-- {
 		if command.IsWord(argv[i], "DELAY") {
-			return plainOptions(argv, i, i+2)
+			return i
 		}
+	}
+	return 0
+}
+
+// resolveNack makes the value of DELAY plain.
+func resolveNack(argv [][]byte) ([][]byte, *resp.Value) {
+	if i := nackDelayIndex(argv); i > 0 {
+		return plainOptions(argv, i, i+2)
 	}
 	return argv, nil
 }

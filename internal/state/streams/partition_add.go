@@ -79,21 +79,21 @@ func (tx *Tx) keyHasMoved(h *Head, argv [][]byte) (bool, error) {
 	if refusal != nil || a.unfitForPartitions() != nil || h.part.holds(a.words) {
 		return false, nil
 	}
-	_, known, err := tx.peekIID(h, &a)
+	_, known, err := tx.peekIID(h, &a, tx.Level)
 	return !known, err
 }
 
 // peekIID is knownIID without any change, so that a read may call it.
-func (tx *Tx) peekIID(h *Head, a *addArgs) (id ID, ok bool, err error) {
-	if a.pid == nil || h.IDMP.IIDs == 0 {
+func (tx *Tx) peekIID(h *Head, a *addArgs, featureLevel uint8) (id ID, ok bool, err error) {
+	if a.pid == nil {
 		return ID{}, false, nil
 	}
-	v, found, err := tx.KV.Get(h.iidKey(keyOfText(a.pid), keyOfText(a.idempotentID())))
-	if err != nil || !found {
-		return ID{}, false, err
+	a.timedIID = a.hasTimedIID(featureLevel)
+	rec, ok, err := tx.peekRecord(h, a.pid, a.idempotentID())
+	if err == nil && !ok && a.timedIID {
+		return tx.peekUntimedIID(h, a)
 	}
-	rec, err := decodeIID(h, v)
-	return rec.id, err == nil && !h.IDMP.expired(rec.recordedMS, tx.NowMS), err
+	return rec.id, ok, err
 }
 
 var errNoPartition = resp.Err("ERR not a partition")
@@ -118,7 +118,8 @@ func runXKnown(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || !h.isPartition() {
 		return keyspace.Refused(&errNoPartition, err)
 	}
-	switch id, known, err := tx.peekIID(h, &a); {
+	// The newest rule finds the IDs of all levels. A read has the level of the shard's last write, which may be older than the cluster's.
+	switch id, known, err := tx.peekIID(h, &a, level.AutoIDsHaveTimes); {
 	case err != nil:
 		return resp.Value{}, err
 	case known && id.Seq > ticketMark && id.Seq^ticketMark <= h.sched.last:
