@@ -74,6 +74,9 @@ func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
 		}
 	}
 	if slices.ContainsFunc(shards, func(s uint32) bool { return s != shards[0] }) {
+		if err := q.c.r.refuseUnits(p); err != nil {
+			return err
+		}
 		if err := q.checkShards(p, view, pieces); err != nil {
 			return err
 		}
