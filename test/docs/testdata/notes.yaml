@@ -76,7 +76,6 @@ log:
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
   entries are not in the partitions of their keys: "The partition field of these entries was probably edited in the file. They stay where they are, so an ordered group may deliver them beside other entries of their keys. To place them anew, add them to a new stream with XADD."
   the file has lost or gained lines since the export: "The end mark counts other lines than the file has. Unless you have edited or filtered the file, copy or export it again."
-  probably the wrong unit: "The command was done, with the value in `read_as`. Correct the program, and set the option again. See [Numbers in the wrong unit](values.md#numbers-in-the-wrong-unit)."
   the file has no keys: "The JSON lines that `millrace import` was given are empty. Check the `--match` of the export."
   a group was loaded without its DEAD-LETTER: "Set the option with XGROUP CFGSET, or repeat the import with `--replace`."
   "the file may be cut off: it ends with a stream that lacks its last entry": "An export of release 0.1 or 0.2 has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
