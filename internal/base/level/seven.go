@@ -29,3 +29,9 @@ const TrimsSpareJobs = Seven
 
 // LossesAreCounted adds to a group's missed entries the pending ones that a limit takes, and those whose deadline passes.
 const LossesAreCounted = Seven
+
+// WrongUnitsAreRefused refuses a command whose duration or time is a bare number in the wrong unit.
+const WrongUnitsAreRefused = Seven
+
+// AutoIDsHaveTimes makes DELAY or AT a part of the idempotent ID that IDMPAUTO gives an entry.
+const AutoIDsHaveTimes = Seven
