@@ -59,14 +59,15 @@ func groupCommand() *cobra.Command {
 		listFlags(o.verb("list [PATTERN]", "Show the groups of the streams that match, and which of them are stuck", func(in *invocation) error {
 			list := in.Groups
 			return printListing(&o, in, q, list, columns.Groups.ForAll)
-		}), &q, "state, consumers, lag, pending, age or dead"),
+		}), &q, "state, consumers, lag, lag-age, pending, age or dead"),
 		o.watchFlag(o.verb("info STREAM GROUP", "Show the state, the position and the policy of a group, and how to mend it", func(in *invocation) error {
 			g, err := in.Group(in.args[0], in.args[1])
 			if err != nil {
 				return err
 			}
 			return o.printFacts(in.out, g, slices.Concat(g.OrderFacts(), g.Retry.Facts(), adviceFacts(&g)), "state", figures.GroupState(&g.Group),
-				"position", g.Position, "lag", columns.Lag(&g.Group), "pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
+				"position", g.Position, "lag", columns.Lag(&g.Group), "lag age", g.LagAgeText(),
+				"pending", g.Pending, "oldest pending", admin.Age(g.OldestPendingMS), "consumers", g.Consumers)
 		})),
 		o.change("delete STREAM GROUP", "Delete a group with its position and pending entries", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanDeleteGroup(in.args[0], in.args[1])
@@ -87,7 +88,7 @@ func groupLagCommand() *cobra.Command {
 	most := -1
 	cmd := o.watchFlag(o.verb("lag STREAM [GROUP]", "Show how far the groups of a stream are behind now; exit code 10 above --max", func(in *invocation) error {
 		s, err := in.Stream(in.args[0])
-		groups, err2 := in.GroupsOf(in.args[0])
+		groups, err2 := in.Lags(in.args[0])
 		if err = cmp.Or(err, err2); err != nil {
 			return err
 		}
@@ -96,9 +97,8 @@ func groupLagCommand() *cobra.Command {
 				return fmt.Errorf("the stream has no group %v", admin.Text(in.args[1]))
 			}
 		}
-		in.Complete(groups)
-		err = printRows(&o, in.out, groups, columns.Of[admin.Group]{Head: "GROUP,POSITION,LAST ID,#LAG,#PENDING,#CONSUMERS", Row: func(g admin.Group) []any {
-			return []any{g.Name, g.Position, s.LastID, columns.Lag(&g), g.Pending, g.Consumers}
+		err = printRows(&o, in.out, groups, columns.Of[admin.Group]{Head: "GROUP,POSITION,LAST ID,#LAG,#PENDING,#CONSUMERS,#LAG AGE", Row: func(g admin.Group) []any {
+			return []any{g.Name, g.Position, s.LastID, columns.Lag(&g), g.Pending, g.Consumers, g.LagAgeText()}
 		}})
 		total := admin.Group{}
 		for _, g := range groups {
@@ -108,13 +108,26 @@ func groupLagCommand() *cobra.Command {
 			}
 		}
 		in.cmd.PrintErrln("total lag:", total.LagText())
-		if i := slices.IndexFunc(groups, func(g admin.Group) bool { return g.Lag > int64(most) || g.Lag == admin.UnknownLag }); most >= 0 && i >= 0 {
-			return &codeError{exitUnhealthy, fmt.Errorf("the lag of %v is %s, and --max is %d", groups[i].Name, groups[i].LagText(), most)}
+		if most < 0 {
+			return err
 		}
-		return err
+		return cmp.Or(checkLags(groups, int64(most)), err)
 	}))
 	cmd.Flags().IntVar(&most, "max", -1, "greatest `number` of entries that a group may be behind")
 	return cmd
+}
+
+// checkLags returns an error for the first group that may be more than most entries behind.
+func checkLags(groups []admin.Group, most int64) error {
+	for _, g := range groups {
+		if figures.IsBeyondEnd(&g) {
+			return &codeError{exitUnhealthy, fmt.Errorf("%v skips new entries, because its position is beyond the end of the stream; see millrace group info", g.Name)}
+		}
+		if g.Lag > most || g.Lag == admin.UnknownLag {
+			return &codeError{exitUnhealthy, fmt.Errorf("the lag of %v is %s, and --max is %d", g.Name, g.LagText(), most)}
+		}
+	}
+	return nil
 }
 
 func groupPendingCommand() *cobra.Command {
