@@ -163,6 +163,13 @@ func (r *retention) run() error {
 // trimAge deletes the entries that are older than maxAgeMS, and notes when the next one will be.
 func (r *retention) trimAge(maxAgeMS int64) error {
 	tx, h, ages := r.tx, r.h, &r.h.policy.ages
+	maxAgeMS, changesMS, err := tx.apparentAge(maxAgeMS)
+	if err != nil {
+		return err
+	}
+	if changesMS != 0 {
+		r.at(changesMS)
+	}
 	from := ages.keep(tx.NowMS - maxAgeMS)
 	if h.First.Less(from) {
 		if err := r.trim(trimArgs{by: trimMinID, minID: from}); err != nil || h.Length == 0 {

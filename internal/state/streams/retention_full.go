@@ -179,11 +179,15 @@ func (r *room) acknowledge(g *group, ids []ID) error {
 	maxLen, byLen := p.maxLen.get()
 	maxBytes, byBytes := p.maxBytes.get()
 	maxAgeMS, byAge := p.maxAgeMS.get()
+	ageMS, _, err := tx.apparentAge(int64(maxAgeMS))
+	if err != nil {
+		return err
+	}
 	f := tx.finder(h, len(ids))
 	return f.close(eachRising(ids, func(i int, again bool) error {
 		id := ids[i]
 		unwanted := byLen && r.length > maxLen || byBytes && p.sizes.bytes > maxBytes+r.freed ||
-			byAge && p.ages.endsMS(id, int64(maxAgeMS)) <= tx.NowMS
+			byAge && p.ages.endsMS(id, ageMS) <= tx.NowMS
 		if again || !unwanted || r.enough() {
 			return nil
 		}
