@@ -68,7 +68,7 @@ type Group struct {
 	DeadShared bool  `json:"dead_shared,omitempty"` // other groups send their letters there too
 	// Missed is the number of entries that limits have taken before the group finished them.
 	Missed int64 `json:"missed,omitempty"`
-	// FilterFailures is the number of entries that the group has passed over because its present filter failed on them.
+	// FilterFailures is the number of entries on which the present filter of the group has failed.
 	FilterFailures int64 `json:"filter_failures,omitempty"`
 	// State is working, idle, held, standby or unknown. For a group that needs a person, it is paused, beyond-end, filter-failing,
 	// losing-entries, spent, no-consumers or stalled. It is empty if the census lacks the group.

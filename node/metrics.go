@@ -205,7 +205,7 @@ func (x *exporter) queueMetrics(s scrape) {
 	s.counter("pops_repeated_total", float64(x.replicas.counts.jobs.Load(keyspace.PopRepeated)), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
 	s.counter("pops_returned_total", float64(x.replicas.counts.jobs.Load(keyspace.PopReturned)), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
 	s.counter("pops_dropped_total", float64(x.replicas.counts.jobs.Load(keyspace.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
-	for reason, e := range map[string]streams.Event{"timeout": streams.DeadTimedOut, "failed": streams.DeadFailed, "rejected": streams.DeadRejected, "trimmed": streams.DeadTrimmed} {
+	for reason, e := range map[string]streams.Event{"timeout": streams.DeadTimedOut, "failed": streams.DeadFailed, "rejected": streams.DeadRejected, "filter": streams.DeadUnfiltered, "trimmed": streams.DeadTrimmed} {
 		s.with("reason", reason).counter("dead_letters_total", float64(x.replicas.counts.events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}
 }

@@ -44,8 +44,12 @@ var stateStories = map[string][]string{
 	"filter": {
 		createGroup, setGroup + "FILTER int(f.x)>0", addEntry, readEntry, "1m", "filter-failing",
 		setGroup + "FILTER int(f.x)>0", "filter-failing", addEntry + " x 0", readEntry, "idle",
-		addEntry, readEntry, "idle", addEntry + " x y", readEntry, "filter-failing", "1m", "idle",
-		addEntry + " x y", readEntry, "1m", "filter-failing", setGroup + "FILTER has(f.x)", "idle",
+		addEntry, readEntry, "idle", addEntry + " x y", readEntry, "filter-failing", "1m", "filter-failing",
+		setGroup + "FILTER f.x=='1'", "no-consumers", readEntry, "idle",
+	},
+	"filter with dead letters": {
+		createGroup, setGroup + "DEAD-LETTER {s}:dead FILTER int(f.x)>0", addEntry + " x 0", addEntry + " x y", readEntry, "_DUE",
+		"filter-failing", "1m", "idle", addEntry + " x y", readEntry, "_DUE", "1m", "filter-failing", setGroup + "FILTER has(f.x)", "idle",
 	},
 	"poison entry": {
 		createGroup + " ORDERED k", setGroup + "ACK-TIMEOUT 20s", addEntry, addEntry, readEntry, readEntry, "21s", readEntry, "held",

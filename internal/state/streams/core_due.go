@@ -249,9 +249,10 @@ const (
 	Trimmed                     // a policy has deleted an entry
 	TrimmedPending              // such an entry has left a pending list
 	Redelivered                 // a retry policy has delivered an entry again
-	DeadTimedOut                // an entry has become a dead letter, for one of three reasons
+	DeadTimedOut                // an entry has become a dead letter, for one of these reasons
 	DeadFailed
 	DeadRejected
+	DeadUnfiltered
 	GroupPaused  // DEAD-PAUSE has paused a group
 	Promoted     // a scheduled entry was added to its stream
 	Replaced     // compaction has deleted an entry

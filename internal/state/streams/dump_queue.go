@@ -63,7 +63,7 @@ func restoredPolicy(g *rdb.Group) (p *retryPolicy, turns map[ID]turn, ok bool) {
 	for _, e := range g.Pending {
 		if e.Owner == rdb.Nobody {
 			t := turn{state: turnState(r.U8()), at: max(r.Uvarint(), longAgoMS), owner: r.Uvarint()}
-			r.Bad = r.Bad || t.state == turnKept || t.state > turnRejected || t.at >= turnGroup
+			r.Bad = r.Bad || t.state == turnKept || t.state > turnUnfiltered || t.at >= turnGroup
 			turns[ID(e.ID)] = t
 		}
 	}
@@ -152,11 +152,11 @@ func (d *dumper) order(g *group, pending []rdb.Pending) (*rdb.Order, error) {
 		}
 		out.Keys = append(out.Keys, k.hash[:]...)
 	}
-	if b.parked == 0 {
+	if !g.hasParkedUpTo(g.delivered) {
 		return out, nil
 	}
 	lo := slices.Clone(b.parkedKey(b.first))
-	err = d.tx.Scan(lo, append(b.parkedKey(b.last), 0), func(key, _ []byte) (bool, error) {
+	err = d.tx.Scan(lo, append(b.parkedKey(minID(b.last, g.delivered)), 0), func(key, _ []byte) (bool, error) {
 		out.Parked = append(out.Parked, rdb.ID(idOfKey(key)))
 		return uint64(len(out.Parked)) < b.parked, d.budget.Pending()
 	})

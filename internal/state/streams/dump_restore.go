@@ -95,6 +95,9 @@ func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (re
 	if tx.InScript && tx.Level < level.Four && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
 		checked = &keyspace.ErrRestoreFormat
 	}
+	if tx.lacksLevelFor(s) {
+		checked = &keyspace.ErrRestoreFormat
+	}
 	if refusal = checked; refusal == nil {
 		if tx.Level < level.Three && hasOrdered(s) {
 			return &errOrderedLevel, nil
@@ -229,6 +232,11 @@ func (tx *Tx) restorePending(h *Head, g *group, from *rdb.Group, members []*cons
 			g.released = max(g.released, e.Place+1)
 		} else {
 			owner = members[e.Owner]
+		}
+		if p.state == turnUnfiltered {
+			if err := tx.restoreUnfiltered(h, g); err != nil {
+				return err
+			}
 		}
 		if err := tx.addPending(h, g, ID(e.ID), owner, p); err != nil {
 			return err

@@ -191,7 +191,7 @@ func (tx *Tx) longestWaitingFirst(positions []int, reads []groupRead, name []byt
 	for place, i := range positions {
 		r := &reads[i]
 		mayRetry := r.g.retry.on() && r.g.pending > 0 && r.g.retry.from.due < readyBelow(tx.NowMS)
-		mayDeliver := mayRetry || r.hasNew() || r.g.readyParked(r.h) > 0
+		mayDeliver := mayRetry || r.hasNew() || r.g.readyParked(r.h) > 0 || r.g.refilters()
 		if !r.fresh || !mayDeliver {
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 
 // A filter keeps entries from a reader. That of XREAD is for one call. That of a group is set with XGROUP CFGSET, because consumers
 // with different filters would lose each other's entries. The group passes over an entry that does not match: it is neither
-// delivered nor pending.
+// delivered nor pending. It keeps an entry on which the filter fails (group_filter_failed.go).
 //
 // A call has readLimit.skips units for its filters, which are enough for about 10,000 small entries. Then it ends, also if nothing has
 // matched. The position of a group has moved by then, and XREAD answers [id, null] to say where the reader is to go on.
@@ -95,16 +95,31 @@ func (g *group) filterFailures() uint64 {
 	return g.retry.filtered.failures
 }
 
-// matchesNew is matches for a new entry of g, whose filter is f. It changes the filterHistory of g.
-func (tx *Tx) matchesNew(g *group, f *filter.Filter, id ID, raw []byte, limit *readLimit) (bool, error) {
-	if f == nil {
-		return true, nil
+// matchesNew is matches for a new entry of the group, whose filter is f. If f fails on the entry, the group keeps it as unfiltered.
+func (tx *Tx) matchesNew(r *groupRead, f *filter.Filter, id ID, raw []byte, limit *readLimit) (bool, error) {
+	ok, undecided, err := tx.decide(r.g, f, id, raw, limit)
+	if err != nil || !undecided || tx.missEnded(r.h, r.g, raw) {
+		return ok, err
 	}
-	ok, failure, err := tx.evaluate(f, id, raw, limit)
+	return false, tx.keepUnfiltered(r.h, r.g, id, limit)
+}
+
+// decide is matches for the filter f of g, and changes the filterHistory of g. undecided says that f has failed, other than for a
+// missing field.
+func (tx *Tx) decide(g *group, f *filter.Filter, id ID, raw []byte, limit *readLimit) (ok, undecided bool, err error) {
+	if f == nil {
+		return true, false, nil
+	}
+	failuresStay := tx.Level >= level.FilterFailuresStay
+	match := f.Match
+	if failuresStay {
+		match = f.Decide
+	}
+	ok, failure, err := tx.evaluate(match, id, raw, limit)
 	if tx.Level >= level.GroupsHaveStates {
 		g.retry.filtered.note(failure, uint64(tx.NowMS))
 	}
-	return ok, err
+	return ok, failuresStay && failure != nil && !errors.Is(failure, filter.ErrNoField), err
 }
 
 // matches reports whether the entry id with the record raw matches f, and takes the units from limit. All entries match a nil f.
@@ -112,13 +127,16 @@ func (tx *Tx) matches(f *filter.Filter, id ID, raw []byte, limit *readLimit) (bo
 	if f == nil {
 		return true, nil
 	}
-	ok, _, err := tx.evaluate(f, id, raw, limit)
+	ok, _, err := tx.evaluate(f.Match, id, raw, limit)
 	return ok, err
 }
 
-// evaluate runs f on an entry. failure says why f has no result for it, for example because a field is missing.
-func (tx *Tx) evaluate(f *filter.Filter, id ID, raw []byte, limit *readLimit) (ok bool, failure, err error) {
-	ok, cost, failure := f.Match(int64(min(id.MS, maxInt64)), entryFields(raw))
+// matcher is the method Match or Decide of a filter.
+type matcher func(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, cost int, err error)
+
+// evaluate runs a filter on an entry. failure says why it has no result for it, for example because a field is missing.
+func (tx *Tx) evaluate(match matcher, id ID, raw []byte, limit *readLimit) (ok bool, failure, err error) {
+	ok, cost, failure := match(int64(min(id.MS, maxInt64)), entryFields(raw))
 	if failure != nil {
 		tx.count(FilterFailed, 1)
 	}

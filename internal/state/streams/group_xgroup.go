@@ -314,7 +314,8 @@ func runXGroupCreate(tx *Tx, argv [][]byte) (resp.Value, error) {
 
 // XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in
 // Redis it wakes no blocked call, even if there are entries after id; the next XADD does. In a group
-// with options of XGROUP CFGSET it wakes them, and so it does in an ordered group, which also forgets its parked entries.
+// with options of XGROUP CFGSET it wakes them, and so it does in an ordered group. That forgets its parked entries if the move
+// is forwards or to "$"; for other moves, see ordered_rewind.go.
 var xgroupSetID = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
@@ -330,7 +331,7 @@ var xgroupSetID = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: keyspace.Work{Fixed: 50 + 2*tablePages + lagRecords},
+	Work: keyspace.Work{Fixed: 50 + 2*tablePages + lagRecords + 12*rewindStep},
 	Run:  withTx(runXGroupSetID),
 }
 
@@ -350,13 +351,16 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case len(argv) > xgroupSetIDMax:
 		return *badSubcommand(argv), nil
 	}
-	delivered := h.Last
+	delivered, settleParked := h.Last, tx.dropParked
 	if string(argv[4]) != "$" {
 		id, ok := parseRangeID(argv[4], 0)
 		if !ok {
 			return errInvalidID, nil
 		}
 		delivered = id
+		if tx.keepsParked(g, id) {
+			settleParked = tx.rewindParked
+		}
 	}
 	tx.skipTo(h, g, delivered)
 	g.entriesRead = h.readAtMost(o.entriesRead)
@@ -364,7 +368,7 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if g.retry != nil || g.ordered() {
 		tx.TouchKey(&h.Key)
 	}
-	return resp.OK, keyspace.FirstError(tx.countBehind(h, g), tx.dropParked(h, g))
+	return resp.OK, keyspace.FirstError(tx.countBehind(h, g), settleParked(h, g))
 }
 
 // XGROUP DESTROY key group: deletes the group with its consumers and its pending entries, and

@@ -267,7 +267,12 @@ func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
 func (tx *Tx) changeRetry(h *Head, g *group, p *retryPolicy) error {
 	p.stuckUntilMS, p.stuckMS = 0, 0
 	if g.filters() && p.filter != g.retry.filter {
+		walk, err := tx.walkForNewFilter(h, g)
+		if err != nil {
+			return err
+		}
 		p.filtered = filterHistory{}
+		p.refilter = walk
 	}
 	if !p.sameRules(g.retry) {
 		p.walking, p.walk, p.usage.timeouts = g.pending > 0, ID{}, timeouts{}

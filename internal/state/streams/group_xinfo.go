@@ -194,7 +194,7 @@ func (tx *Tx) groupPolicy(h *Head, g *group) (resp.Value, error) {
 		}
 	}
 	spent := int64(0)
-	if p.on() {
+	if tx.mayHaveSpent(g) {
 		most := int64(maxSpentCounted / h.GroupCount)
 		if _, err := tx.eachSpent(h, g, func(ID, pendingEntry) (bool, error) { spent++; return spent < most, nil }); err != nil {
 			return resp.Value{}, err

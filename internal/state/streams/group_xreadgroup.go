@@ -141,17 +141,20 @@ func ReadsNew(word []byte) bool {
 
 // hasNew reports whether the stream has entries after the position of the group, and the position may move.
 func (r *groupRead) hasNew() bool {
-	return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) && !r.g.order.stopped()
+	return r.h.Length > 0 && r.g.delivered.Less(r.h.LastEntry) && !r.g.order.stopped() && !r.g.rewinding()
 }
 
 // hasFresh reports whether the group has new or ready entries, and MAX-PENDING allows one.
 func (tx *Tx) hasFresh(r *groupRead) bool {
-	return (r.hasNew() || r.g.readyParked(r.h) > 0) && tx.roomForNew(r.h, r.g) > 0
+	return (r.hasNew() || r.g.readyParked(r.h) > 0 || r.g.refilters()) && tx.roomForNew(r.h, r.g) > 0
 }
 
 // countFresh returns the number of new and ready entries of g. If that is not known, it counts all entries of h as new.
 func (g *group) countFresh(h *Head) int {
 	fresh := g.readyParked(h)
+	if g.refilters() {
+		fresh++
+	}
 	if (&groupRead{h: h, g: g}).hasNew() {
 		n, ok := g.unread(h)
 		if !ok {
@@ -415,6 +418,9 @@ func (tx *Tx) fillFresh(r *groupRead, c *consumer, a *command.Read, take *readTa
 		return nil
 	}
 	take.left = min(take.left, room)
+	if err := tx.deliverRefiltered(r, c, a, take); err != nil || r.cut {
+		return err
+	}
 	if r.g.ordered() {
 		return tx.deliverOrdered(r, c, extra, take)
 	}
@@ -433,7 +439,7 @@ func (tx *Tx) fillFresh(r *groupRead, c *consumer, a *command.Read, take *readTa
 		if ok, err := tx.admitsNew(r, id, limit); !ok {
 			return false, err
 		}
-		ok, err := tx.matchesNew(r.g, only, id, raw, limit)
+		ok, err := tx.matchesNew(r, only, id, raw, limit)
 		passes := !ok || tx.missEnded(r.h, r.g, raw) // if its time is over, endEntries has left it to _DUE
 		if err == nil && !passes {
 			passes, err = tx.passesPending(r, id)

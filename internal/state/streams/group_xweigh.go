@@ -58,7 +58,7 @@ func (tx *Tx) deliversInOrder(r *groupRead) (bool, error) {
 	g := r.g
 	passesOver := g.ordered() || g.retry != nil && g.retry.filter != ""
 	switch {
-	case passesOver && r.hasNew(), g.readyParked(r.h) > 0, r.claims && g.pending > 0:
+	case passesOver && r.hasNew(), g.readyParked(r.h) > 0, g.refilters(), r.claims && g.pending > 0:
 		return false, nil
 	case !g.retry.on():
 		return true, nil

@@ -50,10 +50,21 @@ func (c *censusWalk) addPolicy(f *groupstate.Facts, h *Head, g *group) (err erro
 	f.FilterWorkedMS = int64(p.filtered.workedMS)
 	f.FilterFailed = p.filtered.failures > 0
 	f.FilterKeepsFailing = p.filtered.streak > 1
-	if !p.on() || g.pending == 0 {
+	if !c.tx.mayHaveSpent(g) || g.pending == 0 {
 		return nil
 	}
 	c.work += 2
+	unfiltered, err := c.tx.keepsUnfiltered(h, g)
+	if err != nil {
+		return err
+	}
+	if unfiltered { // the failure lasts for as long as its entry waits
+		f.FilterFailedMS = f.NowMS
+	}
+	if g.refilters() { // the next read asks a new filter about the spent entries
+		f.Ready = !g.withholds()
+		return nil
+	}
 	f.RetryMS, err = c.tx.firstTurn(h, g, p.from, finalPlaces)
 	makesLetters := p.deadLetter != "" && p.stuckMS == 0
 	if err != nil || makesLetters {

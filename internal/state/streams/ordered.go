@@ -33,7 +33,8 @@ import (
 //     busy in an ancestor of the partition: its first entry is not ready yet (partition_relay.go).
 //   - Each pending entry has a busy key of its own. So each removal of a pending entry calls Tx.freeKeys, and NOACK and
 //     FORCE are refused.
-//   - A parked ID is not pending, and not after the position. Outside this family, ready entries count as parked.
+//   - A parked ID is not pending, and not after the position, except for a while after a move backwards (ordered_rewind.go).
+//     Outside this family, ready entries count as parked.
 //   - A parked entry is still to be delivered. It counts towards the lag, and a trim with ACKED keeps it.
 //   - A parked ID may outlive its entry, because XDEL and plain trims do not look at groups. A later read drops the ID.
 //   - The position stops at maxParked entries, so that a stuck key cannot grow the queues for ever.

@@ -152,7 +152,7 @@ func (g *groupCheck) checkOrder(err *keyspace.Findings) {
 	for id := range f.parked {
 		_, pending := g.pending[id]
 		first = minID(first, id)
-		err.That(!pending && !o.last.Less(id) && !g.group.delivered.Less(id), "the parked entry %v is pending, or beyond a bound", id)
+		err.That(!pending && !o.last.Less(id), "the parked entry %v is pending, or beyond a bound", id)
 	}
 	err.That(first == o.first, "the first parked entry is %v, not %v", first, o.first)
 	err.That(f.pages == o.pages, "the table has the pages %#x, not %#x", f.pages, o.pages)

@@ -25,8 +25,8 @@ import (
 //	            from 1      'h'    hash 16              the count of a key in the ancestors of a partition, uvarint (partition_relay.go)
 //	            from 1      's'    number u64           the hash of a key whose count the children must get again
 //
-// Epoch 0 holds what is known about pending entries, and the group's present epoch all about parked ones. XGROUP SETID begins
-// the next epoch, and so drops a million parked IDs with one range tombstone.
+// Epoch 0 holds what is known about pending entries, and the group's present epoch all about parked ones. A move that keeps
+// none of these begins the next epoch, and so drops a million parked IDs with one range tombstone.
 const (
 	orderPage    = 't'
 	orderBusy    = 'k'

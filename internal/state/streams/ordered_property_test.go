@@ -112,6 +112,20 @@ func (m *orderedModel) deleted(n int, references bool) {
 	}
 }
 
+// move sets the position to n. Only a move forwards skips entries.
+func (m *orderedModel) move(n int) {
+	position := m.do("XINFO GROUPS s").Elems[0].Elems[7].Str
+	from, _ := strconv.Atoi(strings.TrimSuffix(string(position), "-0"))
+	m.do("XGROUP SETID s g %d-0", n)
+	for other := range m.live {
+		if other > n {
+			m.todo[other] = true
+		} else if n > from {
+			delete(m.todo, other)
+		}
+	}
+}
+
 func (m *orderedModel) step() {
 	n := m.pick()
 	switch p := m.rnd.IntN(100); {
@@ -152,9 +166,7 @@ func (m *orderedModel) step() {
 		}
 	case p == 93:
 		n = min(n, m.last)
-		m.do("XGROUP SETID s g %d-0", n)
-		m.todo = maps.Clone(m.live)
-		maps.DeleteFunc(m.todo, func(other int, _ bool) bool { return other <= n })
+		m.move(n)
 	case p == 94 && m.first == 1:
 		m.run([][]byte{[]byte("RESTORE"), []byte("s"), []byte("0"), m.do("DUMP s").Str, []byte("REPLACE")})
 	case p == 95 && m.first == 1:

@@ -161,8 +161,8 @@ func (b busyKeys) begin(k *busyKey) error {
 	return keyspace.FirstError(b.change(k, k.id, 0), b.unlist(k.hash, k.id))
 }
 
-// drop forgets the parked or ready entry id of k, because the stream no longer has it. If it was ready, the next entry of k takes its
-// place.
+// drop forgets the parked or ready entry id of k, because the stream no longer has it, or because it is after the position. If it
+// was ready, the next entry of k takes its place.
 func (b busyKeys) drop(k *busyKey, id ID) (err error) {
 	if b.stopped() {
 		b.tx.TouchKey(&b.h.Key)

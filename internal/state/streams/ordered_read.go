@@ -13,12 +13,12 @@ const (
 )
 
 // readyParked returns how many parked entries of g a call could take now. If the position has stopped, it also counts one for
-// trimmed entries, because a call makes room by forgetting them.
+// trimmed entries, because a call makes room by forgetting them. The same holds for those after the position.
 func (g *group) readyParked(h *Head) int {
 	switch o := g.order; {
 	case o == nil:
 		return 0
-	case o.stopped() && o.hasTrimmed(h):
+	case o.stopped() && o.hasTrimmed(h), g.rewinding():
 		return int(o.ready) + 1
 	default:
 		return int(o.ready)
@@ -53,6 +53,9 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 	if err := o.dropTrimmed(); err != nil {
 		return err
 	}
+	if err := o.finishRewind(); err != nil {
+		return err
+	}
 	if o.takesTurns() {
 		err = o.takeInTurn()
 	} else {
@@ -61,7 +64,7 @@ func (tx *Tx) deliverOrdered(r *groupRead, c *consumer, extra int, take *readTak
 	if err = tx.cutAt(r, take.limit, err); err != nil {
 		return err
 	}
-	if len(take.entries) == 0 && (r.hasNew() || o.ready > 0) {
+	if len(take.entries) == 0 && (r.hasNew() || o.ready > 0 || r.g.rewinding()) {
 		tx.TouchKey(&r.h.Key) // so that a blocked call goes on where this one had to end
 	}
 	return nil
@@ -137,6 +140,10 @@ func (o *orderedRead) takeReady() (err error) {
 // If the entry is cold, k must have the first rank. If its block is absent, k goes to the end of the line.
 func (o *orderedRead) takeReadyOf(k *busyKey, entries *entryCursor) error {
 	id := k.id
+	if o.g.delivered.Less(id) { // finishRewind has yet to come to it
+		o.examine(nil)
+		return o.drop(k, id)
+	}
 	full, err := o.isFull(k.hash)
 	if err != nil || full { // KEY-PENDING was lowered, or the key is held
 		o.examine(nil)
@@ -194,7 +201,7 @@ func (o *orderedRead) moveOn(may func() bool, f func(id ID, raw []byte) error) e
 		}
 		o.examine(raw)
 		o.tx.advance(o.h, o.g, id)
-		ok, err := o.tx.matchesNew(o.g, only, id, raw, limit)
+		ok, err := o.tx.matchesNew(o.r, only, id, raw, limit)
 		if ok && err == nil && !o.tx.missEnded(o.h, o.g, raw) {
 			o.countKeyless(raw)
 			err = f(id, raw)

@@ -270,6 +270,11 @@ func (tx *Tx) changeByCommand(h *Head, l *partition.Layout, words [][]byte) (res
 	if again {
 		return tx.answerRepeat(h, l, cmd, words)
 	}
+	if tx.mayMoveBack(cmd, words) {
+		c := &change{words: words, reply: resp.OK}
+		c.enlist(tx, h, l, phaseChanging)
+		return tx.beginStep(c, stepLocate, nil)
+	}
 	if cmd == &xcfgset && tx.dependsOnEntries(words) {
 		c := &change{words: words, reply: resp.OK}
 		c.enlist(tx, h, l, phaseChanging)
@@ -378,6 +383,8 @@ func runXStep(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return c.reply, keyspace.FirstError(err, tx.resumeSource(c))
 	case stepCheck:
 		return tx.afterCheck(c, roots[0], replies)
+	case stepLocate:
+		return tx.afterLocate(c, roots[0], replies)
 	case stepCommand, stepConsumer:
 		return tx.afterCommand(c, step, roots, replies)
 	case stepResume:

@@ -40,8 +40,10 @@ func runXApply(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.OK, tx.eachSibling(c, p, func(h *Head, _ int) error { return tx.Remove(&h.Key) })
 	case stepCheck:
 		return tx.applyCheck(c, p)
+	case stepLocate:
+		return tx.applyLocate(c, p)
 	case stepCommand:
-		return tx.applyCommand(c, p)
+		return tx.applyCommand(c, p, argv[3])
 	case stepPrepare, stepCancel, stepCut, stepStart:
 		return tx.applyScaleStep(c, step, p, argv[3])
 	case stepInspect, stepClear, stepAdopt, stepOpen:
@@ -129,7 +131,7 @@ func (tx *Tx) applyCreate(c *change, p int) (resp.Value, error) {
 }
 
 // applyCommand runs the client's command, which the root has accepted, on partition p. It answers null if that is missing.
-func (tx *Tx) applyCommand(c *change, p int) (resp.Value, error) {
+func (tx *Tx) applyCommand(c *change, p int, word []byte) (resp.Value, error) {
 	cmd, key, refusal := tx.changeCommand(c.layout().Name, c.words)
 	if refusal != nil {
 		return *refusal, nil
@@ -155,6 +157,8 @@ func (tx *Tx) applyCommand(c *change, p int) (resp.Value, error) {
 		return tx.applyDelConsumer(h, g, words)
 	case cmd == &xgroupDestroy:
 		tx.setOwed(h, g, 0)
+	case cmd == &xgroupSetID && string(word) == wordBackwards:
+		words[4] = g.notAhead(words[4])
 	}
 	reply, err := cmd.Run(&tx.Tx, words)
 	// A group that begins at the end of each partition has nothing to wait for.

@@ -22,6 +22,7 @@ const (
 	stepDrop    changeStep = "DROP"    // remove them
 	stepCommand changeStep = "COMMAND" // run an XGROUP or an XCFGSET
 	stepCheck   changeStep = "CHECK"   // ask whether their entries allow an XCFGSET; see partition_change_check.go
+	stepLocate  changeStep = "LOCATE"  // ask whether an XGROUP SETID goes backwards; see partition_rewind.go
 	// The steps of SCALE; see partition_scale.go.
 	stepPrepare changeStep = "PREPARE"
 	stepCancel  changeStep = "CANCEL"
@@ -51,7 +52,7 @@ const (
 // that itself, because both share a slot.
 func (s changeStep) reach(l *partition.Layout) int {
 	switch s {
-	case stepDrop, stepCommand, stepConsumer, stepResume, stepCheck, stepInspect, stepClear, stepAdopt, stepOpen:
+	case stepDrop, stepCommand, stepConsumer, stepResume, stepCheck, stepLocate, stepInspect, stepClear, stepAdopt, stepOpen:
 		return l.Holders()
 	}
 	return l.Len()

@@ -105,7 +105,7 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	s := v.Stream
-	if errDecode != nil || s == nil {
+	if errDecode != nil || s == nil || tx.lacksLevelFor(s) {
 		return keyspace.ErrRestoreFormat, nil
 	}
 	if refusal, err := checkRestoredStream(s), tx.Step(filtersCost(s)); refusal != nil || err != nil {

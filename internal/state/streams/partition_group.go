@@ -203,7 +203,7 @@ func (l *consumerList) hashes(h *Head, g *group) ([]byte, error) {
 
 // firstUndelivered returns the least ID of h that g has yet to deliver, or null. Inside an absent cold block it is a lower bound.
 func (tx *Tx) firstUndelivered(h *Head, g *group) (first resp.Value, err error) {
-	if g.parked() > 0 {
+	if g.hasParkedUpTo(g.delivered) {
 		return idValue(g.order.first), nil
 	}
 	from, end := g.delivered.Succ()

@@ -226,7 +226,7 @@ func TestSetIDEndsHolds(t *testing.T) {
 func TestHoldWaitsForTheChildsSetID(t *testing.T) {
 	r := newHeldRig(t, "ORDERED k")
 	parent, _ := r.ShardOf(kv.Slot(r.layout("s").NameOf(0)))
-	reached := r.before(1, func() { // the parent has had its part, and the child has not
+	reached := r.before(locateCalls+1, func() { // the parent has had its part, and the child has not
 		r.Sleep(200 * time.Millisecond)
 		r.RunDue()
 		if courier.Sweep(r, parent) == nil {

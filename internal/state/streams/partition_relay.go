@@ -50,7 +50,7 @@ type relayState struct {
 
 	// As a child.
 	held     uint64  // records of orderHeld
-	released bool    // its wait ends once it has freed these
+	released bool    // it frees these; if it is open, its wait ends then
 	freed    keyHash // it has freed those before this one
 }
 
@@ -262,8 +262,13 @@ func (tx *Tx) applyKeys(c *change, p int) (resp.Value, error) {
 		return putOffStep(c), nil
 	}
 	g, err := tx.group(h, c.words[0])
-	if g == nil || !g.ordered() || !g.wait.endsBy(number) || g.wait.relay.released {
+	switch {
+	case g == nil || !g.ordered() || !g.wait.endsBy(number):
 		return resp.OK, err
+	case g.wait.relay.released && g.wait.open:
+		return resp.OK, nil
+	case g.wait.relay.released: // see Tx.forgetHolds
+		return putOffStep(c), nil
 	}
 	b, err := tx.busyKeys(h, g)
 	for hash, n := range heldKeys(c.words[2]).all {
@@ -343,7 +348,10 @@ func (tx *Tx) freeSome(h *Head, g *group) (units int, err error) {
 		s.freed, err = hash, keyspace.FirstError(err, b.hold(hash, 0))
 	}
 	if s.held == 0 {
-		s.released, s.freed, g.wait.since, g.wait.open = false, keyHash{}, 0, false
+		s.released, s.freed = false, keyHash{}
+	}
+	if s.held == 0 && g.wait.open {
+		g.wait.since, g.wait.open = 0, false
 	}
 	tx.changedGroup(h, g)
 	return len(keys), err

@@ -308,8 +308,11 @@ func (tx *Tx) renewWait(h *Head, name []byte, c *change) error {
 		return err
 	}
 	if c.layout().IsChild(h.part.index) {
-		g.wait.since, g.wait.open, g.wait.held = c.number, false, "" // nothing is parked now
-		g.wait.relay.released, g.wait.relay.freed = false, keyHash{}
+		g.wait.since = c.number
+		g.wait.open = false
+		if err := tx.forgetHolds(h, g); err != nil {
+			return err
+		}
 	}
 	g.wait.relay.dropCuts(maxCuts)
 	g.wait.owedSince, g.wait.sent = c.number, 0

@@ -120,7 +120,7 @@ func TestReleaseRacesWithSetID(t *testing.T) {
 	t.Run("a newer release is put off", func(t *testing.T) {
 		r, older, newer := scaledRig(t, "")
 		parent, _ := r.ShardOf(kv.Slot(r.layout("s").NameOf(0)))
-		reached := r.before(1, func() { // the parent has had its part, and the child has not
+		reached := r.before(locateCalls+1, func() { // the parent has had its part, and the child has not
 			r.RunDue()
 			if courier.Sweep(r, parent) == nil {
 				t.Error("the release has not waited")

@@ -64,10 +64,11 @@ const (
 	turnRetry           // it is delivered again from turn.at on
 	turnKept            // its owner keeps it, because there is no ACK-TIMEOUT
 	// From turn.at on, an entry in one of the states below is spent; see queue_deadletter.go.
-	turnLast     // its owner has it for the last time
-	turnTimedOut // it has no owner, and the last one has not answered
-	turnFailed   // the last owner has given it back
-	turnRejected // by XNACK FATAL
+	turnLast       // its owner has it for the last time
+	turnTimedOut   // it has no owner, and the last one has not answered
+	turnFailed     // the last owner has given it back
+	turnRejected   // by XNACK FATAL
+	turnUnfiltered // the filter has failed on it, so it was never delivered; see group_filter_failed.go
 )
 
 // final reports whether the entry is not delivered again.
@@ -111,7 +112,7 @@ func readyBelow(nowMS int64) uint64 { return turnPlaces | uint64(nowMS+1) }
 //
 // If resumedMS is not zero, the version is 3, and resumedMS follows as a uvarint. With a filterHistory, the version is 4, and
 // both follow. If the rules have limits, a limitUsage ends it.
-// 128 is added to the version if freshFirst is set, and 64 if lastFirst is.
+// 128 is added to the version if freshFirst is set, and 64 if lastFirst is. 32 is added if a refilterWalk comes before the limitUsage.
 type retryPolicy struct {
 	groupRules
 
@@ -133,6 +134,7 @@ type retryPolicy struct {
 	lastFirst  bool // a last delivery was left out of a reply that had room, so the next one begins with it
 
 	filtered filterHistory // see group_filter.go
+	refilter refilterWalk  // see group_filter_failed.go
 }
 
 // groupRules are the options of XGROUP CFGSET. Zero stands for OFF.
@@ -162,6 +164,7 @@ const (
 	filteredRetryVersion = 4
 	retryFreshFirst      = 128
 	retryLastFirst       = 64
+	retryRefilters       = 32
 )
 
 func newRetryPolicy(rules groupRules) *retryPolicy {
@@ -218,6 +221,9 @@ func (p *retryPolicy) append(b []byte) []byte {
 	if p.lastFirst {
 		b[len(b)-1] |= retryLastFirst
 	}
+	if p.refilter.on {
+		b[len(b)-1] |= retryRefilters
+	}
 	b = p.groupRules.append(b)
 	for _, at := range [...]claimPlace{p.from, p.finalFrom} {
 		b = at.id.appendBytes(binary.AppendUvarint(b, at.due))
@@ -232,6 +238,9 @@ func (p *retryPolicy) append(b []byte) []byte {
 	if version >= filteredRetryVersion {
 		b = p.filtered.append(b)
 	}
+	if p.refilter.on {
+		b = p.refilter.from.appendBytes(b)
+	}
 	if !p.limits.none() {
 		b = p.usage.append(b)
 	}
@@ -244,7 +253,7 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 		return nil, nil
 	}
 	r := keyspace.NewReader(b)
-	version := r.U8() &^ (retryFreshFirst | retryLastFirst)
+	version := r.U8() &^ (retryRefilters | retryFreshFirst | retryLastFirst)
 	if version < retryVersion || version > filteredRetryVersion {
 		return nil, fmt.Errorf("stream: retry policy has version %d: not known here", version)
 	}
@@ -261,6 +270,9 @@ func readRetryPolicy(b []byte) (*retryPolicy, error) {
 	if version >= filteredRetryVersion {
 		p.filtered = readFilterHistory(&r)
 	}
+	if b[0]&retryRefilters != 0 {
+		p.refilter = refilterWalk{on: true, from: readID(&r)}
+	}
 	if !p.limits.none() {
 		p.usage = readLimitUsage(&r)
 	}
@@ -274,7 +286,7 @@ func (p *retryPolicy) print() string {
 	}
 	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
 	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
-	unset = append(unset, fmt.Sprintf(" filtered:%+v", filterHistory{}), "")
+	unset = append(unset, fmt.Sprintf(" filtered:%+v", filterHistory{}), "", fmt.Sprintf(" refilter:%+v", refilterWalk{}), "")
 	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", " lastFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
 }
 
@@ -290,7 +302,7 @@ func (p *retryPolicy) usedUp(e pendingEntry) bool {
 
 // empty reports whether the group needs no policy any more.
 func (p *retryPolicy) empty() bool {
-	return !p.on() && !p.paused && p.deadPause == 0 && p.filter == "" && p.limits.none() && !p.walking
+	return !p.on() && !p.paused && p.deadPause == 0 && p.filter == "" && p.limits.none() && !p.walking && !p.refilter.on
 }
 
 // sameRules reports whether pending entries have the same turns under both policies. o may be nil.
@@ -348,6 +360,8 @@ const longAgoMS = 1
 // renew returns the turn that e has under the policy, if it had another one before.
 func (p *retryPolicy) renew(e pendingEntry) turn {
 	switch {
+	case e.state == turnUnfiltered:
+		return e.turn
 	case !p.on():
 		return turn{}
 	case e.cid != 0:

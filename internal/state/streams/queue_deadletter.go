@@ -34,6 +34,7 @@ var letterFields = [...]string{"_dead-stream", "_dead-id", "_dead-group", "_dead
 type letter struct {
 	words         [][]byte // of the entry
 	stream, group []byte
+	reason        []byte
 	id            ID
 }
 
@@ -48,7 +49,7 @@ func parseLetter(words [][]byte) (l letter, ok bool) {
 			return l, false
 		}
 	}
-	l = letter{words: words[:n], stream: words[n+1], group: words[n+5]}
+	l = letter{words: words[:n], stream: words[n+1], group: words[n+5], reason: words[n+11]}
 	l.id, ok = parseID(words[n+3], 0)
 	return l, ok
 }
@@ -68,6 +69,8 @@ func (t turn) reason() (string, Event) {
 		return "failed", DeadFailed
 	case turnRejected:
 		return "rejected", DeadRejected
+	case turnUnfiltered:
+		return reasonUnfiltered, DeadUnfiltered
 	case turnTrimmed:
 		return "trimmed", DeadTrimmed
 	}
@@ -166,7 +169,7 @@ func (tx *Tx) bury(h *Head, g *group, id ID, e pendingEntry) (bool, error) {
 		return false, err
 	}
 	p := g.retry
-	if !p.failedBeforeResume(e) {
+	if !p.failedBeforeResume(e) && e.state != turnUnfiltered { // no worker has failed on an unfiltered entry
 		p.deadRun++
 	}
 	if p.deadPause > 0 && p.deadRun >= p.deadPause {

@@ -227,7 +227,7 @@ const (
 func (p *retryPolicy) ruling(e pendingEntry, nowMS int64) ruling {
 	e.turn = p.renew(e) // the walk after a change of the policy may not have come to e yet
 	switch {
-	case e.spent(nowMS):
+	case e.spent(nowMS), e.state == turnUnfiltered:
 		return rulingSpent
 	case p.waits(e, nowMS):
 		return rulingWait

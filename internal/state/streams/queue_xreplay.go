@@ -37,8 +37,8 @@ var xreplay = keyspace.Command{
 // The answers for one ID.
 const (
 	replayNoLetter = -1 // there is no such letter, or it is of another stream
-	replayGone     = 0  // the entry, the group or its retry policy is gone; the letter stays
-	replayPending  = 1  // the entry is pending again, under its old ID and with no deliveries
+	replayGone     = 0  // the entry, the group or its retry policy is gone, or its filter still fails; the letter stays
+	replayPending  = 1  // the entry is pending again, under its old ID and with no deliveries, unless the mended filter rejects it
 	replayAdded    = 2  // the entry was gone, and READD has added it anew for all groups
 )
 
@@ -87,6 +87,7 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	answers := make([]resp.Value, len(ids))
 	var added readded
+	filters := replayFilters{}
 	source := tx.nameInLetters(argv[2])
 	if h != nil {
 		source = tx.nameInLetters(h.rootName())
@@ -99,7 +100,7 @@ func runXReplay(tx *Tx, argv [][]byte) (resp.Value, error) {
 		case added.has(&l):
 			answer = replayAdded
 		default:
-			if answer, err = tx.replay(h, &l, readd); answer == replayAdded && tx.Level >= level.Three {
+			if answer, err = tx.replay(h, &l, readd, filters); answer == replayAdded && tx.Level >= level.Three {
 				added.add(id, &l)
 			}
 		}
@@ -158,7 +159,7 @@ func (tx *Tx) letter(dead *Head, id ID) (letter, bool, error) {
 }
 
 // replay gives the entry of a letter back to the stream h, which may be nil, and returns the answer.
-func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
+func (tx *Tx) replay(h *Head, l *letter, readd bool, filters replayFilters) (int64, error) {
 	if h == nil {
 		return replayGone, nil
 	}
@@ -176,6 +177,12 @@ func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
 	case g.delivered.Less(l.id) && tx.Level < level.Three:
 		return replayPending, nil
 	}
+	switch matches, undecided, err := tx.refilterLetter(h, g, l, filters); {
+	case err != nil, undecided:
+		return replayGone, err
+	case !matches:
+		return replayPending, nil
+	}
 	f := tx.finder(h, 1)
 	r, err := f.releasable(g, l.id, true)
 	if err = f.close(err); err != nil {
@@ -184,7 +191,7 @@ func (tx *Tx) replay(h *Head, l *letter, readd bool) (int64, error) {
 	// After XGROUP SETID the entry may be on its way already: the group has it pending again, or will come to it.
 	underWay := g.delivered.Less(l.id)
 	if r.pending {
-		underWay = g.retry.ruling(r.p, tx.NowMS) != rulingSpent
+		underWay = g.retry.ruling(r.p, tx.NowMS) != rulingSpent || r.p.state == turnUnfiltered
 	}
 	if underWay && tx.Level >= level.Three {
 		return replayPending, nil

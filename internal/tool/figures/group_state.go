@@ -60,9 +60,10 @@ func Advise(g *admin.GroupInfo) Advice {
 		}
 	case groupstate.FilterFailing:
 		return Advice{
-			"The filter fails on entries, and the group passes over them.",
+			"The filter fails on entries, so the group does not deliver them.",
 			"Check the names of the fields, and use double(f.x), not int(f.x), for decimals such as 12.50. " +
-				"To get the skipped entries, move the group back with millrace group reset. Finished entries after that point come again too.",
+				"The mended filter gets the entries that have stayed pending; for dead letters, use millrace dlq replay. " +
+				"Entries that only lacked a field come again after millrace group reset, and so do finished ones.",
 			"XGROUP CFGSET " + names + " FILTER 'EXPRESSION'",
 		}
 	case groupstate.LosingEntries:
