@@ -33,6 +33,9 @@ type Read struct {
 	// Share is an isolation.Share that a router has decided, or zero. Its option, _SHARE, is for the router's calls to shards.
 	Share uint8
 
+	// Attempt is zero unless a router may ask for the reply again. Its option, _ATTEMPT, is for a router's calls to shards.
+	Attempt Attempt
+
 	// Room is like MaxSize, but gives the first streams of an XREAD no priority. Its option, _ROOM, is for a router's calls to shards.
 	Room int64
 
@@ -197,6 +200,10 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 			r.Share = uint8(n)
 			return 2, nil
 		}
+	case group && IsWord(word, "_ATTEMPT") && more > 0:
+		if r.Attempt = parseAttempt(words[1]); !r.Attempt.IsZero() {
+			return 2, nil
+		}
 	case !group && IsWord(word, "_ROOM") && more > 0:
 		if r.Room, _ = ParseInt(words[1]); r.Room > 0 {
 			return 2, nil
@@ -213,6 +220,9 @@ func (r *Read) Words(name string, at []int) [][]byte {
 	out = append(out, []byte(name))
 	number := func(option string, n int64) {
 		out = append(out, []byte(option), strconv.AppendInt(nil, n, 10))
+	}
+	if !r.Attempt.IsZero() {
+		out = append(out, AttemptOption, r.Attempt.Append(nil))
 	}
 	if r.Grouped {
 		out = append(out, []byte("GROUP"), r.Group, r.Consumer)

@@ -81,7 +81,10 @@ func (b *blockedRead) limits(end int64) dispatch.Limits {
 	if b.pop != nil || b.q.db != 0 {
 		patience = b.r.lim.Patience
 	}
-	return dispatch.Limits{Deadline: extended(end, max(blockGrace, patience)), BlockUntil: end, Grace: max(progressGrace, patience)}
+	return dispatch.Limits{
+		Deadline: extended(end, max(blockGrace, patience)), BlockUntil: end, Grace: max(progressGrace, patience),
+		RecallUntil: extended(end, recallGrace-settleTime),
+	}
 }
 
 // enterBlocked counts a blocked client, and reports whether there is room for it.
@@ -154,9 +157,9 @@ func (b *blockedRead) admit() bool {
 }
 
 // blockEnd returns when the BLOCK time ends if it begins now.
-func (b *blockedRead) blockEnd() int64 {
-	if b.BlockMS > 0 && b.BlockMS < maxBlockMS {
-		return b.r.now() + b.BlockMS*1e6
+func (x *xread) blockEnd() int64 {
+	if x.BlockMS > 0 && x.BlockMS < maxBlockMS {
+		return x.r.now() + x.BlockMS*1e6
 	}
 	return forever
 }

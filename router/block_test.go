@@ -210,7 +210,7 @@ func testBlockRemembersDoubt(t *testing.T) {
 		var calls atomic.Int32
 		g.cl.setFault(func(_ string, c *call.Call) fault {
 			switch {
-			case c.Kind != call.Block:
+			case c.Kind != call.Block && !runsCommand(c, "_XRECALL"):
 				return fault{}
 			case calls.Add(1) == 1:
 				return fault{err: call.ErrInDoubt, done: true}
@@ -236,7 +236,7 @@ func testSlowLeaderIsNotMissing(t *testing.T) {
 }
 
 // The leader of a blocked XREADGROUP may lose its term after the call was canceled, with the
-// command in its log. An entry may be delivered by it, so the reply is INDOUBT, whether the
+// command in its log. An entry may be delivered by it, so without a next leader the reply is INDOUBT, whether the
 // call ended by its time or by CLIENT UNBLOCK.
 func TestDoubtAfterCancel(t *testing.T) { onFakeClock(t, testDoubtAfterCancel) }
 
@@ -254,6 +254,9 @@ func testDoubtAfterCancel(t *testing.T) {
 		c.want("XGROUP CREATE "+a+" g 0 MKSTREAM", "+OK")
 		arrived := make(chan struct{})
 		g.cl.setFault(func(_ string, c *call.Call) fault {
+			if runsCommand(c, "_XRECALL") {
+				return fault{err: &call.NotLeader{}}
+			}
 			if c.Kind != call.Block {
 				return fault{}
 			}
@@ -263,7 +266,7 @@ func testDoubtAfterCancel(t *testing.T) {
 		c.send(fmt.Sprintf(tc.read, a))
 		<-arrived
 		if tc.unblock != "" {
-			w.want(tc.unblock, ":1")
+			w.send(tc.unblock)
 		}
 		if got := c.recv(); got != tc.want {
 			t.Errorf("%s %s: got %s, want %s", tc.read, tc.unblock, got, tc.want)

@@ -161,7 +161,7 @@ func (r *Router) newDispatcher(cfg *Config) *dispatch.Dispatcher {
 		Self: r.self, Backend: cfg.Backend, Leaders: cfg.Leaders, Informants: r.informants, WasSplit: r.wasSplit, Locate: r.home,
 		Now: r.now, RetryTimeout: r.lim.Patience, OutageTimeout: outageTimeout, ReadsPerCall: r.lim.ReadAhead, ColdKeys: coldKeys,
 		IsPart:         r.isColdPart,
-		WantsRequestID: wantsRequestID, UserStage: r.userStageOf, Probe: cfg.Probe,
+		WantsRequestID: wantsRequestID, Track: r.trackRead, UserStage: r.userStageOf, Probe: cfg.Probe,
 	})
 }
 

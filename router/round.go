@@ -150,7 +150,7 @@ func (q *request) do(end int64, calls ...fanout.Call) (round, error) {
 		}
 		return r, err
 	}
-	if !q.c.pipe.await(r, dispatch.Limits{Deadline: graced(end), Grace: progressGrace}) {
+	if !q.c.pipe.await(r, dispatch.Limits{Deadline: graced(end), Grace: progressGrace, RecallUntil: q.c.r.recallUntil(end)}) {
 		return nil, errGone
 	}
 	return r, r.err()
@@ -233,7 +233,7 @@ func (p *pipeline) await(r round, limits dispatch.Limits) bool {
 		case p.now() < until:
 			p.work.Wait()
 		default:
-			later := min(r[0].LastProgress()+longest, r[0].Postponed(limits.Deadline, limits.Grace))
+			later := min(max(r[0].LastProgress(), began)+longest, r[0].Postponed(limits.Deadline, limits.Grace))
 			if left := time.Duration(later - p.now()); left > 0 {
 				timer.Reset(left)
 				p.work.Wait()

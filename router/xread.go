@@ -83,7 +83,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, error) {
 	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
-	if args.Joined || args.Room > 0 {
+	if args.Joined || !args.Attempt.IsZero() || args.Room > 0 {
 		e = &command.ErrSyntax
 	}
 	if e != nil {

@@ -214,7 +214,7 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 	if try == nil {
 		return
 	}
-	j, limits := &try[0], dispatch.Limits{Deadline: m.r.now() + int64(timeout)}
+	j, limits := &try[0], dispatch.Limits{Deadline: m.r.now() + int64(timeout), RecallUntil: m.r.recallUntil(m.blockEnd())}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if same, known := p.acksOn(j.Shard, m.r.wasSplit); known && same {
@@ -278,7 +278,7 @@ func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known
 // take runs a read from partitions of one shard. It returns neither a reply nor an error if the delivery goes on.
 func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
 	p, j := d.q.c.pipe, &try[0]
-	limits := dispatch.Limits{Deadline: min(d.r.now()+int64(timeout), graced(d.end))}
+	limits := dispatch.Limits{Deadline: min(d.r.now()+int64(timeout), graced(d.end)), RecallUntil: d.r.recallUntil(d.end)}
 	if timeout == readyTimeout { // the shard has entries, so its queue is worth the wait
 		limits.Grace = progressGrace
 	}

@@ -384,6 +384,9 @@ func testDeliveryInDoubt(t *testing.T) {
 			tries.Add(1)
 			return fault{err: call.ErrInDoubt, done: true}
 		}
+		if runsCommand(c, "_XRECALL") {
+			return fault{err: call.ErrInDoubt}
+		}
 		return fault{}
 	})
 	c.want("XREADGROUP GROUP g c STREAMS s >", "-"+textInDoubt)

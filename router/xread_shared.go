@@ -11,11 +11,13 @@ import (
 	"millrace/internal/format/partition"
 )
 
-// groupReaders is what the connections of a router share when they read partitioned streams in groups. Its zero value is ready.
+// groupReaders is what the connections of a router share when they read in groups. Its zero value is ready.
 type groupReaders struct {
 	turns  rotation
 	silent silentShards
 	queues waitQueues
+
+	sessions readSessions
 }
 
 // rotation says which partition or stream a consumer reads first. Consumers whose names have the same hash share a counter.

@@ -43,6 +43,7 @@ var workLines = map[string][]string{
 	"xgroup|setid":          {"XGROUP SETID s g0 0"},
 	"xidmprecord":           {"XIDMPRECORD s p i 5-0"},
 	"_xreviewed":            {"_XREVIEWED 10000 {seal} GROUP g0 c STREAMS s 0"},
+	"_xrecall":              {"_XRECALL " + lostRead},
 	"_xretake":              {"_XRETAKE s g0 c HISTORY 0 {ids}", "_XRETAKE s g0 d CLAIM 0 {ids}", "_XRETAKE again g d JUSTID 0 {ids}"},
 	"xnack":                 {"XNACK s g0 FAIL IDS 1000 {ids}", "XNACK s g0 FATAL IDS 1000 {ids} FORCE", "XNACK again g FAIL IDS 1000 {ids}"},
 	"xreadgroup": {
@@ -65,6 +66,9 @@ var workLines = map[string][]string{
 	"_due":     {"_DUE"},
 }
 
+// lostRead is the words of an XREADGROUP that workRig has run on a copy of s.
+const lostRead = "_ATTEMPT 0000000100000001 GROUP g c STREAMS lost >"
+
 // workRig returns a state with large values. s is a stream of n entries. Its groups g0, g1 and g2 have
 // all of them pending, owned by c but for a few. fresh has read none, back has all pending and reads them
 // again, and left has leftovers. All groups of held have read it; last has all entries pending, and first
@@ -81,6 +85,7 @@ func workRig(t *testing.T, n int) *statetest.Rig {
 	}
 	lines := []string{
 		"COPY s gone", "XGROUP CREATE gone g 0", "READ g gone", "XTRIM gone MAXLEN 1",
+		"COPY s lost", "XGROUP CREATE lost g 0",
 		"COPY s held", "XGROUP CREATE held first $", "XGROUP CREATE held last 0", "READ last held",
 	}
 	for g := range 3 {
@@ -104,6 +109,7 @@ func workRig(t *testing.T, n int) *statetest.Rig {
 			t.Fatalf("%s: %v", line, v)
 		}
 	}
+	r.Apply(statetest.Commands("XREADGROUP " + lostRead)...)
 	createPartitioned(r, "parts", 2)
 	r.NowMS += 1000
 	return r

@@ -35,3 +35,6 @@ const WrongUnitsAreRefused = Seven
 
 // AutoIDsHaveTimes makes DELAY or AT a part of the idempotent ID that IDMPAUTO gives an entry.
 const AutoIDsHaveTimes = Seven
+
+// RecalledReads lets a consumer store what its latest reads have delivered, and brings _XRECALL and the option _ATTEMPT.
+const RecalledReads = Seven

@@ -1,6 +1,6 @@
 package op
 
-// The commands about streams and their partitions. XHISTORY, XREADON, XREADY and XWEIGH have no constructor, because they take
+// The commands about streams and their partitions. XHISTORY, XREADON, XREADY, XRECALL and XWEIGH have no constructor, because they take
 // the arguments of a client's read, which command.Read writes. XKNOWN takes those of an XADD.
 const (
 	NameXChange     = "_XCHANGE"
@@ -17,6 +17,7 @@ const (
 	NameXPositions  = "_XPOSITIONS"
 	NameXReadOn     = "_XREADON"
 	NameXReady      = "_XREADY"
+	NameXRecall     = "_XRECALL"
 	NameXRetake     = "_XRETAKE"
 	NameXReviewed   = "_XREVIEWED"
 	NameXSettled    = "_XSETTLED"

@@ -31,6 +31,8 @@ type Config struct {
 	IsPart func(*Job) bool
 	// WantsRequestID reports whether the outcome of a write in doubt is to be asked for; see inquiry.go. It may be nil.
 	WantsRequestID func(*Job) bool
+	// Track returns the next attempt of a Write or Block if its outcome can be recalled, and otherwise nil; see recall.go. It may be nil.
+	Track func(*Job) Tracked
 	// UserStage returns call.Call.UserStage for a job that is about to be sent. It may be nil.
 	UserStage func(*Job) uint8
 	// Probe asks a node, which may be this one, how far its replica of a shard is; see stale.go and progress.go. If it

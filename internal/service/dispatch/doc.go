@@ -5,7 +5,8 @@
 //     one, until [Config.RetryTimeout] has passed without progress of its shard (progress.go).
 //   - A write whose outcome is unknown is never sent again. It ends with call.ErrInDoubt,
 //     and every other error means that it was not done (outcome.go). If the write has a
-//     request ID, the next leader is first asked for its outcome (inquiry.go).
+//     request ID, the next leader is first asked for its outcome (inquiry.go). If it is tracked,
+//     the state of its shard is asked (recall.go).
 //   - The jobs that were added to one [Pipeline] take effect on each shard in the order in
 //     which they were added, across changes of leader and splits of shards.
 //   - A stale read never shows a Pipeline an older state than an earlier answer did (stale.go).

@@ -46,6 +46,8 @@ type Job struct {
 	first      attempt
 
 	asksFor *call.RequestID // of an inquiry; nil in other jobs
+
+	recalled bool // a recall has found that an attempt was not done
 }
 
 func (j *Job) blocks() bool { return j.Kind == call.Block || j.Kind == call.Wait }
@@ -83,6 +85,8 @@ type attempt struct {
 	call call.Call
 	jobs []*Job  // one for each command, but only one for a transaction
 	one  [1]*Job // the array under jobs for a single job
+
+	tracked Tracked // nil unless its outcome can be recalled
 }
 
 // Ran implements timing.Recorder.
@@ -106,7 +110,7 @@ func (a *attempt) done(p *Pipeline, res call.Result, buf *replybuf.Buffer) {
 	if mayChange(a.call.Kind) {
 		p.endChange()
 	}
-	if p.inquires(a, res.Err) {
+	if p.recalls(a, res.Err) || p.inquires(a, res.Err) {
 		return
 	}
 	for i, j := range a.jobs {

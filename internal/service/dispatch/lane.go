@@ -251,7 +251,8 @@ func (l *lane) prepare() *call.Call {
 		a.call.Tag, a.call.Done = a, func(res call.Result) { a.done(p, res, nil) }
 	}
 	a.call.RequestID = j.asksFor
-	if j.Kind == call.Write && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
+	isSettledOtherwise := l.track(a) || j.isQuestion()
+	if j.Kind == call.Write && !isSettledOtherwise && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
 		a.call.RequestID = p.d.requests.issue(l.term, now)
 	}
 	if cfg.UserStage != nil {
@@ -304,6 +305,7 @@ func (l *lane) shares(j *Job, size int32) bool {
 
 // answered takes the answer to the attempt of j that is in flight.
 func (l *lane) answered(j *Job, res call.Result) {
+	out := j.outcome(res.Err)
 	j.cur = nil
 	if l.alone == j {
 		l.alone = nil
@@ -319,7 +321,7 @@ func (l *lane) answered(j *Job, res call.Result) {
 		l.lastErr = res.Err
 	}
 	l.doubt = l.doubt || l.solo && errors.Is(res.Err, call.ErrInDoubt)
-	switch out := judge(j.Kind, res.Err); {
+	switch {
 	case out == done, out == inDoubt:
 		if j.Kind != call.Read {
 			l.accepted = max(l.accepted, j.seq)

@@ -29,9 +29,8 @@ const (
 
 // judge returns the outcome of a call that ended with err.
 //
-// A read has no effect, so a read in doubt counts as refused. So does a blocking call. If it
-// had delivered entries to a consumer, they are pending for that consumer, which can read them
-// again; [Job.MayHaveRun] reports this case.
+// A read has no effect, so a read in doubt counts as refused. So does a blocking call that is not
+// tracked, such as a pop, which may run twice. [Job.MayHaveRun] reports this case.
 func judge(kind call.Kind, err error) outcome {
 	switch {
 	case err == nil:

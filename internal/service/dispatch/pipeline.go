@@ -89,6 +89,8 @@ type Limits struct {
 	BlockUntil int64
 	// Grace, unless it is zero, moves Deadline to so long after the leader was last seen working; see [Job.Postponed].
 	Grace time.Duration
+	// RecallUntil replaces an earlier Deadline while a tracked attempt is in flight, and after its recall; see recall.go.
+	RecallUntil int64
 }
 
 // Start queues a job that keeps no order with any other job, in a lane of its own. If

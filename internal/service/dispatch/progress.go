@@ -135,8 +135,12 @@ func (j *Job) waitsForOthers() bool {
 }
 
 // Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its leader
-// was last seen working if that is later. A grace of zero postpones nothing.
+// was last seen working if that is later. With a grace of zero, only a tracked attempt postpones it; see recall.go.
 func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
+	isTracked := j.cur != nil && j.cur.tracked != nil
+	if isTracked || j.recalled {
+		deadline = max(deadline, j.lane.limits.RecallUntil)
+	}
 	switch l := j.lane; {
 	case grace == 0 || l == nil || l.monitor == nil:
 		return deadline

@@ -112,6 +112,8 @@ type group struct {
 //	| version | cid uvarint | seenMS varint | activeMS varint | pending uvarint     |
 //	| u8 = 1  | minOwned 16 | loose uvarint | name: length uvarint, bytes            |
 //	+---------+-------------------------------------------------------------------+
+//
+// 16 is added to the version if readResults (group_results.go) follow.
 type consumer struct {
 	name     []byte
 	cid      uint64
@@ -122,6 +124,8 @@ type consumer struct {
 	loose    uint64 // deletions of such runs since minOwned was last exact; see keyspace.MaxLoose
 	dirty    bool   // whether flush has to write it
 	gone     bool   // deleted: flush must not write it again
+
+	results readResults // of its latest reads
 }
 
 // pendingEntry describes an entry that was delivered and is not yet acknowledged. Entries with
@@ -242,7 +246,7 @@ func decodeGroup(name, b []byte) (*group, error) {
 }
 
 func (c *consumer) encode() []byte {
-	b := make([]byte, 0, 64+len(c.name))
+	b := make([]byte, 0, 64+len(c.name)+c.results.size())
 	b = append(b, consumerVersion)
 	b = binary.AppendUvarint(b, c.cid)
 	b = binary.AppendVarint(b, c.seenMS)
@@ -250,16 +254,25 @@ func (c *consumer) encode() []byte {
 	b = binary.AppendUvarint(b, c.pending)
 	b = c.minOwned.appendBytes(b)
 	b = binary.AppendUvarint(b, c.loose)
-	return wire.AppendBytes(b, c.name)
+	b = wire.AppendBytes(b, c.name)
+	if !c.results.isZero() {
+		b[0] |= consumerResults
+		b = c.results.append(b)
+	}
+	return b
 }
 
 func decodeConsumer(b []byte) (*consumer, error) {
 	r := keyspace.NewReader(b)
-	if v := r.U8(); v != consumerVersion {
+	v := r.U8()
+	if v&^consumerResults != consumerVersion {
 		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
 	}
 	c := &consumer{cid: r.Uvarint(), seenMS: r.Varint(), activeMS: r.Varint(), pending: r.Uvarint(), minOwned: readID(&r), loose: r.Uvarint()}
 	c.name = append([]byte(nil), r.Bytes()...)
+	if v&consumerResults != 0 {
+		c.results = readReadResults(&r)
+	}
 	return c, r.Err("consumer", c.name)
 }
 

@@ -41,7 +41,7 @@ var xreadgroup = keyspace.Command{
 		Complexity: "O(K+N) for K streams and N entries in the answer.",
 		Check: func(argv [][]byte) *resp.Value {
 			a, refusal := command.ParseRead(argv, true)
-			if a.Joined { // not for clients
+			if a.Joined || !a.Attempt.IsZero() { // not for clients
 				return &command.ErrSyntax
 			}
 			return refusal
@@ -94,6 +94,7 @@ type groupRead struct {
 	claims  bool         // whether CLAIM holds for this stream
 	begun   bool         // whether the reply has come to this stream
 	entries []resp.Value // its entries so far
+	listed  spanList     // their IDs, if the result is stored; see group_recall.go
 
 	absent  []cold.Ref  // the blocks whose entries it passes over; see cold_pass.go
 	retried map[ID]bool // the retries in the reply that are after the position of the group
@@ -177,6 +178,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
+	if fenced, err := tx.isFenced(&a, &reads[0]); fenced || err != nil {
+		return errFencedRead, err
+	}
 	order, err := tx.orderOfGroupReads(&a, reads)
 	if err == nil && len(reads) > 1 && !a.Joined {
 		err = tx.owedLastFirst(order.positions, reads)
@@ -210,6 +214,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	if err := tx.missUnanswered(reads, &limit); err != nil {
+		return resp.Value{}, err
+	}
+	if err := tx.storeResults(&a, reads); err != nil {
 		return resp.Value{}, err
 	}
 	return tx.readReply(&a, reply, memory-limit.memory)
@@ -276,6 +283,7 @@ type readTake struct {
 	limit   *readLimit // of the whole call
 	fields  [][]byte   // of the option FIELDS
 	spare   []byte     // unused memory, into which addNew encodes the next entries
+	tracked *groupRead // lists the entries; nil unless the result is stored
 }
 
 func newReadTake(key []byte, a *command.Read, limit *readLimit) readTake {
@@ -298,6 +306,9 @@ func (t *readTake) add(v resp.Value) {
 // addNew takes an entry that was never delivered, with extra zeros behind its fields. A plain entry is encoded at once, which takes
 // less time and memory than its Values would.
 func (t *readTake) addNew(id ID, raw []byte, extra int) error {
+	if t.tracked != nil {
+		t.tracked.listNew(id)
+	}
 	if extra > 0 || t.fields != nil {
 		v, err := entryValueWith(id, raw, extra)
 		if err != nil {
@@ -338,6 +349,9 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	}
 	take := newReadTake(r.h.Name, a, limit)
 	take.left = min(take.left, tokens)
+	if tx.tracks(a) {
+		take.tracked = r
+	}
 	err = tx.fill(r, c, a, &take)
 	return take.entries, keyspace.FirstError(tx.spendRate(r.h, r.g, len(take.entries)), err)
 }
@@ -500,7 +514,7 @@ func (tx *Tx) deliverClaimed(r *groupRead, c *consumer, minIdleMS int64, take *r
 			return false, err
 		}
 		v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
-		take.add(v)
+		take.addAgain(id, v)
 		tx.forgetRefusedClaim(r.h, r.g, [limitKinds]bool{ofMaxPending: p.cid == 0, ofRate: true})
 		p.time = uint64(tx.NowMS)
 		p.delivered()

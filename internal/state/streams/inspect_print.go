@@ -156,8 +156,8 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return fmt.Sprintf("%q cid=%d seenMS=%d activeMS=%d pending=%d minOwned=%v loose=%d",
-			c.name, c.cid, c.seenMS, c.activeMS, c.pending, c.minOwned, c.loose), nil
+		return fmt.Sprintf("%q cid=%d seenMS=%d activeMS=%d pending=%d minOwned=%v loose=%d%s",
+			c.name, c.cid, c.seenMS, c.activeMS, c.pending, c.minOwned, c.loose, c.results.print()), nil
 	case kindPending:
 		if len(rest) < idBytes {
 			return "", fmt.Errorf("stream: key of a run with %d bytes after the kind", len(rest))

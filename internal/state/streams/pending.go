@@ -210,6 +210,9 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 		return err
 	}
 	cid := g.runs[i].cid
+	if err := tx.dropLargeResult(h, g, g.runs[i].pendingEntry); err != nil {
+		return err
+	}
 	if err := tx.cutRun(h, g, i, at); err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		if extra > 0 {
 			v.Elems[2], v.Elems[3] = resp.Int(p.idleMS(tx.NowMS)), resp.Int(int64(p.deliveries))
 		}
-		take.add(v)
+		take.addAgain(id, v)
 		most--
 		if r.g.delivered.Less(id) {
 			if r.retried == nil {

@@ -69,6 +69,8 @@ type checker struct {
 	counts Counts
 	model  *Model
 
+	attempts attempts
+
 	writes  map[uint64][]*Op     // by session: the writes that were not refused and have no call yet
 	refused map[uint64][]*Op     // by session
 	found   map[*Op][]resp.Value // by blocking call: the model's replies with entries
@@ -87,6 +89,7 @@ type read struct {
 // Check compares a shard's history with its log, and calls add for each problem.
 func Check(s *Shard, add func(format string, args ...any)) Counts {
 	s = withoutTries(s)
+	withAttempts(s)
 	c := &checker{s: s, add: add, model: NewModel(), writes: map[uint64][]*Op{}, refused: map[uint64][]*Op{}, found: map[*Op][]resp.Value{}}
 	calls := c.order()
 	c.bounds(calls)
@@ -177,6 +180,9 @@ func (c *checker) match(index uint64, call Call) *Op {
 	if call.Commands[0][0] == "_DUE" { // the leader has proposed it
 		return nil
 	}
+	if call.unheard {
+		return nil
+	}
 	id := sessionOf(call)
 	if id == 0 {
 		if len(call.Commands) != 1 || !slices.ContainsFunc(c.s.Setup, func(w []string) bool { return slices.Equal(w, call.Commands[0]) }) {
@@ -239,7 +245,7 @@ func (c *checker) bounds(calls []*Op) {
 func (c *checker) run(index uint64, call Call, o *Op) {
 	var replies []resp.Value
 	for _, words := range call.Commands {
-		v, err := c.model.Do(words)
+		v, err := c.attempts.do(c.model, call, words)
 		if err != nil {
 			c.add("record %d: %v", index, err)
 			return
@@ -312,7 +318,7 @@ func (c *checker) leftOver() {
 }
 
 // blocked compares the reply of each blocking call with the model's replies to its calls
-// in the log. There can be several with entries: when a leader is lost, the router makes
+// in the log. There can be several with entries, for a history or below feature level 7: when a leader is lost, the router makes
 // the call again at the next one, although the lost leader may just have served it. Then
 // the client received one of these replies, or null, and the entries of the others are
 // pending. Counts.Again counts the others.

@@ -35,6 +35,11 @@ type Record struct {
 type Call struct {
 	Multi    bool
 	Commands [][]string
+
+	// Check sets these; see withAttempts.
+	attempt string // of an XREADGROUP; may be empty
+	recalls bool   // it asks what that attempt has delivered
+	unheard bool   // its reply has reached no client
 }
 
 // logDir is the directory of the Raft logs in a data directory.

@@ -138,7 +138,7 @@ func tell(t *testing.T) *story {
 	index := uint64(1)
 	logged := func(commands [][]string) resp.Value {
 		m.NowMS = max(m.NowMS, 1000+int64(index))
-		s.Log = append(s.Log, Record{Index: index, NowMS: m.NowMS, Calls: []Call{{len(commands) > 1, commands}}})
+		s.Log = append(s.Log, Record{Index: index, NowMS: m.NowMS, Calls: []Call{{Multi: len(commands) > 1, Commands: commands}}})
 		index++
 		var replies []resp.Value
 		for _, words := range commands {
@@ -300,10 +300,10 @@ var changes = []struct {
 	{"a write, twice in the log", func(s *story) { s.Log = append(s.Log, s.log()[0]) }, true},
 	{"an unknown write, twice in the log", func(s *story) { s.Log = append(s.Log, s.log()[4]) }, true},
 	{"a refused write, in the log", func(s *story) {
-		s.Log = append(s.Log, Record{NowMS: 2000, Calls: []Call{{false, s.op(4).Commands}}})
+		s.Log = append(s.Log, Record{NowMS: 2000, Calls: []Call{{Commands: s.op(4).Commands}}})
 	}, true},
 	{"a command that no client sent", func(s *story) {
-		s.Log = append(s.Log, Record{NowMS: 2000, Calls: []Call{{false, [][]string{{"XTRIM", "a", "MAXLEN", "=", "0"}}}}})
+		s.Log = append(s.Log, Record{NowMS: 2000, Calls: []Call{{Commands: [][]string{{"XTRIM", "a", "MAXLEN", "=", "0"}}}}})
 	}, true},
 	{"an order that contradicts the clients", func(s *story) {
 		l := s.log()
