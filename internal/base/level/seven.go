@@ -38,3 +38,22 @@ const AutoIDsHaveTimes = Seven
 
 // RecalledReads lets a consumer store what its latest reads have delivered, and brings _XRECALL and the option _ATTEMPT.
 const RecalledReads = Seven
+
+// MinIDsSpareHeldBack brings _XPOSITIONS, by which the MINID of a partitioned stream spares the entries that a group has yet to deliver.
+const MinIDsSpareHeldBack = Seven
+
+// AgesOutlastSteps lets trims by age and the UNTIL of a schedule wait after a step of the clock. Records tell of a start of their
+// author, and the system record keeps the steps.
+const AgesOutlastSteps = Seven
+
+// LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
+const LagHasAge = Seven
+
+// FilterFailuresStay keeps an entry on which the filter of a group fails: it stays pending, or becomes a dead letter.
+const FilterFailuresStay = Seven
+
+// RewindsKeepParked lets a group that is moved backwards keep its parked entries, and keeps such a move from skipping entries in a partition.
+const RewindsKeepParked = Seven
+
+// LastDeliveriesAreAlone gives the last delivery of an entry only to a consumer that holds nothing else, and nothing else to that consumer.
+const LastDeliveriesAreAlone = Seven
