@@ -98,7 +98,7 @@ func Check(s *Shard, add func(format string, args ...any)) Counts {
 	at := 0
 	for _, r := range s.Log {
 		c.restored(r, calls[at:])
-		c.model.NowMS = max(c.model.NowMS, r.NowMS)
+		c.model.advance(r.NowMS)
 		for _, call := range r.Calls {
 			c.run(r.Index, call, calls[at])
 			at++
@@ -244,7 +244,11 @@ func (c *checker) bounds(calls []*Op) {
 // run runs a call in the model, and compares the model's reply with its operation's.
 func (c *checker) run(index uint64, call Call, o *Op) {
 	var replies []resp.Value
-	for _, words := range call.Commands {
+	var unsure []int
+	for i, words := range call.Commands {
+		if c.model.mayShowEnded(words) {
+			unsure = append(unsure, i)
+		}
 		v, err := c.attempts.do(c.model, call, words)
 		if err != nil {
 			c.add("record %d: %v", index, err)
@@ -277,7 +281,8 @@ func (c *checker) run(index uint64, call Call, o *Op) {
 		return
 	}
 	c.counts.Replies++
-	if got, want := shown(c.model.certainOf(call, o.Reply)), shown(c.model.certainOf(call, v)); got != want {
+	got := shown(c.model.certainOf(call, blanked(o.Reply, unsure)))
+	if want := shown(c.model.certainOf(call, blanked(v, unsure))); got != want {
 		c.add("record %d: %q returned\n  %s\nbut by the log it should return\n  %s", index, o.Commands, got, want)
 	}
 }

@@ -30,6 +30,7 @@ func compareIDs(a, b ID) int {
 type Model struct {
 	NowMS   int64 // the clock of the record whose commands run
 	PeakMS  int64 // no new ID has an earlier time
+	StepMS  int64 // the latest time at which the clock may have stepped
 	streams map[string]*stream
 }
 
@@ -52,6 +53,8 @@ type stream struct {
 	later        []later      // by rising ticket
 	stuckUntilMS int64        // none of later is added before; see due
 	tickets      uint64       // the number of the last one
+	ended        bool         // its repeating entry has passed its UNTIL; see model_steps.go
+	passed       ID           // trims have spared the entries up to it
 }
 
 type entry struct {
@@ -296,8 +299,8 @@ func (m *Model) setFence(s *stream, words []string) resp.Value {
 	return resp.Int(s.fence)
 }
 
-// cut trims exactly by the MAXLEN or MINID option, if there is one, and returns the number
-// of removed entries. Pending entries stay pending.
+// cut trims exactly by the MAXLEN or MINID option, if there is one, and returns the number of removed entries. Pending
+// entries stay pending. Those of a group with retries are spared, and from then on do not count toward a MAXLEN.
 func (s *stream) cut(options []string) (n int64) {
 	at := slices.IndexFunc(options, func(w string) bool { return w == "MAXLEN" || w == "MINID" })
 	if at < 0 {
@@ -307,14 +310,48 @@ func (s *stream) cut(options []string) (n int64) {
 		panic("the trim is not exact")
 	}
 	limit := options[at+2]
-	for len(s.entries) > 0 {
-		if options[at] == "MAXLEN" && int64(len(s.entries)) <= number(limit) || options[at] == "MINID" && !s.first().Less(parseID(limit, 0)) {
+	for i := 0; i < len(s.entries); {
+		id, length := s.entries[i].id, len(s.entries)
+		if s.passed.Less(id) {
+			length -= i
+		}
+		isShort := options[at] == "MAXLEN" && int64(length) <= number(limit)
+		isNew := options[at] == "MINID" && !id.Less(parseID(limit, 0))
+		if isShort || isNew {
 			break
 		}
-		s.entries = s.entries[1:]
+		if s.passed.Less(id) {
+			s.passed = id
+		}
+		if s.isRetried(id) {
+			i++
+			continue
+		}
+		s.entries = slices.Delete(s.entries, i, i+1)
 		n++
 	}
 	return n
+}
+
+// lastGap returns the greatest ID that a delete has named, or that a trim may have removed behind a spared entry.
+func (s *stream) lastGap() ID {
+	if !s.first().Less(s.passed) || !s.maxDeleted.Less(s.passed) {
+		return s.maxDeleted
+	}
+	if s.passed.Seq == 0 {
+		return ID{MS: s.passed.MS - 1, Seq: maxID.Seq}
+	}
+	return ID{MS: s.passed.MS, Seq: s.passed.Seq - 1}
+}
+
+// isRetried reports whether an entry is pending in a group with retries.
+func (s *stream) isRetried(id ID) bool {
+	for _, g := range s.groups {
+		if g.retries != nil && g.pel[id] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *Model) trim(s *stream, words []string) resp.Value { return resp.Int(s.cut(words[2:])) }

@@ -284,13 +284,15 @@ func (g *group) byClaim() []ID {
 // no delete can have changed the distance, otherwise it is set anew at the ends of the
 // stream, or becomes unknown.
 func (g *group) advance(s *stream, id ID) {
-	tombstones := s.maxDeleted != ID{} && !s.maxDeleted.Less(s.first()) && !s.maxDeleted.Less(g.delivered)
+	gap := s.lastGap()
+	hasGaps := gap != ID{} && !gap.Less(s.first())
+	tombstones := hasGaps && !gap.Less(g.delivered)
 	switch {
 	case g.read != unknownRead && !g.delivered.Less(s.first()) && !tombstones:
 		g.read++
 	case id == s.last:
 		g.read = s.added
-	case s.maxDeleted != ID{} && !s.maxDeleted.Less(s.first()), s.first().Less(id):
+	case hasGaps, s.first().Less(id):
 		g.read = unknownRead
 	default: // id is the first entry
 		g.read = s.added - int64(len(s.entries)) + 1

@@ -97,7 +97,7 @@ func (g *group) progress(s *stream) (read, lag resp.Value) {
 		return resp.Int(n)
 	}
 	p := check.Progress{
-		Length: int64(len(s.entries)), Added: s.added, First: s.first(), Last: s.last, MaxDeleted: s.maxDeleted,
+		Length: int64(len(s.entries)), Added: s.added, First: s.first(), Last: s.last, MaxDeleted: s.lastGap(),
 		Position: g.delivered, Read: g.read,
 	}
 	n := p.RedisLag()

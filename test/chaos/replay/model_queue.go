@@ -213,6 +213,7 @@ func (m *Model) due(room bool) {
 				if l.ticket.MS = uint64(atMS + l.everyMS); atMS+l.everyMS <= l.untilMS {
 					s.schedule(l)
 				}
+				s.ended = atMS+l.everyMS > l.untilMS
 			}
 			m.push(s, entry{fields: fields})
 		}
@@ -318,6 +319,7 @@ func (m *Model) setSchedule(s *stream, words []string) resp.Value {
 // cancel is XSCHED CANCEL key ticket|name ….
 func (m *Model) cancel(s *stream, words []string) resp.Value {
 	before := len(s.later)
+	s.ended = s.ended && !slices.Contains(words[2:], repeating)
 	s.later = slices.DeleteFunc(s.later, func(l later) bool {
 		return l.name != "" && slices.Contains(words[2:], l.name) || slices.Contains(words[2:], "@"+l.ticket.String())
 	})

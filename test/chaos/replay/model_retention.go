@@ -92,9 +92,10 @@ func (m *Model) retain(s *stream) {
 	if r == nil {
 		return
 	}
+	agesWait := byMS <= m.StepMS+r.maxAgeMS
 	s.entries = slices.DeleteFunc(s.entries, func(e entry) bool {
 		sinceMS, over := r.overMS[e.id]
-		return over && sinceMS <= byMS || r.tooOld(e.id, byMS)
+		return (over && sinceMS <= byMS) || (!agesWait && r.tooOld(e.id, byMS))
 	})
 }
 

@@ -315,8 +315,8 @@ func (p *Player) queueing(st string) []string {
 		{"XPENDING", st, queue, "RETRY", "-", "+", "10"},
 		{"XREVRANGE", companion(st, dead), "+", "-", "COUNT", "10"},
 		append(p.maybe([]string{"XREPLAY", companion(st, dead), st}, "READD"), listed...),
-		{"XSCHED", "SET", st, "beat", "EVERY", "1000", "UNTIL", strconv.FormatUint(parseID(p.id(st), 0).MS+4000, 10), "*", "v", "tick"},
-		{"XSCHED", "CANCEL", st, p.pick("beat", p.ticket, p.ticket)},
+		{"XSCHED", "SET", st, repeating, "EVERY", "1000", "UNTIL", strconv.FormatUint(parseID(p.id(st), 0).MS+4000, 10), "*", "v", "tick"},
+		{"XSCHED", "CANCEL", st, p.pick(repeating, p.ticket, p.ticket)},
 		{"XSCHED", "LIST", st, "COUNT", "20"},
 	}
 	return all[p.Rand.IntN(len(all))]
