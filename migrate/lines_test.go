@@ -70,6 +70,14 @@ func TestListLines(t *testing.T) {
 	}
 }
 
+// An entry on which a filter has failed must stay spent, so that no reader gets it before another filter has seen it.
+func TestLinesKeepAFailureOfTheFilter(t *testing.T) {
+	lines := strings.Replace(queueLines, `"turn":"failed"`, `"turn":"filter"`, 1)
+	if got, err := rewritten(lines); got != lines || err != nil {
+		t.Errorf("%v\n%s", err, got)
+	}
+}
+
 func TestOrderedLines(t *testing.T) {
 	if got, err := rewritten(orderedLines); got != orderedLines || err != nil {
 		t.Errorf("%v\n%s", err, got)

@@ -93,12 +93,14 @@ type Retry struct {
 
 // Turn says what happens next to a pending entry without an owner.
 type Turn struct {
-	State     string // "retry", or the reason for which the entry is spent: "timeout", "failed" or "rejected"
+	State     string // "retry", or the reason for which the entry is spent: "timeout", "failed", "rejected" or "filter"
 	AtMS      uint64 // from when on
 	LastOwner int    // index of the consumer that has released the entry, or rdb.Nobody
 }
 
-var turnNames = [...]string{turnRetry: "retry", turnLast: "last", turnTimedOut: "timeout", turnFailed: "failed", turnRejected: "rejected"}
+var turnNames = [...]string{
+	turnRetry: "retry", turnLast: "last", turnTimedOut: "timeout", turnFailed: "failed", turnRejected: "rejected", turnUnfiltered: reasonUnfiltered,
+}
 
 // RetryOf returns the policy of g. It has no options if g has none.
 func RetryOf(g *rdb.Group) Retry {
