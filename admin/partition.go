@@ -293,7 +293,7 @@ func (g *Group) OrderFacts() []Fact {
 	f.add(g.HeldBy != "", "held back by", g.HeldBy+textIf(g.Partitions > 1, ", in at least one partition"))
 	f.add(g.WaitingPartitions > 0, "waits in", Counted(int64(g.WaitingPartitions), "partition")+", until it has caught up in the older ones")
 	f.add(g.FilterFailures > 0, "filter failed on", Counted(g.FilterFailures, "entry"))
-	f.add(g.Missed > 0, "missed", Counted(g.Missed, "entry")+", trimmed before delivery")
+	f.add(g.Missed > 0, "missed", Counted(g.Missed, "entry")+", trimmed or expired")
 	return f
 }
 

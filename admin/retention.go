@@ -76,7 +76,7 @@ var LimitOptions = []Option{
 		trimMaxBytes, byDefault, orWords(sizeWord, off, byDefault)},
 	{"full-size", "Full at", "refuse new entries at this size, such as 1GiB", "size",
 		fullBytes, byDefault, orWords(sizeWord, off, byDefault)},
-	{"refs", "Unacknowledged entries", "the mode acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending", "mode",
+	{"refs", "Unacknowledged entries", "the mode acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending; both spare the pending entries of a group with retries", "mode",
 		trimRefs, byDefault, orWords(unknownRefs, delRef, keepRef, acked, byDefault)},
 	{"local-age", "Local age", "move entries to the bucket of tiered storage after this duration, such as 1d", "duration",
 		localMaxAge, byDefault, orWords(durationReader(time.Second, 3650*day), off, byDefault)},
@@ -219,8 +219,8 @@ func (r *Retention) Values() Values {
 }
 
 var refsMeaning = map[string]string{
-	delRef:  "are deleted too",
-	keepRef: "are deleted too, but stay pending",
+	delRef:  "are deleted too, unless they are pending in a group with retries",
+	keepRef: "are deleted too but stay pending, unless their group has retries",
 	acked:   "stay until all groups have acknowledged them",
 }
 

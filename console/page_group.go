@@ -41,7 +41,7 @@ func groupPage(v *view) error {
 		s.warn("The filter has failed on " + admin.Counted(g.FilterFailures, "entry") + ".")
 	}
 	if g.Missed > 0 {
-		s.warn("The group has missed " + admin.Counted(g.Missed, "entry") + ", trimmed before delivery.")
+		s.warn("The group has missed " + admin.Counted(g.Missed, "entry") + ", trimmed or expired.")
 	}
 	if g.Keyless > 0 {
 		s.warn(fmt.Sprintf("The group has met %s without the field %v. All such entries share one key.", admin.Counted(g.Keyless, "entry"), cmp.Or(g.Ordered, g.Fair)))

@@ -116,7 +116,7 @@ func adviseLosing(g *admin.GroupInfo, stream, names string) Advice {
 	return Advice{
 		cause,
 		"If nobody reads the group any more, use millrace group delete: keeping its entries would fill the disk. " +
-			"Otherwise start more workers, and " + remedy,
+			"Otherwise start more workers, and " + remedy + " Entries with EX or PX need a later deadline instead.",
 		command,
 	}
 }
