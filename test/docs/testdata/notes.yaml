@@ -11,7 +11,7 @@ errors:
   "EXECABORT": "The transaction was discarded, because a command in it was refused or it needs too much work."
   "FENCED": "The XADD lacks the current [fence](commands.md#appends-with-conditions) of the stream: another writer has taken over."
   "FULL": "The stream has reached its `FULL-BYTES`, or its limit of scheduled entries; or a shard keeps as many loaded scripts as it may."
-  "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocking pop or a blocked XREADGROUP. The latter also gets INDOUBT from CLIENT UNBLOCK if it has lost a leader while it waited. CLIENT KILL and CLIENT UNBLOCK themselves answer it if the other client's shard stays silent."
+  "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocking pop. An XREADGROUP of new entries gets it only if the server [cannot learn what it has delivered](../design/reads.md#blocking-calls) before the call ends; read the consumer's pending entries then. CLIENT KILL and CLIENT UNBLOCK themselves answer it if the other client's shard stays silent."
   "INVALIDOBJ": "The string begins like a HyperLogLog, but its registers are corrupt, for example after an APPEND. The string stays as it was, whereas Redis may keep a part of a PFADD."
   "MIRRORED": "A [mirror](../how-to/mirrors.md) writes this key, so clients may only read it."
   "MOVED": "Not done: the node stops, and names the leader of the slot. Only [cluster-aware clients](../how-to/upgrade.md#what-clients-notice) get it."
