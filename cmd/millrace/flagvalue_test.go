@@ -183,7 +183,12 @@ func TestContextAsSaved(t *testing.T) {
 }
 
 func TestPlaceIsEchoed(t *testing.T) {
-	addr := clientPort(t, "", func(string) resp.Value { return resp.OK })
+	addr := clientPort(t, "", func(words string) resp.Value {
+		if words == "XINFO STREAM s" { // a time is a place only where IDs are times
+			return resp.Array(resp.BulkString("last-generated-id"), resp.BulkString("1700000000000-0"))
+		}
+		return resp.OK
+	})
 	for typed, want := range map[string][2]string{
 		"2026-01-02 03:04:05":       {"is 2026-01-02 03:04:05", "1767323044999-9223372036854775807"},
 		"2026-01-02T05:04:05+02:00": {"is 2026-01-02 03:04:05", "1767323044999-9223372036854775807"},
