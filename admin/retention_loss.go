@@ -66,12 +66,32 @@ func (c *Conn) lossOf(key string, s *StreamInfo, r *Retention, now, deadline tim
 	if r.Refs == acked {
 		l.least = 0 // the groups may hold any of them
 	}
+	if l.least > 0 && s.Groups > 0 {
+		l.least -= min(l.least, c.pendingWithRetries(key))
+	}
 	if !r.compacts() {
 		return l, nil
 	}
 	least, most, err := c.superseded(key, s, r.Compact, deadline)
 	l.trim(least, l.most+most)
 	return l, err
+}
+
+// pendingWithRetries returns an upper bound of the entries that a trim spares. It is zero if the user may not ask, so that a
+// preview rather names too great a loss.
+func (c *Conn) pendingWithRetries(key string) (n int64) {
+	groups, _ := c.GroupsOf(key)
+	pending := make(map[Text]int64)
+	for i := range groups {
+		pending[groups[i].Name] = groups[i].Pending
+	}
+	policies, _ := c.glance(nil, "XINFO", "GROUPS", key, "POLICY")
+	for _, row := range policies.Elems {
+		if policy := retryOf(row); policy.retries() {
+			n += pending[nameOf(row)]
+		}
+	}
+	return n
 }
 
 // firstTimeMS is the start of 2001. A node takes no smaller number in an ID for a time.
