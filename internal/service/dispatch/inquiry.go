@@ -44,13 +44,21 @@ type inquiry struct {
 	doubt error // with which the attempt has ended
 }
 
+// asksFor returns the request ID of an inquiry, and nil for another job.
+func (j *Job) asksFor() *call.RequestID {
+	if q, ok := j.Owner.(*inquiry); ok {
+		return q.about.call.RequestID
+	}
+	return nil
+}
+
 // inquires starts an inquiry if a is a write with a request ID that has ended in doubt, and reports whether it did.
 func (p *Pipeline) inquires(a *attempt, err error) bool {
 	if a.call.RequestID == nil || a.call.Kind != call.Write || !errors.Is(err, call.ErrInDoubt) || a.jobs[0].cur != a || p.closed {
 		return false
 	}
 	q := &inquiry{about: a, doubt: err}
-	q.Job = Job{Owner: q, Shard: a.call.Shard, Kind: call.Read, Cmds: [][][]byte{{[]byte("ping")}}, Proto: 2, asksFor: a.call.RequestID}
+	q.Job = Job{Owner: q, Shard: a.call.Shard, Kind: call.Read, Cmds: [][][]byte{{[]byte("ping")}}, Proto: 2}
 	p.newSoloLane(&q.Job, Limits{Deadline: Forever}).flagAndWake()
 	return true
 }

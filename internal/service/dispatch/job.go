@@ -44,10 +44,6 @@ type Job struct {
 	err        error    // the last refusal
 	cur        *attempt // in flight; nil: none
 	first      attempt
-
-	asksFor *call.RequestID // of an inquiry; nil in other jobs
-
-	recalled bool // a recall has found that an attempt was not done
 }
 
 func (j *Job) blocks() bool { return j.Kind == call.Block || j.Kind == call.Wait }
@@ -86,7 +82,7 @@ type attempt struct {
 	jobs []*Job  // one for each command, but only one for a transaction
 	one  [1]*Job // the array under jobs for a single job
 
-	tracked Tracked // nil unless its outcome can be recalled
+	tracked *tracking // nil unless its outcome can be recalled
 }
 
 // Ran implements timing.Recorder.

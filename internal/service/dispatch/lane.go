@@ -64,6 +64,7 @@ type lane struct {
 	// A solo lane has a single job; see Pipeline.Start.
 	solo     bool
 	doubt    bool       // an attempt has ended in doubt
+	recalled bool       // a recall has found that an attempt was not done
 	canceled bool       // see Pipeline.Cancel
 	withdraw *call.Call // the call that pump has to cancel
 
@@ -250,7 +251,7 @@ func (l *lane) prepare() *call.Call {
 	} else {
 		a.call.Tag, a.call.Done = a, func(res call.Result) { a.done(p, res, nil) }
 	}
-	a.call.RequestID = j.asksFor
+	a.call.RequestID = j.asksFor()
 	isSettledOtherwise := l.track(a) || j.isQuestion()
 	if j.Kind == call.Write && !isSettledOtherwise && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
 		a.call.RequestID = p.d.requests.issue(l.term, now)

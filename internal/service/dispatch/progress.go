@@ -131,14 +131,15 @@ func (l *lane) progressFor(j *Job) int64 {
 // a job that lacks disk space or cold entries, a read that lacks memory or a place to wait, or an inquiry.
 func (j *Job) waitsForOthers() bool {
 	lacks := errors.Is(j.err, call.ErrNoSpace) || errors.Is(j.err, call.ErrCold) || j.Kind != call.Write && Busy(j.err)
-	return !lacks && j.asksFor == nil
+	return !lacks && j.asksFor() == nil
 }
 
 // Postponed returns the deadline of a job that was given to [Pipeline.Start], or the time grace after its leader
 // was last seen working if that is later. With a grace of zero, only a tracked attempt postpones it; see recall.go.
 func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	isTracked := j.cur != nil && j.cur.tracked != nil
-	if isTracked || j.recalled {
+	isRecalled := j.lane != nil && j.lane.recalled
+	if isTracked || isRecalled {
 		deadline = max(deadline, j.lane.limits.RecallUntil)
 	}
 	switch l := j.lane; {

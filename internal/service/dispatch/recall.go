@@ -24,6 +24,9 @@ type Tracked interface {
 	Verdict(replies [][]byte) (v call.Verdict, reply []byte)
 }
 
+// tracking lets an attempt point to its Tracked with one word, because each request of a client holds an attempt.
+type tracking struct{ Tracked }
+
 // A Question is a write of a recall.
 type Question struct {
 	Shard uint32
@@ -57,9 +60,11 @@ func (l *lane) track(a *attempt) bool {
 	if cfg.Track == nil || !mayChange(j.Kind) {
 		return false
 	}
-	if a.tracked = cfg.Track(j); a.tracked == nil {
+	tracked := cfg.Track(j)
+	if tracked == nil {
 		return false
 	}
+	a.tracked = &tracking{tracked}
 	a.call.Cmds = a.tracked.Commands()
 	return true
 }
@@ -152,7 +157,7 @@ func (r *recall) end(v call.Verdict, reply []byte) {
 		answer = call.Result{Reply: reply}
 	case call.NeverApplied:
 		answer.Err = errNoLeader
-		j.recalled = true // the shard has a leader again, so the job gets another try
+		j.lane.recalled = true // the shard has a leader again, so the job gets another try
 	}
 	j.lane.extend() // the jobs of the lane have waited for the verdict
 	j.lane.answered(j, answer)

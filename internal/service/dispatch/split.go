@@ -33,7 +33,7 @@ func (l *lane) leave() {
 	for _, j := range queue {
 		shard, ok := l.p.d.cfg.Locate(j.Cmds)
 		switch {
-		case !ok, j.asksFor != nil: // a child knows nothing of the request IDs of its parent
+		case !ok, j.asksFor() != nil: // a child knows nothing of the request IDs of its parent
 			j.Owner.Complete(call.Result{Err: call.ErrMoved})
 			continue
 		case l.solo:
