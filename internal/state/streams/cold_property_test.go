@@ -302,7 +302,7 @@ func (p *coldPlayer) spareNothing(by, to string) (string, string) {
 	end := to
 	if by == "MAXLEN" {
 		end = "+"
-		if kept := len(ids) - msOf(to) + 1; kept < len(ids) { // an XADD takes one more
+		if kept := len(ids) - msOf(to) + 1; len(ids) > 0 && kept < len(ids) { // an XADD takes one more
 			end = ids[max(kept, 0)]
 		}
 	}

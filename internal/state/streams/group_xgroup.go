@@ -363,6 +363,7 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	tx.skipTo(h, g, delivered)
+	tx.limitCareful(h, g)
 	g.entriesRead = h.readAtMost(o.entriesRead)
 	tx.changedGroup(h, g)
 	if g.retry != nil || g.ordered() {

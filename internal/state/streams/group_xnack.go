@@ -184,6 +184,9 @@ func (tx *Tx) releaseAll(h *Head, g *group, a *nackArgs) (released int64, err er
 		if !r.exists || !r.pending && !a.force {
 			continue // a deleted entry cannot be delivered
 		}
+		if r.p.state == turnUnfiltered {
+			continue // only a filter may let it go
+		}
 		if err := tx.release(h, g, id, r, a); err != nil {
 			return released, err
 		}

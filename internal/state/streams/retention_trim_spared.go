@@ -105,6 +105,14 @@ func (h *Head) switchRetries(g *group) {
 	}
 }
 
+// limitCareful follows a move of g. After a move backwards, fewer MINIDs are careful for it.
+func (tx *Tx) limitCareful(h *Head, g *group) {
+	if upTo := following(g.delivered); g.ordered() && upTo.Less(h.spared.carefulUpTo) {
+		h.spared.carefulUpTo = upTo
+		tx.dirty(h)
+	}
+}
+
 // forgetSpared makes the next trim begin at the first entry of h again. It precedes changes that the zone cannot follow: cold
 // blocks that may lie across its end, IDs that become free again, and trims that drop whole chunks without a look at it.
 func (tx *Tx) forgetSpared(h *Head) error {
