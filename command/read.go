@@ -30,8 +30,8 @@ type Read struct {
 	// Joined says that the reply will be joined with other entries, so that it must not have an entry's last delivery.
 	// Its option, _JOINED, is for a router's calls to shards.
 	Joined bool
-	// Share is an isolation.Share that a router has decided, or zero. Its option, _SHARE, is for the router's calls to shards.
-	Share uint8
+	// Share says which entries a piece of a read may get. Its option, _SHARE, is for a router's calls to shards.
+	Share Share
 
 	// Attempt is zero unless a router may ask for the reply again. Its option, _ATTEMPT, is for a router's calls to shards.
 	Attempt Attempt
@@ -196,8 +196,8 @@ func (r *Read) option(words [][]byte, group bool) (used int, refusal *resp.Value
 		r.Joined = true
 		return 1, nil
 	case group && IsWord(word, "_SHARE") && more > 0:
-		if n, _ := ParseInt(words[1]); n > 0 && n <= math.MaxUint8 {
-			r.Share = uint8(n)
+		if n, _ := ParseInt(words[1]); n > 0 && n <= int64(ShareUnwatch) {
+			r.Share = Share(n)
 			return 2, nil
 		}
 	case group && IsWord(word, "_ATTEMPT") && more > 0:

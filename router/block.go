@@ -191,7 +191,11 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		return b.stepPop()
 	}
 	if b.mixed == nil {
-		if reply, err = b.placed(b.advance); redirectIn(err) == nil {
+		reply, err = b.placed(b.advance)
+		if err == nil {
+			b.catchUp(b.end)
+		}
+		if redirectIn(err) == nil && !isUnchecked(err) {
 			return reply, err
 		}
 		b.mix(b.xread.mixed())

@@ -18,9 +18,10 @@ import (
 type mixedWait struct {
 	*mixedRead
 	waiting bool
-	targets []shardOfKey // for each job; without partitions for ordinary streams
-	queued  queuedRead   // of an XREADGROUP
-	futile  int          // waits in a row that ended at once, although no entry was found after them
+	targets []shardOfKey  // for each job; without partitions for ordinary streams
+	queued  queuedRead    // of an XREADGROUP
+	futile  int           // waits in a row that ended at once, although no entry was found after them
+	pause   time.Duration // before the next poll of a watched consumer; see xread_isolation.go
 }
 
 const (
@@ -60,6 +61,11 @@ func (b *blockedRead) onPartitions() ([]byte, error) {
 		}
 		w.waited, w.waiting, w.pass.ready = true, true, shardOfKey{}
 		eager := eagerRounds
+		if b.needsCheck() { // it must not hold up the consumers behind it
+			b.r.groups.queues.leave(&w.queued, false)
+			w.pause = min(max(2*w.pause, time.Millisecond), maxWatchPoll)
+			continue
+		}
 		if b.Grouped {
 			eager = eagerGroupRounds
 			b.r.groups.queues.join(&w.queued, w.queueKey())
@@ -100,7 +106,9 @@ func (b *blockedRead) awaitPartitions() (reply []byte, err error) {
 	w := b.mixed
 	first, called := b.r.groups.queues.state(&w.queued)
 	until := b.end
-	if first && b.jobs == nil && b.r.now() < b.end {
+	if b.needsCheck() {
+		until = min(b.end, b.r.now()+int64(w.pause))
+	} else if first && b.jobs == nil && b.r.now() < b.end {
 		if err := b.newWaits(); err != nil {
 			return nil, err
 		}
@@ -108,7 +116,7 @@ func (b *blockedRead) awaitPartitions() (reply []byte, err error) {
 			until = min(b.end, b.r.now()+int64(heldPoll))
 		}
 	}
-	if reply, err = b.checkWaits(until); called && errors.Is(err, errWaits) {
+	if reply, err = b.checkWaits(until); called && !b.needsCheck() && errors.Is(err, errWaits) {
 		err = nil
 	}
 	if reply != nil || err != nil {

@@ -179,6 +179,7 @@ func (x *xread) readInTurn(end int64, waited bool) ([]byte, error) {
 			return nil, err
 		}
 		if err != nil {
+			x.noteFailure(err)
 			failure = cmp.Or(failure, err)
 			if x.Capped() || x.reviews() {
 				break

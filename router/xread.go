@@ -24,6 +24,8 @@ type xread struct {
 	room  int     // bytes after which the reply takes no further entry; see reply_room.go
 	// placings is how often the keys were divided again, because a shard was split.
 	placings int
+	// mustCheck says that the consumer must be checked for last deliveries; see xread_isolation.go. The pieces of a read share it.
+	mustCheck *bool
 }
 
 // xpart is the part of an xread for one shard: the keys at the positions at. A key is in
@@ -70,7 +72,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 		// Every shard has to find key and group before any of them delivers, and no later
 		// command of this connection may run in between. In a capped call, a part depends
 		// on the size of the parts before it.
-		c.serially(q, func() ([]byte, error) { return x.placed(func() ([]byte, error) { return x.readAll(forever, false) }) })
+		c.serially(q, x.readShards)
 	default:
 		c.send(q, func(_ *request, r round) ([]byte, error) {
 			return x.merge(len(r), func(p int) ([]byte, error) { return r[p].res.Reply, r[p].err() })
@@ -83,7 +85,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 func (r *Router) parseXRead(q *request, argv [][]byte) (*xread, error) {
 	cmd := q.cmd
 	args, e := command.ParseRead(argv, cmd.Is(command.Write))
-	if args.Joined || !args.Attempt.IsZero() || args.Room > 0 {
+	if args.Joined || args.Share != command.ShareWhole || !args.Attempt.IsZero() || args.Room > 0 {
 		e = &command.ErrSyntax
 	}
 	if e != nil {
@@ -136,6 +138,9 @@ func (x *xread) place() error {
 		for i := range x.Keys {
 			x.parts[0].at = append(x.parts[0].at, i)
 		}
+	}
+	if len(x.parts) > 1 {
+		x.divide()
 	}
 	if len(x.Keys) > x.r.lim.FanOut { // a blocked call looks at all of them when one gets an entry
 		return errManyKeys(x.r.lim.FanOut)

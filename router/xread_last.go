@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/call"
+	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
@@ -14,7 +15,8 @@ import (
 )
 
 // The last delivery of an entry comes alone in its reply (queue_retry_last.go in package streams). A shard sees to that within
-// its own answer. Where an XREADGROUP joins several answers, the router does the rest:
+// its own answer. Where an XREADGROUP joins several answers, the router does the rest. From level.LastDeliveriesAreAlone on,
+// xread_isolation.go does that. Below it:
 //
 //   - If no last delivery is due, it reads all shards at once, and tells them to withhold any that falls due meanwhile.
 //   - Otherwise it reads one after another. If the first answer with entries is a last delivery, that is the reply.
@@ -24,7 +26,7 @@ import (
 // mayDeliverLast reports whether an answer to x can be a last delivery that must stay alone.
 func (x *xread) mayDeliverLast() bool {
 	known := x.r.level == nil || x.r.level() >= level.LastDeliveryAlone
-	return known && x.Grouped && !x.Joined
+	return known && x.Grouped && !x.Joined && x.Share == command.ShareWhole
 }
 
 // withholdLast takes the answers of _XGROUPCHECK for each part, and reports whether a last delivery may be due. If none is, it tells
@@ -32,6 +34,9 @@ func (x *xread) mayDeliverLast() bool {
 func (x *xread) withholdLast(outlooks [][]resp.Value) (mayBeDue bool) {
 	has := func(answers []resp.Value, word string) bool {
 		return slices.ContainsFunc(answers, func(v resp.Value) bool { return string(v.Str) == word })
+	}
+	if x.Share != command.ShareWhole {
+		return false
 	}
 	for p, answers := range outlooks {
 		x.parts[p].first = has(answers, streams.LastIsOwed) && !x.Joined && !x.reviews()

@@ -24,9 +24,14 @@ func (w *poisonedWorker) read(options, how string) map[string][]string {
 	if how != "claim" {
 		return w.readStreams(fmt.Sprint("XREADGROUP GROUP g w ", options, " STREAMS ", strings.Join(w.names, " "), strings.Repeat(" "+how, len(w.names))))
 	}
+	return w.claim("0")
+}
+
+// claim returns the IDs that XAUTOCLAIM finds in the first stream that has any.
+func (w *poisonedWorker) claim(minIdleMS string) map[string][]string {
 	got := make(map[string][]string)
 	for _, name := range w.names {
-		w.send("XAUTOCLAIM " + name + " g w 0 0")
+		w.send("XAUTOCLAIM " + name + " g w " + minIdleMS + " 0")
 		v, err := w.client.read()
 		if err != nil || v.IsErr() {
 			w.t.Fatalf("XAUTOCLAIM: %s, %v", v.Str, err)
@@ -39,6 +44,16 @@ func (w *poisonedWorker) read(options, how string) map[string][]string {
 		}
 	}
 	return got
+}
+
+// next is read, but goes on with new entries as a worker does. The entries that a history or a claim has released come there.
+func (w *poisonedWorker) next(options, how string) map[string][]string {
+	for _, id := range []string{how, ">", how} {
+		if batch := w.read(options, id); len(batch) > 0 {
+			return batch
+		}
+	}
+	return nil
 }
 
 // work acknowledges a batch unless it has the poison. In that case, giveBack lets XNACK stand in for a timeout.
@@ -99,7 +114,7 @@ func TestPoisonTakesNoOtherAlong(t *testing.T) {
 					}
 				}
 				w.poison = w.names[0] + " " + all[w.names[0]][2]
-				for batch := all; len(batch) > 0; batch = w.read(tc.options, how) {
+				for batch := all; len(batch) > 0; batch = w.next(tc.options, how) {
 					w.work(batch, how == ">")
 				}
 				if want := 12*len(w.names) - 1; w.done != want || w.deliveries[w.poison] != poisonedDeliveries {
@@ -124,14 +139,16 @@ func TestLastDeliveriesStarveNoOtherShard(t *testing.T) {
 		c.want("XGROUP DELCONSUMER a g dead", ":20")
 		served := make(map[string]int)
 		for range 10 {
-			for name := range c.readStreams("XREADGROUP GROUP g w COUNT 1 STREAMS a b > >") {
+			for name, ids := range c.readStreams("XREADGROUP GROUP g w COUNT 1 STREAMS a b > >") {
 				served[name]++
+				c.want("XACK "+name+" g "+ids[0], ":1")
 			}
 		}
 		if served["a"] < 3 || served["b"] < 3 {
 			t.Errorf("ten reads served %v", served)
 		}
 		c.want("XREADGROUP GROUP g w _JOINED STREAMS a >", "-ERR syntax error")
+		c.want("XREADGROUP GROUP g w _SHARE 3 STREAMS a >", "-ERR syntax error")
 	})
 }
 
@@ -180,6 +197,7 @@ func TestPartitionsStarveNoLastDelivery(t *testing.T) {
 					for reads := 0; got["b"] == nil && reads <= partitions; reads++ {
 						c.do("XADD a * k v")
 						got = c.readStreams("XREADGROUP GROUP g w " + options + " STREAMS a b > >")
+						c.ackAll(got)
 					}
 					if len(got) != 1 || got["b"] == nil {
 						t.Fatalf("key %d: the read answers %v, want only b", k, got)
@@ -196,12 +214,18 @@ func TestOtherStreamsStarveNoLastDelivery(t *testing.T) {
 			c := newRig(t, 3, nil).dial()
 			c.takeOnce(names...)
 			c.want("XNACK "+names[1]+" g FAIL IDS 1 1-0", ":1")
-			for _, want := range []string{names[0], names[1], names[0]} {
+			lasts := 0
+			for range 4 {
 				c.do("XADD " + names[0] + " * k v")
 				got := c.readStreams("XREADGROUP GROUP g w MAXCOUNT 10 STREAMS " + strings.Join(names, " ") + " > >")
-				if len(got) != 1 || got[want] == nil {
-					t.Fatalf("the read answers %v, want only %s", got, want)
+				if len(got) != 1 {
+					t.Fatalf("the read answers %v, want one stream", got)
 				}
+				lasts += len(got[names[1]])
+				c.ackAll(got)
+			}
+			if lasts != 1 {
+				t.Errorf("four reads have left out the last delivery")
 			}
 		})
 	}

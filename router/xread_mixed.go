@@ -69,6 +69,7 @@ func (x *xread) partitioned() *mixedRead {
 // mixed returns x as a mixedRead that takes all names for ordinary.
 func (x *xread) mixed() *mixedRead {
 	x.IDs = slices.Clone(x.IDs) // because they are pinned
+	x.divide()
 	return &mixedRead{xread: x, layouts: make([]*partition.Layout, len(x.Keys)), held: make([]bool, len(x.Keys)), end: forever}
 }
 
@@ -76,7 +77,7 @@ func (x *xread) mixed() *mixedRead {
 func (m *mixedRead) read() ([]byte, error) {
 	until := min(m.r.now()+int64(m.r.lim.Patience), graced(m.end))
 	for tries := 0; ; tries++ {
-		reply, err := m.readSpans()
+		reply, err := m.readIsolated()
 		redirect := redirectIn(err)
 		switch {
 		case redirect == nil && !errors.Is(err, call.ErrMoved):
@@ -119,7 +120,7 @@ func (m *mixedRead) spans() (spans []span) {
 // ordinary returns the read of a span of ordinary streams, with the options of a.
 func (m *mixedRead) ordinary(s span, a command.Read) (*xread, error) {
 	a.Keys, a.IDs = m.Keys[s.first:s.end], m.IDs[s.first:s.end]
-	x := &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name, room: m.room}
+	x := &xread{Read: a, r: m.r, q: m.q, cmd: m.cmd, name: m.name, room: m.room, mustCheck: m.mustCheck}
 	return x, x.place()
 }
 
@@ -209,7 +210,9 @@ func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 		if firstHistory >= 0 && firstHistory < s.first { // as in Redis
 			a.Claims = false
 		}
-		switch reply, err := m.readSpan(s, a); {
+		reply, err := m.readSpan(s, a)
+		m.noteFailure(err)
+		switch {
 		case err == nil && isNull(reply):
 		case err == nil:
 			n, rest, err := openArray(reply)

@@ -38,6 +38,7 @@ func (x *xread) deliverInWaves(end int64) ([]byte, error) {
 			return nil, err
 		}
 		for i, j := range r.all {
+			x.noteFailure(j.err())
 			if replyLost(j.err()) {
 				return nil, err
 			}

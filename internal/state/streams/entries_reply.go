@@ -148,6 +148,8 @@ type readLimit struct {
 	joined bool // whether the router joins the reply with other entries; see queue_retry_last.go
 	single bool // whether the first entry ends the reply
 
+	isolation isolation // see queue_retry_isolation.go
+
 	passed  *cold.Miss // of the first cold entry that an XREADGROUP has passed over; see cold_pass.go
 	dropped bool       // whether it has dropped maxGoneRetries pending entries
 }

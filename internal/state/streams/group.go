@@ -113,7 +113,7 @@ type group struct {
 //	| u8 = 1  | minOwned 16 | loose uvarint | name: length uvarint, bytes            |
 //	+---------+-------------------------------------------------------------------+
 //
-// 16 is added to the version if readResults (group_results.go) follow.
+// 16 is added to the version if readResults (group_results.go) follow, and 32 if a hand (group_hand.go) ends the record.
 type consumer struct {
 	name     []byte
 	cid      uint64
@@ -126,6 +126,7 @@ type consumer struct {
 	gone     bool   // deleted: flush must not write it again
 
 	results readResults // of its latest reads
+	hand    hand
 }
 
 // pendingEntry describes an entry that was delivered and is not yet acknowledged. Entries with
@@ -259,19 +260,26 @@ func (c *consumer) encode() []byte {
 		b[0] |= consumerResults
 		b = c.results.append(b)
 	}
+	if c.hand != (hand{}) {
+		b[0] |= consumerHand
+		b = c.hand.append(b)
+	}
 	return b
 }
 
 func decodeConsumer(b []byte) (*consumer, error) {
 	r := keyspace.NewReader(b)
 	v := r.U8()
-	if v&^consumerResults != consumerVersion {
+	if v&^(consumerResults|consumerHand) != consumerVersion {
 		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
 	}
 	c := &consumer{cid: r.Uvarint(), seenMS: r.Varint(), activeMS: r.Varint(), pending: r.Uvarint(), minOwned: readID(&r), loose: r.Uvarint()}
 	c.name = append([]byte(nil), r.Bytes()...)
 	if v&consumerResults != 0 {
 		c.results = readReadResults(&r)
+	}
+	if v&consumerHand != 0 {
+		c.hand = readHand(&r)
 	}
 	return c, r.Err("consumer", c.name)
 }

@@ -107,6 +107,9 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	left := min(a.count, maxAutoClaim)
 	looks := left * autoClaimLooks
 	how := claimArgs{minIdleMS: a.minIdleMS, timeMS: tx.NowMS, retries: -1, justID: a.justID}
+	if err := tx.beginClaim(h, g, c, &how); err != nil {
+		return resp.Value{}, err
+	}
 	var next ID
 	var claimed, deleted []resp.Value
 	memory, most := 0, tx.Room(maxReadGroupBytes)

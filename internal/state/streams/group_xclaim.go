@@ -44,6 +44,8 @@ type claimArgs struct {
 	lastID    ID
 
 	filter *filter.Filter // of the group, once FORCE has needed it
+
+	retaker retaker // see Tx.beginClaim
 }
 
 // restores reports whether the claim states a whole pending entry and delivers nothing. Redis sends its
@@ -134,6 +136,9 @@ func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
+	if err := tx.beginClaim(h, g, c, &a); err != nil {
+		return resp.Value{}, err
+	}
 	replies := make([]resp.Value, len(a.ids))
 	taken := make([]bool, len(a.ids))
 	f := tx.finder(h, len(a.ids))
@@ -166,6 +171,14 @@ func runXClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(claimed...), nil
 }
 
+// beginClaim prepares a for the rules of last deliveries. JUSTID delivers nothing, so they do not hold for it.
+func (tx *Tx) beginClaim(h *Head, g *group, c *consumer, a *claimArgs) (err error) {
+	if !a.justID {
+		a.retaker, err = tx.newRetaker(h, g, c)
+	}
+	return err
+}
+
 // claimable looks up id for a claim. force means that it may be claimed without being
 // pending.
 func (f *finder) claimable(g *group, id ID, force bool) (e claimable, err error) {
@@ -189,14 +202,14 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 			e.pending.cid = c.cid
 		case claimDeleted:
 			e.isPending = false
-		case claimGivenUp:
+		case claimGivenUp, claimReleased:
 			if err == nil {
 				e.pending, _, err = tx.getPending(h, g, e.id)
 			}
 		}
 		return v, outcome == claimTaken, err
 	}
-	if !a.force || !e.exists {
+	if !a.force || !e.exists || tx.bars(&a.retaker, g, a.counted(pendingEntry{deliveries: 1})) {
 		return v, false, nil
 	}
 	if barred, err := tx.barsClaim(h, g, a, false); err != nil || barred {
@@ -212,6 +225,7 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 		return v, false, err
 	}
 	c.activeMS = tx.NowMS
+	a.retaker.barsLast = true
 	v, err = a.reply(e.id, e.raw)
 	return v, err == nil, err
 }
@@ -220,10 +234,11 @@ func (tx *Tx) claim(h *Head, g *group, c *consumer, e *claimable, a *claimArgs) 
 type claimOutcome uint8
 
 const (
-	claimYoung   claimOutcome = iota // not idle for long enough, or held back by the policy; nothing changes
-	claimTaken                       // given to the consumer
-	claimDeleted                     // dropped, because the stream has no such entry any more
-	claimGivenUp                     // spent now, because it has had all its deliveries
+	claimYoung    claimOutcome = iota // not idle for long enough, or held back by the policy; nothing changes
+	claimTaken                        // given to the consumer
+	claimDeleted                      // dropped, because the stream has no such entry any more
+	claimGivenUp                      // spent now, because it has had all its deliveries
+	claimReleased                     // taken from the consumer itself; see queue_retry_isolation.go
 )
 
 // claimable is an ID with its pending entry, and with the entry of the stream.
@@ -249,6 +264,12 @@ func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claim
 	} else if r != rulingDeliver {
 		return resp.Value{}, claimYoung, nil
 	}
+	if tx.bars(&a.retaker, g, a.counted(e.pending)) {
+		if e.pending.cid != c.cid {
+			return resp.Value{}, claimYoung, nil
+		}
+		return resp.Value{}, claimReleased, tx.releaseBarred(h, g, e.id, e.pending)
+	}
 	if barred, err := tx.barsClaim(h, g, a, e.pending.cid != 0); err != nil || barred {
 		return resp.Value{}, claimYoung, err
 	}
@@ -256,6 +277,7 @@ func (tx *Tx) claimPending(h *Head, g *group, c *consumer, e claimable, a *claim
 		return resp.Value{}, claimYoung, err
 	}
 	c.activeMS = tx.NowMS
+	a.retaker.barsLast = true
 	v, err := a.reply(e.id, e.raw)
 	return v, claimTaken, err
 }

@@ -131,6 +131,10 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
+	t, err := tx.historyRetaker(r, c, a.Share != command.ShareWhole)
+	if err != nil || slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.bars(&t, r.g, e.pendingEntry) }) {
+		return resp.Null(), err
+	}
 	for _, e := range list {
 		if err := tx.deliverAgain(r, c, e.id, e.pendingEntry); err != nil {
 			return resp.Value{}, err
@@ -275,18 +279,30 @@ func (tx *Tx) history(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	}
 	take := newReadTake(r.h.Name, a, limit)
 	r.unfinished = false
-	withheld := func(p pendingEntry) bool { return tx.withholds(r.g, p) }
+	t, err := tx.historyRetaker(r, c, a.Share != command.ShareWhole || len(a.Keys) > 1)
+	if err != nil {
+		return nil, err
+	}
+	withheld := func(p pendingEntry) bool { return tx.withholds(r.g, p) || tx.bars(&t, r.g, p) }
 	err = tx.eachOfHistory(r, c, &take, withheld, func(id ID, p pendingEntry, exists bool) error {
 		r.after = id // for a second pass
 		switch {
 		case !exists:
 			return nil
 		case withheld(p):
-			return tx.withdraw(r.h, r.g, id, p)
+			return tx.withdrawOrRelease(r.h, r.g, id, p)
 		}
 		return tx.deliverAgain(r, c, id, p)
 	})
 	return take.entries, err
+}
+
+// historyRetaker returns the retaker for a history of c. One that is a piece of a read leaves all last deliveries to ">", because
+// c may hold entries in the other pieces.
+func (tx *Tx) historyRetaker(r *groupRead, c *consumer, isPiece bool) (retaker, error) {
+	t, err := tx.newRetaker(r.h, r.g, c)
+	t.barsLast = isPiece
+	return t, err
 }
 
 // uncounted returns a function that takes back what the command has meanwhile noted for state.State.CountChanges, unless g has

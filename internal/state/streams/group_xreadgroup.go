@@ -41,7 +41,7 @@ var xreadgroup = keyspace.Command{
 		Complexity: "O(K+N) for K streams and N entries in the answer.",
 		Check: func(argv [][]byte) *resp.Value {
 			a, refusal := command.ParseRead(argv, true)
-			if a.Joined || !a.Attempt.IsZero() { // not for clients
+			if a.Joined || a.Share != command.ShareWhole || !a.Attempt.IsZero() { // not for clients
 				return &command.ErrSyntax
 			}
 			return refusal
@@ -181,14 +181,28 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if fenced, err := tx.isFenced(&a, &reads[0]); fenced || err != nil {
 		return errFencedRead, err
 	}
+	if a.Share >= command.ShareLast && tx.Level < level.LastDeliveriesAreAlone {
+		return keyspace.ErrEarly, nil
+	}
+	if a.Share == command.ShareWatch || a.Share == command.ShareUnwatch {
+		return resp.NullArray(), tx.setWatched(&a, reads, a.Share == command.ShareWatch)
+	}
+	iso, err := tx.isolationOf(&a, reads)
+	if err != nil || iso.refuses {
+		return resp.Err(TextUnchecked), err
+	}
+	if err := tx.keepWatch(&a, reads, iso); err != nil {
+		return resp.Value{}, err
+	}
 	order, err := tx.orderOfGroupReads(&a, reads)
-	if err == nil && len(reads) > 1 && !a.Joined {
+	if err == nil && len(reads) > 1 && !a.Joined && !iso.barsLast {
 		err = tx.owedLastFirst(order.positions, reads)
 	}
 	if err != nil {
 		return resp.Value{}, err
 	}
 	limit := groupLimit(&a, tx.Room(maxReadGroupBytes))
+	limit.isolation = iso
 	memory := limit.memory
 	ends := dueOfStream // units for entries that are due, in all streams
 	err = order.each(&limit, func(i int) error {
@@ -339,6 +353,9 @@ func (tx *Tx) deliver(r *groupRead, a *command.Read, limit *readLimit) ([]resp.V
 	if err == nil {
 		err = tx.prepareLimits(r, a)
 	}
+	if err == nil && limit.isolation.withholds {
+		return nil, tx.owe(r)
+	}
 	if r.g.retry != nil && r.g.retry.lastFirst { // this is its turn
 		r.g.retry.lastFirst = false
 		tx.changedGroup(r.h, r.g)
@@ -384,6 +401,9 @@ func (tx *Tx) claimLacksAllowance(r *groupRead, a *command.Read) (bool, error) {
 
 // fill is deliver for the consumer c, once RATE has bounded take.
 func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) error {
+	if take.limit.isolation.onlyLast {
+		return tx.fillPending(r, c, a, take)
+	}
 	if r.g.retry.on() && r.g.retry.freshFirst {
 		r.g.retry.freshFirst = false
 		tx.changedGroup(r.h, r.g)
@@ -536,6 +556,10 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 	if refusal != nil || err != nil {
 		return true, err
 	}
+	iso, err := tx.isolationOf(a, reads)
+	if err != nil || iso.refuses || iso.beginsWatch(a) {
+		return true, err
+	}
 	for i := range reads {
 		r := &reads[i]
 		if asks, err := tx.readAsks(r, a); asks || err != nil {
@@ -544,7 +568,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 		switch r.owned = tx.lacksPlace(r.h, r.g); {
 		case !r.fresh:
 			return true, nil
-		case tx.withholdsAll(r.h, r.g), tx.rateLeft(r.h, r.g) <= 0:
+		case iso.withholds, tx.withholdsAll(r.h, r.g), tx.rateLeft(r.h, r.g) <= 0:
 			continue
 		case tx.hasFresh(r) && (!r.g.waits() || tx.Level < level.GroupLedger):
 			return true, nil
@@ -552,7 +576,7 @@ func readyXReadGroup(tx *Tx, a *command.Read) (bool, error) {
 			if a.NoAck || r.owned {
 				continue
 			}
-			if fits, err := tx.retryFits(r, a); fits || err != nil {
+			if fits, err := tx.retryFits(r, a, iso); fits || err != nil {
 				return fits, err
 			}
 			continue

@@ -157,7 +157,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("%q cid=%d seenMS=%d activeMS=%d pending=%d minOwned=%v loose=%d%s",
-			c.name, c.cid, c.seenMS, c.activeMS, c.pending, c.minOwned, c.loose, c.results.print()), nil
+			c.name, c.cid, c.seenMS, c.activeMS, c.pending, c.minOwned, c.loose, c.results.print()+c.hand.print()), nil
 	case kindPending:
 		if len(rest) < idBytes {
 			return "", fmt.Errorf("stream: key of a run with %d bytes after the kind", len(rest))

@@ -14,7 +14,7 @@ import (
 
 // _XREADY, with the words of an XREADGROUP: answers 1 for each stream from which that command would get something, otherwise 0.
 // So a router finds the partitions with entries without a record. From level.NullMeansNothing on, the negative of an [Outlook] stands for 0.
-// From level.LastDeliveryAlone on, [ReadyWithOwedLast] may stand for 1.
+// From level.LastDeliveryAlone on, [ReadyWithOwedLast] may stand for 1. With command.ShareSurvey, each answer is a [Standing].
 var xready = keyspace.Command{
 	Command: command.Command{
 		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
@@ -33,6 +33,9 @@ func runXReady(tx *Tx, argv [][]byte) (resp.Value, error) {
 	reads, refusal, err := tx.groupReads(&a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
+	}
+	if a.Share == command.ShareSurvey {
+		return tx.surveyStandings(&a, reads)
 	}
 	answers := make([]resp.Value, len(a.Keys))
 	for i := range answers {
@@ -232,6 +235,12 @@ const (
 	SurveyJustID  = "JUSTID"  // XAUTOCLAIM with JUSTID
 )
 
+// Further purposes of _XRETAKE, from level.LastDeliveriesAreAlone on.
+const (
+	RetakeBusy  = "BUSY"  // SurveyClaim for a consumer that holds entries in some partition
+	RetakeWatch = "WATCH" // marks the consumer as watched, before it claims a last delivery in any partition
+)
+
 // The bounds of one _XRETAKE, and of the entries that one _XSURVEY reads. The entry that reaches RetakeBytes is the last.
 const (
 	RetakeIDs   = 1000
@@ -248,7 +257,8 @@ const SurveyPassed = -1
 // _XSURVEY key group consumer purpose min-idle-ms from count: answers [next, [[id, size], …]] for at most count pending entries from an
 // ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block. The row of a last
 // delivery that must come alone has a third element.
-// next is the ID at which to go on, or null at the end of the list.
+// next is the ID at which to go on, or null at the end of the list. If a claim must isolate last deliveries, the consumer's
+// [Standing] is a third element.
 var xsurvey = keyspace.Command{
 	Command: command.Command{
 		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
@@ -283,7 +293,9 @@ type survey struct {
 func (tx *Tx) openSurvey(argv [][]byte) (s survey, refusal *resp.Value, err error) {
 	purpose := string(argv[4])
 	minIdleMS, ok := command.ParseInt(argv[5])
-	if !ok || tx.Level < level.Three || purpose != SurveyHistory && purpose != SurveyClaim && purpose != SurveyJustID {
+	isPlain := purpose == SurveyHistory || purpose == SurveyClaim || purpose == SurveyJustID
+	isolates := (purpose == RetakeBusy || purpose == RetakeWatch) && tx.Level >= level.LastDeliveriesAreAlone
+	if !ok || tx.Level < level.Three || !isPlain && !isolates {
 		return s, &command.ErrSyntax, nil
 	}
 	if refusal := command.CheckGroupNames(argv[2:4]...); refusal != nil {
@@ -337,7 +349,8 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		row := resp.Array(idValue(id), resp.Int(int64(size)))
 		isDelivery := size != SurveyPassed && exists && !s.claim.justID
-		if isDelivery && tx.lastIsDeliverable(s.g, p) {
+		isReleased := s.history && tx.isolatesConsumers(s.g) // see Tx.historyRetaker
+		if isDelivery && !isReleased && tx.lastIsDeliverable(s.g, p) {
 			row.Elems = append(row.Elems, resp.Int(1))
 		}
 		rows = append(rows, row)
@@ -349,7 +362,13 @@ func runXSurvey(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case c != nil:
 		err = tx.eachOwned(s.h, s.g, c, from, MaxID, visit)
 	}
-	return resp.Array(next, resp.Array(rows...)), keyspace.FirstError(err, entries.close())
+	reply := resp.Array(next, resp.Array(rows...))
+	if err = keyspace.FirstError(err, entries.close()); err != nil || string(argv[4]) != SurveyClaim || !tx.isolatesConsumers(s.g) {
+		return reply, err
+	}
+	standing, err := tx.standing(&s.groupRead, argv[3], true)
+	reply.Elems = append(reply.Elems, resp.Int(int64(standing)))
+	return reply, err
 }
 
 // surveyed returns the size of an entry in a survey for the consumer c, which may be nil.
@@ -395,6 +414,13 @@ func runXRetake(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	s.several = len(ids) > 1
+	if err := tx.beginClaim(s.h, s.g, c, &s.claim); err != nil {
+		return resp.Value{}, err
+	}
+	s.claim.retaker.barsLast = s.history || string(argv[4]) == RetakeBusy // see Tx.historyRetaker
+	if string(argv[4]) == RetakeWatch {
+		c.hand.watch(tx.NowMS)
+	}
 	var taken, dropped []resp.Value
 	entries, size := tx.entryCursor(s.h), 0
 	for i := 0; i < len(ids) && size < RetakeBytes && err == nil; i++ {
@@ -417,17 +443,18 @@ func (tx *Tx) retake(s *survey, c *consumer, entries *entryCursor, id ID) (v res
 		return v, claimYoung, err
 	}
 	raw, exists, err := entries.get(id)
+	needsOwnReply := s.several && !s.claim.justID && s.claim.retaker.c == nil
 	switch err = keyspace.FirstError(err, tx.StepRead(len(raw))); {
 	case err != nil:
 		return v, claimYoung, err
-	case s.several && exists && !s.claim.justID && tx.lastIsDeliverable(s.g, p): // it was delivered again since the survey
+	case needsOwnReply && exists && tx.lastIsDeliverable(s.g, p): // it was delivered again since the survey
 		return v, claimYoung, nil
 	case !s.history:
 		return tx.claimPending(s.h, s.g, c, claimable{id: id, pending: p, raw: raw, exists: exists}, &s.claim)
 	case !exists || tx.ended(s.h, raw):
 		return goneEntry(id), claimTaken, nil
-	case tx.withholds(s.g, p):
-		return v, claimYoung, tx.withdraw(s.h, s.g, id, p)
+	case tx.withholds(s.g, p), tx.bars(&s.claim.retaker, s.g, p):
+		return v, claimYoung, tx.withdrawOrRelease(s.h, s.g, id, p)
 	}
 	if v, err = entryValue(id, raw); err != nil {
 		return v, claimYoung, err

@@ -170,6 +170,7 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 	if g.maxPending.Less(id) {
 		g.maxPending = id
 	}
+	tx.addToHand(h, g, c, id, p)
 	tx.own(h, g, c, id)
 	return nil
 }
@@ -193,6 +194,10 @@ func (tx *Tx) movePending(h *Head, g *group, id ID, c *consumer, p pendingEntry)
 	if err := tx.moveRun(h, g, i, at, p); err != nil {
 		return err
 	}
+	tx.addToHand(h, g, c, id, p)
+	if err := tx.dropFromHand(h, g, id, old, c); err != nil {
+		return err
+	}
 	if old.cid == p.cid {
 		return nil
 	}
@@ -211,6 +216,9 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 	}
 	cid := g.runs[i].cid
 	if err := tx.dropLargeResult(h, g, g.runs[i].pendingEntry); err != nil {
+		return err
+	}
+	if err := tx.dropFromHand(h, g, id, g.runs[i].pendingEntry, nil); err != nil {
 		return err
 	}
 	if err := tx.cutRun(h, g, i, at); err != nil {

@@ -32,7 +32,10 @@ func (g *group) noPending() {
 }
 
 // noPending sets the bound of a consumer without pending entries.
-func (c *consumer) noPending() { c.minOwned, c.loose = MaxID, 0 }
+func (c *consumer) noPending() {
+	c.minOwned, c.loose = MaxID, 0
+	c.hand.empty()
+}
 
 // checkEmpty resets the bounds when neither pending entries nor leftovers are left.
 func (g *group) checkEmpty() {

@@ -17,7 +17,7 @@ import (
 //
 // That holds wherever the server chooses the entries: for ">", a history and XAUTOCLAIM. A reply that has entries ends before a last
 // delivery, and one that begins with a last delivery ends after it. A router may join the replies of several calls; see
-// router/xread_last.go.
+// router/xread_last.go. Further rules are in queue_retry_isolation.go.
 
 // isolates reports whether last deliveries of g come alone. With MAX-DELIVERIES 1 they do not, because there would be no batches at all.
 func (tx *Tx) isolates(g *group) bool {
@@ -63,6 +63,10 @@ func (tx *Tx) admitsNew(r *groupRead, id ID, limit *readLimit) (bool, error) {
 		return false, err
 	}
 	isLast := pending && tx.lastIsDeliverable(r.g, p)
+	if isLast && limit.isolation.barsLast { // it comes as a retry, and must not hold up the entries behind it
+		r.noteRetried(id)
+		return true, tx.releaseBarred(r.h, r.g, id, p)
+	}
 	return !isLast || limit.admitsLast(), nil
 }
 
@@ -79,8 +83,17 @@ func (tx *Tx) nextRetry(h *Head, g *group) (due, isLast bool, err error) {
 	return due, isLast, err
 }
 
-// retryFits reports whether the read a could take the first retry that is due.
-func (tx *Tx) retryFits(r *groupRead, a *command.Read) (bool, error) {
+// retryFits reports whether the read a could take a retry that is due.
+func (tx *Tx) retryFits(r *groupRead, a *command.Read, iso isolation) (fits bool, err error) {
+	if iso.barsLast && iso.standing.Has(LastDue) {
+		passed := 0
+		_, err = tx.eachReady(r.h, r.g, func(_ ID, p pendingEntry) (bool, error) {
+			fits = !tx.comesAlone(r.g, p)
+			passed++
+			return !fits && passed < maxLastsPassed, nil
+		})
+		return fits, err
+	}
 	if !a.Joined {
 		n, err := tx.countReady(r.h, r.g)
 		return n > 0, err

@@ -30,6 +30,9 @@ func TestRepliesAfterAFailedBatch(t *testing.T) {
 			for range 9 {
 				r.State.Reset() // whose turn it is must be stored
 				ids, _ := idsByStream(t, r.Do("XREADGROUP GROUP g w COUNT "+tc.count+" STREAMS s >"))
+				if len(ids["s"]) > 0 {
+					r.Do("XACK s g " + strings.Join(ids["s"], " "))
+				}
 				replies = append(replies, strings.ReplaceAll(strings.Join(ids["s"], " "), "-0", ""))
 			}
 			if got := strings.TrimRight(strings.Join(replies, "|"), "|"); got != tc.want {

@@ -22,6 +22,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	}
 	gone, entries := maxGoneRetries, tx.entryCursor(r.h)
 	passes, firstPassed := 0, claimPlace{}
+	lasts, firstLast := 0, claimPlace{}
 	deliver := func(id ID, p pendingEntry) (bool, error) {
 		crowdedOut := freshWait && take.full() && len(take.entries) > 0
 		if crowdedOut && tx.Level >= level.RetriesTakeTurns {
@@ -30,6 +31,14 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		}
 		if most == 0 || gone == 0 || take.full() || entries.exhausted() {
 			return false, nil
+		}
+		if take.limit.isolation.barsLast && tx.comesAlone(r.g, p) {
+			if lasts++; lasts == 1 {
+				firstLast = claimPlace{due: p.due()}
+			}
+			r.g.retry.lastFirst = true
+			tx.changedGroup(r.h, r.g)
+			return lasts < maxLastsPassed, nil
 		}
 		raw, exists, passed, err := tx.getOrPass(r, take.limit, entries, id)
 		switch {
@@ -61,10 +70,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 		take.addAgain(id, v)
 		most--
 		if r.g.delivered.Less(id) {
-			if r.retried == nil {
-				r.retried = map[ID]bool{}
-			}
-			r.retried[id] = true
+			r.noteRetried(id)
 		}
 		p.time = uint64(tx.NowMS)
 		p.delivered()
@@ -84,9 +90,20 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	if passes > 0 {
 		next = firstPassed
 	}
+	if lasts > 0 && firstLast.less(next) {
+		next = firstLast
+	}
 	take.limit.dropped = take.limit.dropped || gone == 0
 	tx.readyFrom(r.h, r.g, next)
 	return nil
+}
+
+// noteRetried makes the position of the group pass over id.
+func (r *groupRead) noteRetried(id ID) {
+	if r.retried == nil {
+		r.retried = map[ID]bool{}
+	}
+	r.retried[id] = true
 }
 
 // eachReady is eachTurn for the entries that are to be delivered again now.

@@ -29,6 +29,9 @@ type retaking struct {
 
 	joined bool // the reply has entries from elsewhere, or from an earlier choice
 	atLast bool // the latest choice has ended at an entry's last delivery, which must come alone
+
+	standing  streams.Standing // of the consumer of a claim, in all partitions
+	unwatched bool             // some partition has yet to mark that consumer; see router/xread_isolation.go
 }
 
 // maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
@@ -41,8 +44,13 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 			return t.claim.Survey(nil, from.Append(nil), count)
 		},
 		open: func(reply resp.Value, _ int) ([]resp.Value, resp.Value) {
-			if len(reply.Elems) != 2 {
+			if len(reply.Elems) < 2 {
 				return []resp.Value{{}}, resp.Null() // a row of the wrong shape
+			}
+			if len(reply.Elems) > 2 {
+				s := streams.Standing(reply.Elems[2].Int)
+				t.standing |= s
+				t.unwatched = t.unwatched || !s.Has(streams.Watched)
 			}
 			return reply.Elems[1].Elems, reply.Elems[0]
 		},
@@ -55,7 +63,7 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
 	chosen := make(map[int][]streams.ID)
 	t.atLast = false
 	for maxBytes = min(maxBytes, streams.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
-		t.atLast = t.nextComesAlone()
+		t.atLast = t.nextComesAlone() && !t.standing.Has(streams.Busy) // no partition gives it to a busy consumer
 		hasCompany := t.joined || len(chosen) > 0
 		if t.atLast && hasCompany {
 			break
@@ -178,6 +186,9 @@ func xautoclaim(r *Request) ([]byte, error) {
 		return nil, err
 	}
 	cursor, _ := t.position()
+	if err := t.isolate(chosen); err != nil {
+		return nil, err
+	}
 	got := t.take(chosen)
 	if got.err != nil {
 		if errors.Is(got.err, call.ErrInDoubt) || len(got.entries)+len(got.dropped) == 0 {
@@ -186,6 +197,24 @@ func xautoclaim(r *Request) ([]byte, error) {
 		cursor = got.missed // the next call meets the entries that were left out
 	}
 	return resp.Encode(resp.Array(resp.Bulk(cursor.Append(nil)), resp.Array(got.entries...), resp.Array(got.dropped...)), int(r.Proto)), nil
+}
+
+// isolate prepares the claim of the chosen entries, so that a last delivery is all that its consumer holds.
+func (t *retaking) isolate(chosen map[int][]streams.ID) error {
+	switch {
+	case t.standing.Has(streams.HoldsLast):
+		clear(chosen)
+	case t.standing.Has(streams.Busy):
+		t.claim.Purpose = []byte(streams.RetakeBusy)
+	case t.atLast && t.unwatched:
+		watch, all := *t, make(map[int][]streams.ID)
+		watch.claim.Purpose = []byte(streams.RetakeWatch)
+		for p := range t.r.Layout.Holders() {
+			all[p] = nil
+		}
+		return watch.take(all).err
+	}
+	return nil
 }
 
 // The bounds of a history, as on an ordinary stream, and of the steps that find no entry because a retry policy withholds all.

@@ -8,13 +8,13 @@ import (
 
 // taken gives a pending entry to the consumer that claims it, and returns the entry's part
 // of the reply.
-func (m *Model) taken(e entry, c *consumer, p *pending, options []string) resp.Value {
+func (m *Model) taken(g *group, e entry, c *consumer, p *pending, options []string) resp.Value {
 	counts := p.counts
 	justID := flag(options, "JUSTID")
 	if !justID {
 		counts++
 	}
-	m.give(c, p, optional(options, "RETRYCOUNT", counts))
+	m.give(g, c, p, optional(options, "RETRYCOUNT", counts))
 	if justID {
 		return idValue(e.id)
 	}
@@ -41,7 +41,7 @@ func (m *Model) claim(s *stream, g *group, words []string) resp.Value {
 			delete(g.pel, id)
 		case m.heldBack(g, c, p):
 		case m.claimable(p, number(words[4])):
-			out = append(out, m.taken(s.entries[i], c, p, options))
+			out = append(out, m.taken(g, s.entries[i], c, p, options))
 		}
 	}
 	return resp.Array(out...)
@@ -72,7 +72,7 @@ func (m *Model) autoClaim(s *stream, g *group, words []string) resp.Value {
 			delete(g.pel, id)
 			gone = append(gone, idValue(id))
 		case m.claimable(g.pel[id], number(words[4])):
-			out = append(out, m.taken(s.entries[i], c, g.pel[id], words[6:]))
+			out = append(out, m.taken(g, s.entries[i], c, g.pel[id], words[6:]))
 		}
 	}
 	return resp.Array(idValue(next), resp.Array(out...), resp.Array(gone...))

@@ -27,6 +27,9 @@ type group struct {
 type consumer struct {
 	name             string
 	seenMS, activeMS int64 // activeMS is -1 until the consumer receives an entry
+
+	latestLast *pending // the latest entry that it has got in its last delivery
+	watchedMS  int64    // from when its attempts to drain count; zero: no last delivery waits for it
 }
 
 // pending is a pending entry.
@@ -133,9 +136,10 @@ func (g *group) owned(c *consumer) []ID {
 }
 
 // give makes c the owner of p, handed out now, with a delivery count.
-func (m *Model) give(c *consumer, p *pending, counts int64) {
+func (m *Model) give(g *group, c *consumer, p *pending, counts int64) {
 	c.activeMS = m.NowMS
 	p.owner, p.atMS, p.counts = c, m.NowMS, counts
+	m.noteLast(g, p)
 }
 
 // idle returns the idle time of p in ms; -1 without an owner.
@@ -160,6 +164,7 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 	c := m.attend(g, words[3])
 	if after := words[len(words)-1]; after != ">" {
 		b.out = []resp.Value{}
+		held := m.held(g, c)
 		for _, id := range g.owned(c) {
 			if b.full() || !parseID(after, 0).Less(id) {
 				continue
@@ -177,14 +182,22 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 				m.release(g, p, g.turn(p)-m.NowMS, "timeout")
 				continue
 			}
+			if m.isKeptFromHistory(g, g.pel[id], held) {
+				m.release(g, g.pel[id], 0, "")
+				continue
+			}
 			if !b.admits(g, g.pel[id]) {
 				break
 			}
 			b.out = append(b.out, s.entries[i].value())
 			g.pel[id].atMS = m.NowMS
 			g.pel[id].counts++
+			m.noteLast(g, g.pel[id])
 		}
 		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(b.out...)))
+	}
+	if g.retries != nil && !flag(options, "NOACK") && !m.isolate(g, c, b) {
+		return resp.NullArray()
 	}
 	if g.retries != nil && g.retries.newFirst {
 		g.retries.newFirst = false
@@ -213,7 +226,7 @@ func (m *Model) deliver(s *stream, g *group, c *consumer, options []string, b *b
 				continue
 			}
 			b.out = append(b.out, s.entries[i].value(resp.Int(m.idle(p)), resp.Int(p.counts)))
-			m.give(c, p, p.counts+1)
+			m.give(g, c, p, p.counts+1)
 		}
 		extra = []resp.Value{resp.Int(0), resp.Int(0)}
 	}
@@ -231,7 +244,7 @@ func (m *Model) deliver(s *stream, g *group, c *consumer, options []string, b *b
 		if g.pel[e.id] == nil {
 			g.pel[e.id] = &pending{}
 		}
-		m.give(c, g.pel[e.id], 1)
+		m.give(g, c, g.pel[e.id], 1)
 	}
 }
 

@@ -148,13 +148,15 @@ func (m *Model) release(g *group, p *pending, pauseMS int64, reason string) {
 type batch struct {
 	out   []resp.Value
 	count int64 // zero: any number
+	// barsLast says that the reply passes over last deliveries.
+	barsLast bool
 }
 
 func (b *batch) full() bool { return b.count > 0 && int64(len(b.out)) >= b.count }
 
 // admits reports whether p may come next. A last delivery comes alone.
 func (b *batch) admits(g *group, p *pending) bool {
-	if g.retries == nil || p.counts+1 != g.retries.most {
+	if !g.nextIsLast(p) {
 		return true
 	}
 	if len(b.out) > 0 {
@@ -162,6 +164,62 @@ func (b *batch) admits(g *group, p *pending) bool {
 	}
 	b.count = 1
 	return true
+}
+
+// nextIsLast reports whether p has one delivery left.
+func (g *group) nextIsLast(p *pending) bool { return g.retries != nil && p.counts+1 == g.retries.most }
+
+// held returns the entries of c whose ACK-TIMEOUT has not passed.
+func (m *Model) held(g *group, c *consumer) (held []*pending) {
+	for _, id := range g.owned(c) {
+		if p := g.pel[id]; g.retries != nil && m.NowMS < p.atMS+g.retries.timeoutMS {
+			held = append(held, p)
+		}
+	}
+	return held
+}
+
+// noteLast follows each delivery or claim of p.
+func (m *Model) noteLast(g *group, p *pending) {
+	if !g.usedUp(p) {
+		return
+	}
+	p.owner.latestLast = p
+	if p.owner.watchedMS != 0 {
+		p.owner.watchedMS = m.NowMS
+	}
+}
+
+// holdsLast reports whether c holds an entry in its last delivery.
+func (m *Model) holdsLast(g *group, c *consumer) bool {
+	return slices.Contains(m.held(g, c), c.latestLast) && g.usedUp(c.latestLast)
+}
+
+// isolate reports whether c may get entries for ">", and tells b if a last delivery may be one. A consumer gets nothing beside a last
+// delivery. A busy one also gets nothing while one is overdue, for a second and an ACK-TIMEOUT out of ten such periods.
+func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
+	const overdueMS = 1000
+	ready, busy := m.inState(g, "ready"), len(m.held(g, c)) > 0
+	lastIsDue := len(ready) > 0 && g.nextIsLast(g.pel[ready[0]])
+	b.barsLast = busy || !lastIsDue
+	switch {
+	case !lastIsDue && !m.holdsLast(g, c):
+		c.watchedMS = 0
+	case lastIsDue && busy:
+		c.watchedMS = cmp.Or(c.watchedMS, m.NowMS)
+		periodMS, watchedForMS := overdueMS+g.retries.timeoutMS, max(m.NowMS-c.watchedMS, c.watchedMS-m.NowMS)
+		if g.turn(g.pel[ready[0]])+overdueMS <= m.NowMS && watchedForMS%(10*periodMS) < periodMS {
+			return false
+		}
+	}
+	return !m.holdsLast(g, c)
+}
+
+// isKeptFromHistory reports whether a history releases p, so that no last delivery has company. held is what its owner held before the read.
+func (m *Model) isKeptFromHistory(g *group, p *pending, held []*pending) bool {
+	holdsOthers := slices.ContainsFunc(held, func(o *pending) bool { return o != p })
+	ownsOthers := len(g.owned(p.owner)) > 1
+	return m.holdsLast(g, p.owner) || g.nextIsLast(p) && holdsOthers && ownsOthers
 }
 
 // retry gives c the entries that are ready: as many as b has room for, or half as many while new ones wait.
@@ -176,13 +234,14 @@ func (m *Model) retry(s *stream, g *group, c *consumer, b *batch) {
 		case b.full() || room == 0:
 			g.retries.newFirst = b.full() && newWait
 			return
+		case b.barsLast && g.nextIsLast(g.pel[id]):
 		case !ok:
 			delete(g.pel, id)
 		case !b.admits(g, g.pel[id]):
 			return
 		default:
 			b.out = append(b.out, s.entries[i].value())
-			m.give(c, g.pel[id], g.pel[id].counts+1)
+			m.give(g, c, g.pel[id], g.pel[id].counts+1)
 			room--
 		}
 	}

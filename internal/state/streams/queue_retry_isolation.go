@@ -1,0 +1,266 @@
+package streams
+
+import (
+	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/resp"
+)
+
+// A reply of its own (queue_retry_last.go) does not isolate a last delivery from a worker that runs several replies at once. So from
+// level.LastDeliveriesAreAlone on, these rules hold across all streams of a read:
+//
+//  1. A last delivery goes only to a consumer that holds nothing else (group_hand.go). Others get the entries behind it.
+//  2. That consumer gets nothing more until the entry is acknowledged, released or timed out.
+//  3. A worker may always have a job in hand. So once a last delivery has waited for drainAfterMS, busy consumers get nothing, and
+//     drain. One that is still busy after an ACK-TIMEOUT has a long job, and is served again until its next attempt.
+//  4. If a history or a claim meets an entry of the consumer itself that these rules withhold, it releases the entry. Otherwise a
+//     restarted worker would wait for jobs that it has lost.
+//
+// If a read has pieces on several shards, the router applies the rules to the standings of all; see router/xread_isolation.go.
+
+const (
+	// drainAfterMS leaves a last delivery to the consumers that are free anyway.
+	drainAfterMS = 1000
+	// drainEvery is the time from one attempt to drain a consumer to the next, in lengths of an attempt.
+	drainEvery = 10
+	// maxLastsPassed bounds the last deliveries that a read passes over to find other retries.
+	maxLastsPassed = 2 * maxRun
+)
+
+// isolatesConsumers reports whether the rules above hold for g.
+func (tx *Tx) isolatesConsumers(g *group) bool {
+	return tx.isolates(g) && tx.Level >= level.LastDeliveriesAreAlone
+}
+
+// Standing is a set of facts about a consumer in one stream, or the union for several streams.
+type Standing uint8
+
+// The facts of a Standing.
+const (
+	HoldsLast Standing = 1 << iota // it holds a last delivery
+	Busy                           // it holds an entry
+	LastDue                        // the next retry is a last delivery
+	Drains                         // that delivery is overdue, and the consumer is to make room for it
+	Watched                        // see hand.watchedMS
+	unwatched                      // a last delivery is due, and the consumer has yet to be watched
+)
+
+// Has reports whether s has one of the facts.
+func (s Standing) Has(facts Standing) bool { return s&facts != 0 }
+
+// GetsNothing reports whether the rules withhold all entries from the consumer.
+func (s Standing) GetsNothing() bool { return s.Has(HoldsLast) || s.Has(Busy) && s.Has(Drains) }
+
+// TextUnchecked is the refusal of a read with command.ShareUnchecked.
+const TextUnchecked = "TRYAGAIN The consumer has to be checked for a last delivery. The command was not done."
+
+// standing returns the facts about a consumer in the stream of r. It finds Busy only on request, because that may take a scan.
+func (tx *Tx) standing(r *groupRead, name []byte, withBusy bool) (s Standing, _ error) {
+	c, err := tx.consumer(r.h, r.g, name)
+	if err != nil {
+		return 0, err
+	}
+	if c == nil {
+		c = &consumer{}
+	}
+	if c.hand.watchedMS != 0 {
+		s |= Watched
+	}
+	if tx.holdsLast(r.g, c) {
+		s |= HoldsLast
+	}
+	if withBusy {
+		held, err := tx.countHeld(r.h, r.g, c)
+		if err != nil {
+			return 0, err
+		}
+		if held > 0 {
+			s |= Busy
+		}
+	}
+	if !r.fresh || !tx.isolatesConsumers(r.g) || r.g.pending == 0 || r.g.paused() {
+		return s, nil
+	}
+	_, err = tx.eachReady(r.h, r.g, func(_ ID, p pendingEntry) (bool, error) {
+		if tx.comesAlone(r.g, p) {
+			s |= tx.lastDueFor(r.g, c, p)
+		}
+		return false, nil
+	})
+	return s, err
+}
+
+// lastDueFor returns the facts for c that follow if the last delivery of p is due.
+func (tx *Tx) lastDueFor(g *group, c *consumer, p pendingEntry) Standing {
+	s, watchedForMS := LastDue, uint64(0)
+	if sinceMS := int64(c.hand.watchedMS); sinceMS == 0 {
+		s |= unwatched
+	} else {
+		watchedForMS = uint64(max(tx.NowMS-sinceMS, sinceMS-tx.NowMS))
+	}
+	attemptMS := drainAfterMS + g.holdMS()
+	isOverdue := p.at+drainAfterMS <= uint64(tx.NowMS)
+	if isOverdue && watchedForMS%(drainEvery*attemptMS) < attemptMS {
+		s |= Drains
+	}
+	return s
+}
+
+// isolation is what the rules allow one XREADGROUP. Its zero value restricts nothing.
+type isolation struct {
+	standing  Standing
+	refuses   bool // the answer is TextUnchecked
+	withholds bool // it gets no entry
+	barsLast  bool // it gets no last delivery
+	onlyLast  bool // it gets no other entry
+}
+
+// isolationOf applies the rules to a read. It changes nothing.
+func (tx *Tx) isolationOf(a *command.Read, reads []groupRead) (iso isolation, err error) {
+	if tx.Level < level.LastDeliveriesAreAlone {
+		return iso, nil
+	}
+	applies, movedBack := a.Share != command.ShareWhole, false
+	for i := range reads {
+		if g := reads[i].g; tx.isolatesConsumers(g) {
+			applies = true
+			movedBack = movedBack || g.pending > 0 && g.delivered.Less(g.maxPending)
+		}
+	}
+	if !applies || a.NoAck {
+		return iso, nil
+	}
+	if iso.standing, err = tx.standingInAll(a, reads, false); err != nil {
+		return iso, err
+	}
+	mayGetLast := a.Share == command.ShareWhole || a.Share == command.ShareLast
+	seeksLast := mayGetLast && (movedBack || iso.standing.Has(LastDue))
+	if seeksLast {
+		iso.standing, err = tx.standingInAll(a, reads, true)
+	}
+	iso.refuses = a.Share == command.ShareUnchecked && iso.standing.Has(LastDue|HoldsLast|Watched)
+	iso.barsLast = !seeksLast || iso.standing.Has(Busy)
+	iso.onlyLast = a.Share == command.ShareLast
+	iso.withholds = iso.standing.GetsNothing() || iso.onlyLast && (iso.barsLast || !iso.standing.Has(LastDue))
+	return iso, err
+}
+
+// standingInAll returns the union of the standings in the streams of a read.
+func (tx *Tx) standingInAll(a *command.Read, reads []groupRead, withBusy bool) (all Standing, _ error) {
+	for i := range reads {
+		s, err := tx.standing(&reads[i], a.Consumer, withBusy)
+		if err != nil {
+			return 0, err
+		}
+		all |= s
+	}
+	return all, nil
+}
+
+// beginsWatch reports whether a whole read has to note the time from which its consumer drains.
+func (iso isolation) beginsWatch(a *command.Read) bool {
+	return a.Share == command.ShareWhole && iso.standing.Has(Busy) && iso.standing.Has(unwatched)
+}
+
+// keepWatch begins or ends the watch of the consumer of a whole read.
+func (tx *Tx) keepWatch(a *command.Read, reads []groupRead, iso isolation) error {
+	isNeedless := iso.standing.Has(Watched) && !iso.standing.Has(LastDue|HoldsLast)
+	switch {
+	case iso.beginsWatch(a):
+		return tx.setWatched(a, reads, true)
+	case a.Share == command.ShareWhole && isNeedless:
+		return tx.setWatched(a, reads, false)
+	}
+	return nil
+}
+
+// setWatched marks the consumer of a read as watched in all its streams, or removes the marks.
+func (tx *Tx) setWatched(a *command.Read, reads []groupRead, watched bool) error {
+	for i := range reads {
+		r := &reads[i]
+		c, err := tx.attend(r.h, r.g, a.Consumer)
+		if err != nil {
+			return err
+		}
+		if watched {
+			c.hand.watch(tx.NowMS)
+		} else {
+			c.hand.watchedMS = 0
+		}
+	}
+	return nil
+}
+
+// owe notes that a read has left out the last delivery at the front of r, if there is one; see Tx.owedLastFirst.
+func (tx *Tx) owe(r *groupRead) error {
+	if !tx.isolates(r.g) {
+		return nil
+	}
+	_, isLast, err := tx.nextRetry(r.h, r.g)
+	if isLast {
+		r.g.retry.lastFirst = true
+		tx.changedGroup(r.h, r.g)
+	}
+	return err
+}
+
+// surveyStandings is _XREADY with command.ShareSurvey.
+func (tx *Tx) surveyStandings(a *command.Read, reads []groupRead) (resp.Value, error) {
+	answers := make([]resp.Value, len(reads))
+	for i := range reads {
+		s, err := tx.standing(&reads[i], a.Consumer, true)
+		if err != nil {
+			return resp.Value{}, err
+		}
+		answers[i] = resp.Int(int64(s))
+	}
+	return resp.Array(answers...), nil
+}
+
+// retaker applies the rules to a history or a claim, which deliver entries that are pending already.
+type retaker struct {
+	c        *consumer // nil: the rules do not hold
+	held     int       // see countHeld
+	barsLast bool      // the consumer has got an entry in this call, or may hold some on other shards
+}
+
+func (tx *Tx) newRetaker(h *Head, g *group, c *consumer) (retaker, error) {
+	if c == nil || !tx.isolatesConsumers(g) {
+		return retaker{}, nil
+	}
+	held, err := tx.countHeld(h, g, c)
+	return retaker{c: c, held: held}, err
+}
+
+// bars reports whether the rules keep the next delivery of p from the consumer of t.
+func (tx *Tx) bars(t *retaker, g *group, p pendingEntry) bool {
+	switch {
+	case t.c == nil:
+		return false
+	case tx.holdsLast(g, t.c):
+		return true
+	case !tx.comesAlone(g, p):
+		return false
+	}
+	isOwn := p.cid == t.c.cid
+	holdsOnlyThis := isOwn && (t.c.pending == 1 || t.held == 1 && tx.stillHeld(g, p.time))
+	return t.barsLast || t.held > 0 && !holdsOnlyThis
+}
+
+// releaseBarred takes an entry that the rules withhold from its owner. It is due at once.
+func (tx *Tx) releaseBarred(h *Head, g *group, id ID, p pendingEntry) error {
+	if p.cid == 0 {
+		return nil
+	}
+	t := g.retry.released(p, tx.NowMS, 0)
+	tx.TouchKey(&h.Key)
+	return tx.takeAway(h, g, id, p, t)
+}
+
+// withdrawOrRelease takes an entry from its owner, whose history has left it out.
+func (tx *Tx) withdrawOrRelease(h *Head, g *group, id ID, p pendingEntry) error {
+	if tx.withholds(g, p) {
+		return tx.withdraw(h, g, id, p)
+	}
+	return tx.releaseBarred(h, g, id, p)
+}
