@@ -188,6 +188,7 @@ type standings struct {
 
 // checkConsumer does steps 1 and 2. It leaves xread.mustCheck set if the consumer is watched afterwards.
 func (m *mixedRead) checkConsumer() (standings, error) {
+	m.divide() // the level may have risen during the read
 	s, err := m.survey()
 	if err != nil {
 		return s, err
