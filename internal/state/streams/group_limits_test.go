@@ -13,6 +13,7 @@ import (
 	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 	"millrace/kv"
+	"millrace/resp"
 )
 
 // wantWakes checks that a command wakes the blocked readers of s.
@@ -143,7 +144,7 @@ func TestLimitsAgainstModel(t *testing.T) {
 			id, consumer, delivered := last-rnd.IntN(min(last, 6)), "c"+strconv.Itoa(rnd.IntN(3)), 0
 			switch p := rnd.IntN(20); {
 			case p < 6:
-				last, delivered = limitedRead(r, consumer, last, maxPending, kept)
+				last, delivered = limitedRead(r, consumer, last, maxPending, kept, strings.HasPrefix(options, "MAX-DELIVERIES 2"))
 			case p < 11:
 				r.Do(fmt.Sprintf("XACK s g %d-0", id))
 			case p < 13:
@@ -175,12 +176,16 @@ func TestLimitsAgainstModel(t *testing.T) {
 }
 
 // limitedRead reads a group whose new entries come after last, and checks the reply against MAX-PENDING.
-func limitedRead(r *statetest.Rig, consumer string, last, maxPending, kept int) (newLast, delivered int) {
+func limitedRead(r *statetest.Rig, consumer string, last, maxPending, kept int, isolates bool) (newLast, delivered int) {
 	r.T.Helper()
 	line := "XREADGROUP GROUP g " + consumer + " STREAMS s >"
 	group, _, _ := r.State.Block(statetest.Argv(strings.Fields(line)...)).Takes()
 	stock, err := r.State.Stock(r.Reader(), r.NowMS, []byte("s"), group)
 	wantAvailable(r, stock)
+	meetsLast := isolates && slices.ContainsFunc(r.Do("XPENDING s g - + 100").Elems, func(row resp.Value) bool {
+		owner, deliveries := string(row.Elems[1].Str), row.Elems[3].Int
+		return (owner == "" && deliveries == 1) || (owner == consumer && deliveries == 2)
+	})
 	got := orderedNumbers(r.Do(line))
 	owned := 0
 	for _, c := range r.Do("XINFO CONSUMERS s g").Elems {
@@ -188,10 +193,10 @@ func limitedRead(r *statetest.Rig, consumer string, last, maxPending, kept int) 
 	}
 	newLast = slices.Max(append(got, last))
 	heldByRate := strings.Contains(changeText(r.Do("XINFO GROUPS s POLICY")), "held-by rate")
-	cameAlone := len(got) == 1 && r.Do(fmt.Sprint("_XALONE s g ", got[0])).Int == 1
+	stockIsWrong := (stock > 0) != (len(got) > 0) && (stock == 0 || !meetsLast) // it is for the group, not for each consumer
 	tooMany := newLast > last && owned > maxPending
-	tooFew := owned < maxPending-kept && !heldByRate && !cameAlone
-	if err != nil || (stock > 0) != (len(got) > 0) || tooMany || tooFew {
+	tooFew := owned < maxPending-kept && !heldByRate && !meetsLast
+	if err != nil || stockIsWrong || tooMany || tooFew {
 		r.T.Fatalf("the stock is %d, the read answers %v after %d, and consumers have %d; error %v", stock, got, last, owned, err)
 	}
 	return newLast, len(got)

@@ -23,6 +23,7 @@ func TestLastDeliveriesAreAlone(t *testing.T) {
 		{"a timeout frees the name", "ACK-TIMEOUT 10s", read + " => 1; " + read + " => 2; +10000; " + read + " => 1; " + read + " =>; +10000; " + read + " => 3"},
 		{"so does a minute without one", "", oneIsUp + "XACK s g 2; " + read + " => 1; +59999; " + read + " =>; +1; " + read + " => 3"},
 		{"a history releases", "", read + " => 1; " + read + " => 2; " + history + " => 2; " + read + " =>; XACK s g 2; " + read + " => 1"},
+		{"moved back", "", read + " => 1; " + read + " => 2; XGROUP SETID s g 1; " + read + " => 3; XACK s g 1 3; " + read + " => 2"},
 		{"claims", "", oneIsUp + "XCLAIM s g w 0 1 =>; XCLAIM s g x 0 1 2 => 1; XAUTOCLAIM s g x 0 2 =>; XACK s g 1; XAUTOCLAIM s g x 0 0 => 2"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -24,7 +24,7 @@ func TestRepliesAfterAFailedBatch(t *testing.T) {
 			r.Do("XGROUP CREATE s g 0 MKSTREAM" + tc.kind)
 			addSized(r, "s", 7, 1)
 			r.Do("XGROUP CFGSET s g " + tc.policy)
-			r.Do("XREADGROUP GROUP g w COUNT 3 STREAMS s >")
+			r.Do("XREADGROUP GROUP g first COUNT 3 STREAMS s >")
 			r.Do(tc.event)
 			var replies []string
 			for range 9 {
