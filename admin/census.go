@@ -56,8 +56,8 @@ type Group struct {
 	Position  string `json:"position"` // the last delivered ID
 	Consumers int64  `json:"consumers"`
 	Lag       int64  `json:"lag"` // entries not delivered yet, or UnknownLag
-	// LagMS is the wait of the oldest of those entries. It is 0 without one, and nil if it is unknown.
-	LagMS   *int64 `json:"lag_ms"`
+	// LagMS is the wait of the oldest of those entries. It is 0 without one, and absent if it is unknown.
+	LagMS   *int64 `json:"lag_ms,omitempty"`
 	Pending int64  `json:"pending"`
 	// OldestPendingMS is the time since the pending entry with the least ID was last delivered; 0 without one.
 	OldestPendingMS int64 `json:"oldest_pending_ms"`

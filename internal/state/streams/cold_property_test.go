@@ -228,9 +228,16 @@ func (p *coldPlayer) groupCommand() string {
 // pipeline makes a record in which a call that may be undone follows new entries.
 func (p *coldPlayer) pipeline() {
 	calls := []string{"XADD s " + p.entry(), "XADD s " + p.entry()}
+	spares := func(i int) bool {
+		return twinGroups[i].create != "" || strings.Contains(twinGroups[i].options, "ACK-TIMEOUT")
+	}
+	trim := "XTRIM s MINID " + p.early()
+	if p.plain != nil && slices.ContainsFunc(p.groups, spares) { // see spareNothing
+		trim = p.removal()
+	}
 	var exec []string
 	for range 1 + p.rnd.IntN(4) {
-		exec = append(exec, p.any(p.removal(), p.groupCommand(), p.readCommand(), "XADD s "+p.entry(), "XTRIM s MINID "+p.early()))
+		exec = append(exec, p.any(p.removal(), p.groupCommand(), p.readCommand(), "XADD s "+p.entry(), trim))
 	}
 	if !slices.ContainsFunc(exec, func(line string) bool { return !strings.HasPrefix(line, "XINFO") }) {
 		exec = append(exec, p.removal())

@@ -70,8 +70,9 @@ func FuzzApply(f *testing.F) {
 				t.Fatalf("%q costs %d written each time, and %d written once", argv, first.Spent(), second.Spent())
 			}
 			// Only Check can say why words are not resolved; it then quotes a value. A mirror refuses a write before it looks at the words,
-			// and so does the check of keys.
-			if c.Check != nil && !partitioned && c.Name != "xsched|set" && c.Name != "_setting" && !strings.HasPrefix(one, "-MIRRORED") {
+			// and so does the check of keys. The check of units comes first too.
+			refusedEarlier := strings.HasPrefix(one, "-MIRRORED") || strings.HasPrefix(one, "-ERR wrong unit")
+			if c.Check != nil && !partitioned && c.Name != "xsched|set" && c.Name != "_setting" && !refusedEarlier {
 				if refusal := c.Check(argv); refusal != nil && !bytes.Contains(refusal.Str, []byte(`: "`)) && resp.Print(detail.Shown(refusal), 3) != one {
 					t.Fatalf("%q: Check answers %v, Run %s", argv, refusal, one)
 				}

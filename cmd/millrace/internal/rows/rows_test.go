@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -313,6 +314,11 @@ func FuzzObject(f *testing.F) {
 		if !utf8.ValidString(in) || strings.Contains(in, "\r") || json.Unmarshal([]byte(in), &want) != nil || len(want) == 0 {
 			return
 		}
+		all := len(want)
+		maps.DeleteFunc(want, func(_ string, raw json.RawMessage) bool { return string(raw) == "null" })
+		if len(want) == 0 {
+			return
+		}
 		rows, _, err := readAll(strings.NewReader(in), Options{Format: "json"})
 		if err != nil && strings.Contains(err.Error(), "surrogate") || len(rows) == 1 && rows[0].ID != "" {
 			return
@@ -326,8 +332,8 @@ func FuzzObject(f *testing.F) {
 		}
 		for name, raw := range want {
 			value := string(raw)
-			json.Unmarshal(raw, &value) // changes only strings
-			if got[name] != value || len(got) != len(want) {
+			json.Unmarshal(raw, &value)                                       // changes only strings
+			if got[name] != value || len(got) < len(want) || len(got) > all { // a name may stand twice, and be null only once
 				t.Fatalf("got %q, want %q", got, want)
 			}
 		}
