@@ -49,7 +49,7 @@ type recall struct {
 	args     *command.Read
 	limit    readLimit      // only counts, because the attempt has kept within the bounds
 	mentions map[string]int // how often each key has come so far
-	deleted  bool           // an entry has left its stream, and no other consumer is known to have it
+	deleted  bool           // a pending entry has left its stream, and no other consumer is known to have it
 }
 
 func runXRecall(tx *Tx, argv [][]byte) (resp.Value, error) {
@@ -102,7 +102,7 @@ func (r *recall) entriesOf(key []byte) ([]resp.Value, error) {
 	if mention >= len(results) || results[mention].count == 0 {
 		return nil, nil
 	}
-	return r.reread(h, g, c, results[mention])
+	return r.reread(h, g, c, &results[mention])
 }
 
 // groupOfAttempt returns the stream and the group from which an XREADGROUP of key has read, or nil. After a CONVERT, that stream is the origin.
@@ -120,11 +120,12 @@ func (tx *Tx) groupOfAttempt(key, name []byte) (*Head, *group, error) {
 }
 
 // reread returns the entries of a result that are still meant for c.
-func (r *recall) reread(h *Head, g *group, c *consumer, result readResult) ([]resp.Value, error) {
+func (r *recall) reread(h *Head, g *group, c *consumer, result *readResult) ([]resp.Value, error) {
 	if len(result.spans) == 0 {
 		return nil, errResultGone
 	}
 	tx, take, live := r.tx, newReadTake(h.Name, r.args, &r.limit), uint64(0)
+	var pendingGone uint64 // of the entries that came again
 	entries := tx.entryCursor(h)
 	err := eachSpan(result.spans, func(s idSpan) error {
 		add := func(id ID, raw []byte) (bool, error) {
@@ -145,10 +146,22 @@ func (r *recall) reread(h *Head, g *group, c *consumer, result readResult) ([]re
 		if exists {
 			_, err = add(s.first, raw)
 		}
+		if s.again && (!exists || tx.ended(h, raw)) {
+			pendingGone++
+		}
 		return err
 	})
+	if err = keyspace.FirstError(err, entries.close()); err != nil {
+		return nil, err
+	}
+	if accounted := live + pendingGone; r.args.NoAck && accounted < result.count {
+		// These entries were never pending, so the trim that took them has counted no loss. A second recall must not count them again.
+		tx.countLost(h, g, result.count-accounted)
+		result.count = accounted
+		tx.changedConsumer(h, g, c)
+	}
 	r.deleted = r.deleted || live < result.count
-	return take.entries, keyspace.FirstError(err, entries.close())
+	return take.entries, nil
 }
 
 // isMeantFor reports whether nobody has taken the entry id of a span from c.

@@ -113,12 +113,28 @@ func TestRecallLeavesOutWhatIsTaken(t *testing.T) {
 	r.Do("XCLAIM s g d 0 1-0 5-0")
 	wantRecalled(r, words, "")
 
-	words = attempt(2, 1) + "GROUP g c COUNT 2 NOACK STREAMS s >"
+	words = attempt(2, 1) + "GROUP g c COUNT 2 STREAMS s >"
 	applyShown(r, "XREADGROUP "+words)
 	r.Do("XDEL s 6-0")
 	wantRecalled(r, words, "7-0")
 	r.Do("XDEL s 7-0")
 	wantRecalled(r, words, "INDOUBT")
+}
+
+// To a trim, an entry that was read with NOACK is finished. If the reply was lost, the recall counts the entry as missed, and only once.
+func TestRecallCountsDeletedEntriesOfNoAck(t *testing.T) {
+	r := recallRig(t, 3)
+	words := attempt(1, 1) + "GROUP g c NOACK STREAMS s >"
+	applyShown(r, "XREADGROUP "+words)
+	r.Do("XTRIM s MAXLEN 1 ACKED")
+	wantRecalled(r, words, "3-0")
+	r = r.FromSnapshot(t)
+	wantRecalled(r, words, "3-0")
+	spareRig{r}.wantMissed(2)
+	r.Do("XTRIM s MAXLEN 0 ACKED")
+	wantRecalled(r, words, "")
+	spareRig{r}.wantMissed(3)
+	r.Check(t)
 }
 
 // An attempt that comes after its recall delivers nothing, because nobody waits for its reply.
