@@ -143,6 +143,9 @@ cover: build ## Run all tests with coverage, and print the functions that they d
 fuzz: ## Every fuzz target for FUZZTIME (30s)
 	./test/fuzz.sh $(FUZZTIME)
 
+books: ## Account for every entry of a group under random trims, moves and failovers, for an hour (DURATION, SEED)
+	$(GO) test ./test/books -count=1 -v -timeout 0 -failfast -seed $(or $(SEED),$$(date +%s)) -duration $(or $(DURATION),1h)
+
 mutants: ## Run tests against the wrong implementations of internal/base/mutant; each must fail (ARGS="a b": only those)
 	$(GO) run ./test/mutants $(ARGS)
 

@@ -44,17 +44,14 @@ func (a *audit) check() {
 		a.checkLastDeliveries(g, pending[i].Elems)
 	}
 	a.bookLetters()
-	for _, e := range a.entries {
-		if e.present() && !present[e] {
-			a.bookDeletion(e, a.causesFor(e))
-		}
-	}
+	a.bookDeletions(present)
 	for i, g := range a.groups {
 		a.checkNoneInvented(g, missedIn(policies[i]))
 		a.beginPeriod(g, parseID(admin.Field(positions[i], "last-delivered-id")))
 	}
 	a.noteUnseen()
 	a.limits = slices.Clone(a.policy)
+	a.mayLoseReply = false
 }
 
 func missedIn(policy resp.Value) int { return int(admin.Field(policy, "missed").Int) }
@@ -79,6 +76,12 @@ func (a *audit) checkNoneInvented(g *groupBook, missed int) {
 
 // checkPending fails if an entry is stranded: it is pending, but no worker has got it. The rows are those of XPENDING.
 func (a *audit) checkPending(g *groupBook, rows []resp.Value, present map[*entry]bool) {
+	for _, account := range g.accounts {
+		if account.unfiltered { // the rows tell whether it still is
+			account.unfiltered = false
+			account.pending = false
+		}
+	}
 	for _, row := range rows {
 		e := a.byID[parseID(row.Elems[0])]
 		if !present[e] {
@@ -88,6 +91,7 @@ func (a *audit) checkPending(g *groupBook, rows []resp.Value, present map[*entry
 		hasOwner := len(row.Elems[1].Str) > 0
 		switch {
 		case g.filters && e.verdict == fails && !hasOwner:
+			account.unfiltered = !account.pending
 			account.owed = true
 			account.pending = true
 		case !account.pending && !account.unsure:
@@ -144,12 +148,14 @@ type causes struct {
 }
 
 func (a *audit) causesFor(e *entry) causes {
-	c := causes{deadline: e.expired()}
+	c := causes{deadline: e.expired(), trim: e.capped}
 	if a.compacted {
 		c.compaction = slices.ContainsFunc(a.newerThan(e), func(o *entry) bool { return o.key == e.key })
 	}
 	for _, l := range a.limits {
 		switch {
+		case e.passed && l.caps:
+			c.trim = true
 		case !l.reaches(e):
 		case l.careful:
 			c.carefulTrim = true
@@ -158,6 +164,34 @@ func (a *audit) causesFor(e *entry) causes {
 		}
 	}
 	return c
+}
+
+// bookDeletions books the entries that are no longer present. It finds all causes first, because some depend on the other entries.
+func (a *audit) bookDeletions(present map[*entry]bool) {
+	found := make(map[*entry]causes)
+	for _, e := range a.entries {
+		switch {
+		case present[e]:
+			a.noteSpared(e)
+		case e.present():
+			found[e] = a.causesFor(e)
+		}
+	}
+	for _, e := range a.entries {
+		if c, isGone := found[e]; isGone {
+			a.bookDeletion(e, c)
+		}
+	}
+}
+
+// noteSpared remembers the trims that have reached e without taking it.
+func (a *audit) noteSpared(e *entry) {
+	for _, l := range a.limits {
+		if !l.careful && l.reaches(e) {
+			e.passed = true
+			e.capped = e.capped || (e.inOrigin && l.caps)
+		}
+	}
 }
 
 // bookDeletion closes the accounts of an entry that has left the stream.
@@ -186,8 +220,9 @@ func (a *audit) lossOf(g *groupBook, e *entry, c causes) (least, most int) {
 	case !account.owed:
 		return 0, 0
 	}
-	spared := account.pending && g.retries() // no trim may take it
-	byLimit := c.deadline || (c.trim && !spared)
+	spared := account.pending && g.retries()   // no trim may take it
+	looksFinished := g.noAck && a.mayLoseReply // until the router has recalled the read
+	byLimit := c.deadline || (c.trim && !spared) || looksFinished
 	switch {
 	case c.compaction && account.released:
 		return 1, 1

@@ -14,6 +14,7 @@ import (
 var (
 	seedFlag = flag.Uint64("seed", 0, "begin with this seed, in place of the usual ones")
 	duration = flag.Duration("duration", 0, "go on with the next seeds for this time")
+	seeds    = flag.Uint64("seeds", 1, "run so many seeds from -seed on")
 )
 
 const (
@@ -26,7 +27,7 @@ func TestBooks(t *testing.T) {
 	first, count := uint64(1), uint64(quickSeeds)
 	switch {
 	case *seedFlag != 0:
-		first, count = *seedFlag, 1
+		first, count = *seedFlag, *seeds
 	case os.Getenv("TEST_LONG") != "":
 		count = longSeeds
 	case testing.Short():
@@ -46,7 +47,7 @@ func TestBooks(t *testing.T) {
 func keepBooks(t *testing.T, seed uint64) {
 	time.Sleep(30 * 365 * 24 * time.Hour) // the fake clock begins in 2000, when IDs had fewer digits
 	random := dice{rand.New(rand.NewPCG(seed, 0))}
-	log := &history{t: t, seed: seed, start: time.Now(), whole: *seedFlag != 0 && *duration == 0}
+	log := &history{t: t, seed: seed, start: time.Now(), whole: *seedFlag != 0 && *seeds == 1 && *duration == 0}
 	g := newGenerator(random, newScenario(random), startCluster(t), log)
 	g.setUp()
 	for range steps {

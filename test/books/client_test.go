@@ -58,15 +58,17 @@ func newClient(c *cluster, node int, log *history) *client {
 const maxRepeats = 5
 
 // try sends a command, whose words are separated by blanks. Like a careful program, it repeats the command after a passing
-// error. But it does not repeat a read of new entries that is in doubt, because the router must settle that.
+// error. A read of new entries that is in doubt counts as empty, so the audit fails if it has stranded an entry.
 func (c *client) try(line string) (resp.Value, error) {
 	for repeats := 0; ; repeats++ {
 		v, err := c.conn.Do(strings.Fields(line)...)
-		strands := strings.HasSuffix(line, ">") && admin.Refused(err, "INDOUBT")
-		if !admin.Passing(err) || strands || repeats == maxRepeats {
+		if !admin.Passing(err) || repeats == maxRepeats {
 			return v, err
 		}
 		c.log.note("%s: %v", line, err)
+		if strings.HasSuffix(line, ">") && admin.Refused(err, "INDOUBT") {
+			return resp.NullArray(), nil
+		}
 	}
 }
 

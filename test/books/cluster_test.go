@@ -49,6 +49,7 @@ func startCluster(t *testing.T) *cluster {
 		c.startReplicas(node)
 	}
 	t.Cleanup(c.network.transfers.Wait)
+	c.network.awaitLeaders()
 	for _, node := range nodeIDs {
 		c.startRouter(node)
 	}

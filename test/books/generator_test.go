@@ -92,6 +92,7 @@ func (g *generator) step() {
 	if g.failovers && g.oneIn(6) {
 		nth := pick(g.dice, 1, 1, 2, 3, 5)
 		g.log.note("the leader dies before reply %d of this step, if there are so many", nth)
+		g.ledger.mayLoseReply = true
 		g.network.loseReply(nth)
 		defer g.network.loseReply(0)
 	}

@@ -18,6 +18,10 @@ type entry struct {
 
 	id   entryID // zero until a reply has shown it
 	gone bool    // the audit has found it deleted
+
+	passed   bool // a trim has reached it and left it, so any later cap may take it
+	inOrigin bool // it was sent before CONVERT
+	capped   bool // a cap has reached it in the origin, which then deletes it as soon as it may
 }
 
 func (e *entry) present() bool { return e.id != entryID{} && !e.gone }
@@ -31,6 +35,8 @@ func (e *entry) expired() bool { return !e.expires.IsZero() && !time.Now().Befor
 type account struct {
 	owed    bool // the group must still finish the entry, or report its loss
 	pending bool
+	// unfiltered says that it is pending because the filter has failed on it. A new filter may put it ahead of the group again.
+	unfiltered bool
 	// unsure says that a client cannot tell whether the entry lies ahead of the group. So the group may deliver it or count it
 	// as missed, but need not. For example, no reply shows how far the filter has come in each partition.
 	unsure bool
@@ -69,6 +75,8 @@ type ledger struct {
 	groups      []*groupBook
 	partitioned bool
 	compacted   bool
+	// mayLoseReply says that a leader may have died with a reply since the last audit.
+	mayLoseReply bool
 	// limits are those that may have deleted entries since the last audit, and policy those that stay in force.
 	limits, policy []limit
 }
@@ -78,6 +86,7 @@ type limit struct {
 	reaches func(*entry) bool
 	// careful says that it must not take an entry that a group owes.
 	careful bool
+	caps    bool // it bounds the length or the size, without ACKED
 }
 
 func newLedger(s scenario, log *history) *ledger {
@@ -122,6 +131,24 @@ func (l *ledger) entryWith(fields resp.Value) *entry {
 	return l.entries[n]
 }
 
+// converted books an XPART CONVERT.
+func (l *ledger) converted() {
+	l.partitioned = true
+	for _, e := range l.entries {
+		e.inOrigin = true
+	}
+}
+
+// length returns the most entries that the stream may have had since the last audit.
+func (l *ledger) length() (n int) {
+	for _, e := range l.entries {
+		if e.present() || e.unseen() {
+			n++
+		}
+	}
+	return n
+}
+
 // newerThan returns the entries that may have been added after e.
 func (l *ledger) newerThan(e *entry) (newer []*entry) {
 	for _, o := range l.entries {
@@ -145,6 +172,7 @@ func (l *ledger) delivered(g *groupBook, e *entry) {
 	a.owed = !g.noAck
 	a.pending = !g.noAck
 	a.released = false
+	a.unfiltered = false
 }
 
 // acknowledged books an XACK. A late one, for an entry that is no longer pending, changes nothing.
@@ -152,6 +180,7 @@ func (g *groupBook) acknowledged(e *entry) {
 	if a := g.accounts[e.n]; a.pending {
 		a.owed = false
 		a.pending = false
+		a.released = false
 		a.racing = true
 	}
 }
@@ -166,6 +195,7 @@ func (l *ledger) buried(g *groupBook, e *entry, reason string) {
 	}
 	a.owed = false
 	a.pending = false
+	a.released = false
 }
 
 // replayed books an XREPLAY. The entry is pending again, but an ordered or fair group may park it.

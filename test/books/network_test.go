@@ -125,6 +125,18 @@ func (n *network) loses(c *call.Call, res call.Result) bool {
 	return n.untilLoss == 0
 }
 
+// awaitLeaders returns when each shard has had a leader.
+func (n *network) awaitLeaders() {
+	for id := uint32(1); id <= shardCount; {
+		changed := n.Watch(id)
+		if node, _ := n.Get(id); node == "" {
+			<-changed
+		} else {
+			id++
+		}
+	}
+}
+
 // changeLeader hands a shard to the next node.
 func (n *network) changeLeader(id uint32) {
 	from, _ := n.Get(id)

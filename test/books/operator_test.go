@@ -7,8 +7,12 @@ import (
 	"millrace/admin"
 )
 
-func (g *generator) maxLen(n int) func(*entry) bool {
-	return func(e *entry) bool { return len(g.ledger.newerThan(e)) >= n }
+// maxLen returns a cap of n entries. With ACKED, it takes newer entries in place of those that it must leave, as in Redis.
+func (g *generator) maxLen(n int, refs string) limit {
+	if refs == "ACKED" {
+		return limit{careful: true, reaches: func(*entry) bool { return g.ledger.length() > n }}
+	}
+	return limit{caps: true, reaches: func(e *entry) bool { return len(g.ledger.newerThan(e)) >= n }}
 }
 
 func below(id entryID) func(*entry) bool {
@@ -44,11 +48,11 @@ func (g *generator) trim() {
 	precision := pick(g.dice, "=", "=", "~")
 	if g.oneIn(3) {
 		id := g.anyPresentID()
-		g.sendTrim(fmt.Sprint("MINID ", precision, " ", id, " ", refs), limit{below(id), refs == "ACKED"})
+		g.sendTrim(fmt.Sprint("MINID ", precision, " ", id, " ", refs), limit{reaches: below(id), careful: refs == "ACKED"})
 		return
 	}
 	n := pick(g.dice, 0, 2, 5, 20)
-	g.sendTrim(fmt.Sprint("MAXLEN ", precision, " ", n, " ", refs), limit{g.maxLen(n), refs == "ACKED"})
+	g.sendTrim(fmt.Sprint("MAXLEN ", precision, " ", n, " ", refs), g.maxLen(n, refs))
 }
 
 // trimCarefully follows the recipes for Redis. For each group it takes the last ID that a worker has got, or the
@@ -68,7 +72,7 @@ func (g *generator) trimCarefully() {
 	if g.oneIn(3) {
 		g.read(g.anyWorker())
 	}
-	g.sendTrim(fmt.Sprint("MINID ", threshold, " ", pick(g.dice, "", "DELREF")), limit{below(threshold), true})
+	g.sendTrim(fmt.Sprint("MINID ", threshold, " ", pick(g.dice, "", "DELREF")), limit{reaches: below(threshold), careful: true})
 }
 
 // setRetention replaces the stream's policy.
@@ -78,19 +82,19 @@ func (g *generator) setRetention() {
 		refs = "DELREF"
 	}
 	length, age, size := "OFF", "OFF", "OFF"
-	l := limit{careful: refs == "ACKED"}
+	var l limit
 	switch g.IntN(3) {
 	case 0:
 		n := pick(g.dice, 0, 3, 10, 30)
 		length = fmt.Sprint(n)
-		l.reaches = g.maxLen(n)
+		l = g.maxLen(n, refs)
 	case 1:
 		d := pick(g.dice, time.Second, 3*time.Second)
 		age = d.String()
-		l.reaches = olderThan(d)
+		l = limit{reaches: olderThan(d), careful: refs == "ACKED"}
 	default:
 		size = "1kb"
-		l.reaches = g.maxLen(5) // no entry takes 200 bytes
+		l = g.maxLen(5, refs) // no entry takes 200 bytes
 	}
 	g.ledger.policy = []limit{l}
 	g.ledger.limits = append(g.ledger.limits, l)
@@ -105,7 +109,7 @@ func (g *generator) reshape() {
 	switch {
 	case g.partitions == 0:
 		g.partitions = g.between(1, 3)
-		g.ledger.partitioned = true
+		g.ledger.converted()
 		g.client.do("XPART CONVERT %s %d BY k", streamName, g.partitions)
 	case 2*g.partitions <= maxPartitions:
 		g.partitions *= 2
