@@ -120,6 +120,9 @@ func (tx *Tx) dropFromHand(h *Head, g *group, id ID, p pendingEntry, heir *consu
 	if err != nil {
 		return err
 	}
+	if c.hand.lastMS != 0 || c.hand.watchedMS != 0 { // a blocked read of c may wait for this
+		tx.TouchKey(&h.Key)
+	}
 	if p.time < c.hand.staleMS && c.hand.stale > 0 {
 		c.hand.stale--
 	}
