@@ -31,14 +31,25 @@ func (tx *Tx) countLost(h *Head, g *group, n uint64) {
 	tx.changedGroup(h, g)
 }
 
-// losesPending reports whether g misses its pending entry e when f deletes it. Compaction often replaces an entry while a worker has
-// it, and that is no loss. But an entry whose delivery has failed was to come again.
-func (f *finder) losesPending(g *group, e pendingEntry) bool {
-	if f.cause != byCompaction {
-		return f.cause == byLimit
+// missPending counts that f deletes the pending entry id of g, whose record is e.
+func (f *finder) missPending(g *group, id ID, e pendingEntry) {
+	switch {
+	case f.cause == byLimit:
+		f.tx.missHeldEntry(f.h, g, id)
+	case f.cause == byCompaction && g.awaitsRetry(e, f.tx.NowMS): // also after a move backwards, because it is no loss as an unread entry
+		f.tx.countLost(f.h, g, 1)
+	}
+}
+
+// awaitsRetry reports whether a delivery of the pending entry e has failed. Only then is it a loss if compaction replaces the entry,
+// which it often does while a worker has it.
+func (g *group) awaitsRetry(e pendingEntry, nowMS int64) bool {
+	if e.state == turnUnfiltered { // it was never delivered
+		return false
 	}
 	hasTimeout := g.retry.on() && g.retry.ackTimeoutMS > 0
-	return e.cid == 0 || hasTimeout && e.time+g.retry.ackTimeoutMS <= uint64(f.tx.NowMS)
+	timedOut := hasTimeout && e.time+g.retry.ackTimeoutMS <= uint64(nowMS)
+	return e.cid == 0 || timedOut
 }
 
 // missHeldEntry counts that g loses its pending or parked entry id. After a move backwards, the entry may count as unread instead.

@@ -90,9 +90,8 @@ func (f *finder) dropReference(g *group, id ID) error {
 		return err
 	case !ok:
 		return f.unpark(g, id)
-	case f.losesPending(g, e):
-		f.tx.missHeldEntry(f.h, g, id)
 	}
+	f.missPending(g, id, e)
 	return f.tx.dropPending(f.h, g, id)
 }
 

@@ -403,3 +403,18 @@ func (m *spareModel) trim() {
 		m.T.Fatalf("after %s, the lag is %d, want %d", line, got, len(unread))
 	}
 }
+
+// An entry that compaction replaces is missed if it was waiting for a retry, wherever the position is.
+func TestCompactionMissesOnlyFailedDeliveries(t *testing.T) {
+	const read = "XREADGROUP GROUP g c STREAMS s >"
+	for before, want := range map[string]int{
+		"XGROUP CFGSET s g FILTER int(f.v)>0; " + read:        0,
+		read + "; XNACK s g FAIL IDS 1 1; XGROUP SETID s g 0": 1,
+	} {
+		r := spareRig{statetest.NewRig(t)}
+		r.script("XGROUP CREATE s g 0 MKSTREAM; XCFGSET s COMPACT k; XADD s 1 k a v many; " + before + "; XADD s 2 k a v 1")
+		r.wantEntries("2")
+		r.wantMissed(want)
+		r.Check(t)
+	}
+}
