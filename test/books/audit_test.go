@@ -94,7 +94,7 @@ func (a *audit) checkPending(g *groupBook, rows []resp.Value, present map[*entry
 			account.unfiltered = !account.pending
 			account.owed = true
 			account.pending = true
-		case account.replayed && account.owed && !hasOwner: // an ordered group has not parked it
+		case account.replayed && account.owed && !hasOwner: // XREPLAY has made it pending
 			account.pending = true
 		case !account.pending && !account.unsure:
 			a.log.fail("%v is pending in %s, but no worker has got it", e.id, g.name)

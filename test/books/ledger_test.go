@@ -198,11 +198,10 @@ func (l *ledger) buried(g *groupBook, e *entry, reason string) {
 	a.released = false
 }
 
-// replayed books an XREPLAY. The entry is pending again, but an ordered or fair group may park it.
+// replayed books an XREPLAY. The audit sees whether the entry is pending again: it may be parked, or ahead of a group that was moved back.
 func (g *groupBook) replayed(e *entry) {
 	a := g.accounts[e.n]
 	a.owed = true
-	a.pending = a.pending || g.order == ""
 	a.unsure = true
 	a.replayed = true
 }
