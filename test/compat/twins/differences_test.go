@@ -20,6 +20,7 @@ import (
 var differences = []struct{ function, page, words string }{
 	{"keepsOrder", "reference/partitions.md", "XGROUP SETID and XREPLAY deliver old entries again, and so are exempt from the order of delivery"},
 	{"keepsOrder", "reference/partitions.md", "That holds for all groups after a `READD`"},
+	{"maxDeliveries", "reference/queues.md", "XCLAIM only the stream or partition of each entry"},
 	{"readPatiently", "reference/partitions.md", "A read without BLOCK waits for that, for two seconds at most"},
 	{"nextAs", "reference/partitions.md", "a read that finds nothing may not create its consumer"},
 	{"deletable", "reference/partitions.md", "With `ACKED`, the answer for a missing entry depends on the groups' positions in its partition"},
@@ -49,6 +50,10 @@ func TestDifferencesAreDocumented(t *testing.T) {
 		}
 	}
 }
+
+// maxDeliveries is never reached by deliveries. A last delivery excludes all others, so which entries a reader gets would depend on
+// the order of the partitions. Package books checks last deliveries.
+const maxDeliveries = "1000"
 
 // keepsOrder reports whether a group must deliver the entries of each key in their order.
 func (p *program) keepsOrder(g *group) bool { return (!g.moved || !p.scaled) && !p.strays }

@@ -16,7 +16,7 @@ import (
 var groupKinds = map[string]string{
 	"plain":   "",
 	"filter":  `FILTER f.colour=="red"`,
-	"retries": "ACK-TIMEOUT 1h MAX-DELIVERIES 3 DEAD-LETTER LETTERS",
+	"retries": "ACK-TIMEOUT 1h MAX-DELIVERIES " + maxDeliveries + " DEAD-LETTER LETTERS",
 	"ordered": "",
 }
 
@@ -231,7 +231,7 @@ func (p *program) acknowledge() {
 
 func (p *program) giveBack() {
 	p.withGroup(func(name string, _ *group) {
-		names, mode, options := p.somePending(name), oneOf(p, "SILENT", "FAIL", "FATAL"), p.option("", "", "RETRYCOUNT 0")
+		names, mode, options := p.somePending(name), oneOf(p, "SILENT", "FAIL", "FATAL"), p.option("", "", "RETRYCOUNT 0", "RETRYCOUNT "+maxDeliveries)
 		p.sameReply(func(w *twin) []string {
 			return slices.Concat([]string{"XNACK", w.stream, name, mode}, counted(w.ids(names)), options)
 		})
