@@ -56,7 +56,7 @@ type Group struct {
 	Position  string `json:"position"` // the last delivered ID
 	Consumers int64  `json:"consumers"`
 	Lag       int64  `json:"lag"` // entries not delivered yet, or UnknownLag
-	// LagMS is the wait of the oldest of those entries. It is 0 without one, and absent if it is unknown.
+	// LagMS is the wait of the oldest of those entries, or of a retry that is due. It is 0 without one, and absent if it is unknown.
 	LagMS   *int64 `json:"lag_ms,omitempty"`
 	Pending int64  `json:"pending"`
 	// OldestPendingMS is the time since the pending entry with the least ID was last delivered; 0 without one.
@@ -101,6 +101,13 @@ func (g *Group) LagText() string {
 		return "unknown"
 	}
 	return Number(g.Lag)
+}
+
+// BoundParked lowers Parked to the lag, of which it is a part. A node counts a deleted entry as parked until its turn comes.
+func (g *Group) BoundParked() {
+	if g.Lag != UnknownLag {
+		g.Parked = min(g.Parked, g.Lag)
+	}
 }
 
 // LagAgeText returns the age of the lag for people to read, or "-" if no entry waits.

@@ -77,6 +77,7 @@ func (c *Conn) Group(key, name string) (GroupInfo, error) {
 	policy, err := c.glance(named(name), "XINFO", "GROUPS", key, "POLICY")
 	c.Complete(groups)
 	groups[0].Ordered, groups[0].Parked = Text(Field(at(policy, 0), "ordered").Str), Field(at(policy, 0), "parked").Int
+	groups[0].BoundParked()
 	groups[0].Missed = Field(at(policy, 0), "missed").Int
 	groups[0].Keyless = Field(at(policy, 0), "keyless").Int
 	groups[0].setLimits(at(policy, 0))

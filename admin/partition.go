@@ -108,13 +108,6 @@ func (s *StreamInfo) beyond(keep int64) (least, most int64) {
 	return old, old
 }
 
-// partitionedTrim returns the effect of XTRIM MAXLEN on a partitioned stream.
-func (s *StreamInfo) partitionedTrim(keep int64) string {
-	l := loss{of: s.Entries}
-	l.trim(s.beyond(keep))
-	return fmt.Sprintf("Deletes all but the newest %s in each of %s: at this moment %v.", Counted(keep, "entry"), Counted(int64(s.Partitioning.Count), "partition"), l)
-}
-
 // maxPartitions is the bound of XPART. A plan checks it, so that a dry run does not promise a change that the node refuses.
 const maxPartitions = 256
 

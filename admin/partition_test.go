@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 )
 
@@ -23,7 +22,9 @@ func TestTrimPreviewOfAConvertedStream(t *testing.T) {
 	} {
 		s := StreamInfo{Partitioning: tc.p}
 		s.Entries = 140
-		if got := s.partitionedTrim(tc.keep); !strings.HasSuffix(got, "at this moment "+tc.want+" of 140 entries.") {
+		l := loss{of: s.Entries}
+		l.trim(s.beyond(tc.keep))
+		if got := l.String(); got != tc.want+" of 140 entries" {
 			t.Errorf("keep %d: %s; want %s", tc.keep, got, tc.want)
 		}
 	}

@@ -28,10 +28,15 @@ func (c *Conn) PlanTrim(key, keep string) (Plan, error) {
 	}
 	s, err := c.Stream(key)
 	words := []string{"XTRIM", key, "MAXLEN", fmt.Sprint(n)}
+	l := loss{of: s.Entries}
+	l.trim(s.beyond(int64(n)))
+	spared := c.spare(key, &s, &l)
+	effect := "Deletes all but the newest " + Counted(int64(n), "entry")
 	if s.Partitioning != nil {
-		return Plan{words, s.partitionedTrim(int64(n))}, err
+		effect += " in each of " + Counted(int64(s.Partitioning.Count), "partition")
 	}
-	return Plan{words, fmt.Sprintf("Deletes all but the newest %s: at this moment %s of %s.", Counted(int64(n), "entry"), Number(max(s.Entries-int64(n), 0)), Number(s.Entries))}, err
+	effect += ": at this moment " + l.String() + "."
+	return Plan{words, effect + textIf(spared, " Entries that are pending in a group with retries stay.")}, err
 }
 
 // PlanDeleteGroup plans to delete a group.

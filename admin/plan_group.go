@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"millrace/resp"
 )
 
 // PlanCreate plans to create a group, and its stream if there is none. from is "end" or a place for [Conn.PlaceIn].
@@ -57,12 +59,17 @@ func (c *Conn) PlanReset(key, group, to string, now time.Time) (Plan, error) {
 		return Plan{}, err
 	}
 	s, _ := c.Stream(key) // it only adds to the effect, and a user may lack the right
-	id, err := c.target(key, g.Position, to, now)
+	furthest := c.furthestPosition(&g.Group, s.Partitioning)
+	from := g.Position
+	if strings.HasPrefix(to, "-") && furthest != from && c.rewindsSkipNothing(key, group) {
+		from = furthest // a count from the slowest partition would repeat all that the others are ahead
+	}
+	id, err := c.target(key, from, to, now)
 	if err != nil {
 		return Plan{}, err
 	}
 	var effect string
-	switch furthest := c.furthestPosition(&g.Group, s.Partitioning); {
+	switch {
 	case to == "end" || CompareIDs(id, furthest) > 0:
 		effect, err = c.effectOfSkip(&g.Group, &s, id)
 	case strings.HasPrefix(to, "+") && id != g.Position:
@@ -71,6 +78,13 @@ func (c *Conn) PlanReset(key, group, to string, now time.Time) (Plan, error) {
 		effect, err = c.effectOfRewind(&g.Group, &s, id, furthest)
 	}
 	return Plan{[]string{"XGROUP", "SETID", key, group, id}, effect}, err
+}
+
+// rewindsSkipNothing reports whether a move backwards leaves the slower partitions as they are. That came with feature level 7, and
+// so did lag-ms, which a user may see without the right to ask for the level.
+func (c *Conn) rewindsSkipNothing(key, group string) bool {
+	policy, _ := c.glance(named(group), "XINFO", "GROUPS", key, "POLICY")
+	return slices.ContainsFunc(at(policy, 0).Elems, func(v resp.Value) bool { return string(v.Str) == "lag-ms" })
 }
 
 // furthestPosition returns the greatest position that g has in a partition that the user may ask. p is nil for an ordinary stream.

@@ -66,15 +66,23 @@ func (c *Conn) lossOf(key string, s *StreamInfo, r *Retention, now, deadline tim
 	if r.Refs == acked {
 		l.least = 0 // the groups may hold any of them
 	}
-	if l.least > 0 && s.Groups > 0 {
-		l.least -= min(l.least, c.pendingWithRetries(key))
-	}
+	c.spare(key, s, &l)
 	if !r.compacts() {
 		return l, nil
 	}
 	least, most, err := c.superseded(key, s, r.Compact, deadline)
 	l.trim(least, l.most+most)
 	return l, err
+}
+
+// spare lowers the least loss by the entries that a trim of s may spare, and reports whether there are any.
+func (c *Conn) spare(key string, s *StreamInfo, l *loss) bool {
+	if l.least == 0 || s.Groups == 0 {
+		return false
+	}
+	n := c.pendingWithRetries(key)
+	l.least -= min(l.least, n)
+	return n > 0
 }
 
 // pendingWithRetries returns an upper bound of the entries that a trim spares. It is zero if the user may not ask, so that a

@@ -64,7 +64,7 @@ func streamMetrics(s scrape, choice *census.Choice) {
 			s.gauge("group_lag", float64(row.Lag), "Entries that a group has not been given yet.")
 		}
 		if row.LagMS != nil {
-			s.gauge("group_lag_seconds", float64(*row.LagMS)/1e3, "Wait of the oldest entry that a group has not been given yet, by the time in its ID. It is absent if that time is unknown.")
+			s.gauge("group_lag_seconds", float64(*row.LagMS)/1e3, "Wait of the oldest entry that a group has not been given yet, by the time in its ID, or of a retry that is due. It is absent if that time is unknown.")
 		}
 		s.gauge("group_pending", float64(row.Pending), "Entries that a group was given, and has not acknowledged.")
 		s.gauge("group_oldest_pending_seconds", float64(row.OldestPendingMS)/1e3, "Time since a group's first pending entry was last delivered.")

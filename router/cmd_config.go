@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -179,6 +180,9 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 			argv := op.Setting(name, value)
 			cmd, _ := state.Lookup(argv)
 			if e := cmd.Check(argv); e != nil {
+				if name == streams.PoliciesSetting { // a number in the wrong unit may be out of range too
+					e = cmp.Or(streams.RefuseUnitsOfPolicies(value, nil), e)
+				}
 				return nil, nil, string(e.Str)
 			}
 			if name == "stream-policies" && !r.tiered && streams.PoliciesNeedTier(string(value)) {

@@ -240,6 +240,9 @@ func runExec(c *conn, q *request, _ [][]byte) {
 // discardWhole returns the refusal of an EXEC that writes to a numbered database, if the router has a refusal for one of its
 // commands that Redis does not have. Another command may take the job that this one was to keep.
 func (c *conn) discardWhole(q *request, queue []queued) error {
+	if err := c.r.refuseUnitsOutOfRange(queue); err != nil {
+		return err
+	}
 	early := c.r.level != nil && c.r.level() < level.RefusalsUndo
 	if q.db == 0 || early || !slices.ContainsFunc(queue, func(it queued) bool { return mayWrite(it.cmd) }) {
 		return nil

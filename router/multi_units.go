@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/ownerror"
 	"millrace/internal/service/fanout"
 	"millrace/internal/state/streams"
 )
@@ -22,6 +23,24 @@ func (r *Router) refuseUnits(p *execPlan) error {
 			continue
 		}
 		if refusal := streams.RefuseUnitsOfAdd(c.argv, nowMS); refusal != nil {
+			return fanout.Refusal(textExecRefused + strings.TrimPrefix(string(refusal.Str), "ERR "))
+		}
+	}
+	return nil
+}
+
+// refuseUnitsOutOfRange refuses a transaction in any database if a number is in the wrong unit, and out of range too. No shard
+// sees that command, so none would undo the others.
+func (r *Router) refuseUnitsOutOfRange(queue []queued) error {
+	if r.level != nil && r.level() < level.WrongUnitsAreRefused {
+		return nil
+	}
+	for i := range queue {
+		it := &queue[i]
+		if it.cmd.Name != "xadd" && it.cmd.Name != "xgroup|cfgset" && it.cmd.Name != "xsched|set" {
+			continue
+		}
+		if refusal := refusalOf(it.cmd, it.argv); refusal != nil && ownerror.IsWrongUnit(refusal.Str) {
 			return fanout.Refusal(textExecRefused + strings.TrimPrefix(string(refusal.Str), "ERR "))
 		}
 	}

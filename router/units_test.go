@@ -26,6 +26,29 @@ func testWrongUnitLosesNoJob(t *testing.T) {
 		"EVAL redis.call('XADD','{jobs}s','DELAY','30000000000','*','job',redis.call('LPOP',KEYS[1])) 1 jobs", "-UNDONE", "LLEN jobs", ":1")
 }
 
+func TestWrongUnitOutOfRange(t *testing.T) { onFakeClock(t, testWrongUnitOutOfRange) }
+
+func testWrongUnitOutOfRange(t *testing.T) {
+	g := newPartRig(t, nil)
+	c := g.dial()
+	g.wantAll(c, "XGROUP CREATE s g 0 MKSTREAM", "+OK")
+	for line, want := range map[string]string{
+		"XADD s DELAY 3600000000000 * a 1":          "DELAY 3600000000000 looks like nanoseconds: write 3600s",
+		"XGROUP CFGSET s g ACK-TIMEOUT 30000000000": "ACK-TIMEOUT 30000000000 looks like nanoseconds: write 30s",
+		"XGROUP CFGSET s g ACK-TIMEOUT 30":          "ACK-TIMEOUT 30 looks like seconds: write 30s",
+		"XSCHED SET s n EVERY 60 * a 1":             "EVERY 60 looks like seconds: write 60s",
+		"XCFGSET s TRIM-MAXAGE 7":                   "TRIM-MAXAGE 7 looks like seconds: write 7s",
+	} {
+		script := "redis.call('XADD','s','*','a','1');redis.call('" + strings.ReplaceAll(line, " ", "','") + "')"
+		g.wantAll(c, line, "-ERR wrong unit: "+want,
+			"MULTI", "+OK", "XADD s * a 1", "+QUEUED", line, "+QUEUED", "EXEC", "-"+textExecRefused+"wrong unit: "+want)
+		if runsInScripts := strings.HasPrefix(line, "XADD") || strings.HasPrefix(line, "XGROUP"); runsInScripts {
+			g.wantAll(c, "EVAL "+script+" 1 s", "-UNDONE")
+		}
+		g.wantAll(c, "XLEN s", ":0")
+	}
+}
+
 func TestWrongUnitsOnPartitions(t *testing.T) { onFakeClock(t, testWrongUnitsOnPartitions) }
 
 func testWrongUnitsOnPartitions(t *testing.T) {
@@ -52,6 +75,7 @@ func testWrongUnitsInPolicies(t *testing.T) {
 		stored := ""
 		for _, step := range []struct{ text, want string }{
 			{"a TRIM-MAXLEN 1; b TRIM-MAXAGE 3600", "rule 2: TRIM-MAXAGE 3600 looks like seconds: write 3600s, or 3600ms"},
+			{"b TRIM-MAXAGE 7", "rule 1: TRIM-MAXAGE 7 looks like seconds: write 7s"},
 			{"b TRIM-MAXAGE 3600ms", "+OK"},
 			{"b TRIM-MAXAGE 3600", "+OK"}, // now it is stored as release 1.2 took it
 			{"a TRIM-MAXLEN 1; b TRIM-MAXAGE 3600", "+OK"},

@@ -147,7 +147,7 @@ func (l *ledger) markSenders() {
 
 // putStream replaces the row of a stream with s, which continues its rates and trends.
 func (l *ledger) putStream(s *streamRow) {
-	s.continueFrom(l.streams[s.Name])
+	s.continueFrom(l.streams[s.Name], l.last != nil && !l.streamsDropped)
 	l.dropStream(s.Name)
 	l.streams[s.Name], l.streamBytes, l.changed = s, l.streamBytes+s.bytes(), true
 	if s.isLimited() {

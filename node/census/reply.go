@@ -89,6 +89,7 @@ func parseGroups(v resp.Value) (groups []groupRow) {
 		}
 		facts := groupstate.Parse(optional(row, 21))
 		facts.SkipsUntilMS = optional(row, 23).Int
+		facts.MissedMS = optional(row, 24).Int
 		groups = append(groups, groupRow{Group: g, facts: facts, positions: crc32.ChecksumIEEE(f[1].Str)})
 	}
 	return groups

@@ -22,12 +22,12 @@ func (g *groupRow) state(since time.Duration, mirrored bool) groupstate.State {
 	return groupstate.Of(f, g.HeldBy)
 }
 
-// noteChanges adds the facts that follow from the last row of g. No record has the time of an XACK or of a loss, so that
-// acknowledgements and trims stay cheap.
+// noteChanges adds the facts that follow from the last row of g. No record has the time of an XACK, so that
+// acknowledgements stay cheap.
 func (g *groupRow) noteChanges(was *groupRow) {
 	f := &g.facts
 	f.ProgressMS = max(f.ProgressMS, was.facts.ProgressMS)
-	f.MissedMS = was.facts.MissedMS
+	f.MissedMS = max(f.MissedMS, was.facts.MissedMS)
 	f.FinishedMS = was.facts.FinishedMS
 	if g.Uncounted > 0 || was.Uncounted > 0 {
 		return
@@ -49,9 +49,35 @@ func (g *groupRow) noteChanges(was *groupRow) {
 	if finished || replaced {
 		f.FinishedMS = f.NowMS
 	}
-	if f.CountsMisses && g.Missed > was.Missed {
-		f.MissedMS = f.NowMS
+}
+
+// noteLosses gives a time to the entries that g has missed since it had missed so many, because a trim of unread entries stores
+// none. before may be admin.Unknown.
+func (g *groupRow) noteLosses(before int64) {
+	if g.Uncounted > 0 {
+		g.missedInAll = before
+		return
 	}
+	g.missedInAll = g.Missed
+	hasLost := before != admin.Unknown && g.Missed > before
+	if hasLost && g.facts.CountsMisses {
+		g.facts.MissedMS = g.facts.NowMS
+	}
+}
+
+// lagAgeAfter returns the age of the lag of g, some time after its row was read. A retry becomes ready without a write.
+func (g *groupRow) lagAgeAfter(since time.Duration) *int64 {
+	sinceMS := max(since.Milliseconds(), 0)
+	retryInMS := g.facts.RetryMS - g.facts.NowMS
+	switch {
+	case g.LagMS == nil:
+		return nil
+	case *g.LagMS > 0:
+		return new(*g.LagMS + sinceMS)
+	case 0 < retryInMS && retryInMS < sinceMS:
+		return new(sinceMS - retryInMS)
+	}
+	return g.LagMS
 }
 
 // isLimited reports whether a limit holds a group of s. Time can end that without a write, so each count reads s again.

@@ -9,6 +9,7 @@ import (
 
 	"millrace/admin"
 	"millrace/call"
+	"millrace/internal/format/groupstate"
 	"millrace/internal/service/fanout"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/resp"
@@ -46,6 +47,15 @@ var stateStories = map[string][]string{
 		setGroup + "FILTER int(f.x)>0", "filter-failing", addEntry + " x 0", readEntry, "idle",
 		addEntry, readEntry, "idle", addEntry + " x y", readEntry, "filter-failing", "1m", "filter-failing",
 		setGroup + "FILTER f.x=='1'", "no-consumers", readEntry, "idle",
+	},
+	"one entry fails the filter": {
+		createGroup, setGroup + "FILTER int(f.x)>1", addEntry + " x 2.5", addEntry + " x 3", readEntry, "filter-failing", "5m", "filter-failing",
+	},
+	"a new group loses its only entry": {
+		"10s", createGroup, addEntry, "XTRIM s MAXLEN 0", "losing-entries", "1m", "idle",
+	},
+	"a loss before the first count": {
+		createGroup + " ORDERED k", addEntry, addEntry, readEntry, readEntry, "XTRIM s MAXLEN 0", "losing-entries",
 	},
 	"filter with dead letters": {
 		createGroup, setGroup + "DEAD-LETTER {s}:dead FILTER int(f.x)>0", addEntry + " x 0", addEntry + " x y", readEntry, "_DUE",
@@ -183,6 +193,24 @@ func TestLagAge(t *testing.T) {
 		p.send(readEntry)
 		wantAge(72_000, 78_000)
 	})
+}
+
+func TestLagAgeOfARetryThatFallsDue(t *testing.T) {
+	g := groupRow{Group: admin.Group{LagMS: new(int64(0))}, facts: groupstate.Facts{NowMS: 1000, RetryMS: 4000}}
+	if before, after := *g.lagAgeAfter(time.Second), *g.lagAgeAfter(time.Minute); before != 0 || after != 57_000 {
+		t.Errorf("the ages are %d and %d ms", before, after)
+	}
+}
+
+// A census that begins after a change of leader cannot tell when the trim was.
+func TestOldLossIsNoNews(t *testing.T) {
+	r := newRig(t)
+	for _, line := range []string{createGroup, addEntry, "XTRIM s MAXLEN 0"} {
+		r.do("%s", line)
+	}
+	if g := (&Chooser{Top: 1}).Choose(r.walked(1 << 20).Tables()).Groups[0]; g.Missed != 1 || g.State != "idle" {
+		t.Errorf("the group is %+v", g)
+	}
 }
 
 // The row of a group ends with the facts in a node of 1.2.

@@ -36,6 +36,8 @@ type groupRow struct {
 	facts  groupstate.Facts
 	// positions is the sum of the hashes of its positions, so that a move in any partition changes it.
 	positions uint32
+	// missedInAll is Missed at the last count in which all partitions answered, or admin.Unknown.
+	missedInAll int64
 }
 
 // newStreamRow returns the row of a stream without groups.
@@ -114,19 +116,26 @@ func (s *streamRow) keepGroups(most int) {
 	slices.SortFunc(s.groups, func(x, y groupRow) int { return cmp.Compare(x.Name, y.Name) })
 }
 
-// continueFrom gives s the rates and trends of its last row, which may be nil.
-func (s *streamRow) continueFrom(old *streamRow) {
+// continueFrom gives s the rates and trends of its last row, which may be nil. allHadRows says that a stream without a row is new.
+func (s *streamRow) continueFrom(old *streamRow, allHadRows bool) {
 	if old != nil {
 		s.added = old.added
+		allHadRows = int64(len(old.groups)) >= old.Groups
 	}
 	for i := range s.groups {
 		g := &s.groups[i]
 		if g.facts.Ready {
 			g.facts.ReadyMS = g.facts.NowMS // unless the last row knows better
 		}
-		if was := old.group(g.Name); was != nil {
+		switch was := old.group(g.Name); {
+		case was != nil:
 			g.passed, g.Trend, g.TrendSeconds = was.passed, was.Trend, was.TrendSeconds
 			g.noteChanges(was)
+			g.noteLosses(was.missedInAll)
+		case allHadRows: // the group is new, and so are its losses
+			g.noteLosses(0)
+		default:
+			g.noteLosses(admin.Unknown)
 		}
 	}
 }

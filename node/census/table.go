@@ -154,9 +154,8 @@ func (t *Table) stream(s *streamRow) admin.Stream {
 func (t *Table) group(s *streamRow, g *groupRow) admin.Group {
 	out := g.Group
 	out.Shard, out.OldestPendingMS = t.shard, aged(g.OldestPendingMS, s.counted, t.At)
-	if g.LagMS != nil && *g.LagMS > 0 {
-		out.LagMS = new(aged(*g.LagMS, s.counted, t.At))
-	}
+	out.LagMS = g.lagAgeAfter(t.At.Sub(s.counted))
+	out.BoundParked()
 	out.State = string(g.state(t.At.Sub(s.counted), t.mirrored(s.Name)))
 	out.DeadShared = t.senders[g.DeadStream] > 1
 	return out

@@ -27,6 +27,7 @@ type Facts struct {
 	FilterWorkedMS     int64 // it last accepted or rejected one
 	FilterFailed       bool  // it has failed at all, if only for a missing field
 	FilterKeepsFailing bool  // it has failed several times in a row, other than for a missing field
+	FilterHoldsEntry   bool  // an entry on which it has failed is still pending
 
 	Mirrored     bool // a mirror writes the stream, so nobody may read the group
 	Paused       bool
@@ -49,6 +50,7 @@ func (f *Facts) Add(part Facts) {
 	f.ProgressMS = max(f.ProgressMS, part.ProgressMS)
 	f.RetryMS = earliest(f.RetryMS, part.RetryMS)
 	f.SpentMS = earliest(f.SpentMS, part.SpentMS)
+	f.MissedMS = max(f.MissedMS, part.MissedMS)
 	f.SkipsUntilMS = max(f.SkipsUntilMS, part.SkipsUntilMS)
 	f.BlockerMS = earliest(f.BlockerMS, part.BlockerMS)
 	f.BlockerDeliveries = max(f.BlockerDeliveries, part.BlockerDeliveries)
@@ -68,11 +70,14 @@ func earliest(aMS, bMS int64) int64 {
 }
 
 // In a reply, the facts are an array of integers: the flags as bits from the lowest on, and then the numbers. Parse needs
-// all of these numbers, so SkipsUntilMS, which nodes of 1.2 do not send, travels beside them in the row of the group.
-// ReadyMS, MissedMS, FinishedMS and Mirrored are left out, because only the census knows them.
+// all of these numbers, so SkipsUntilMS and MissedMS, which nodes of 1.2 do not send, travel beside them in the row of the group.
+// ReadyMS, FinishedMS and Mirrored are left out, because only the census knows them.
 
 func (f *Facts) flags() []*bool {
-	return []*bool{&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing, &f.KeysWait}
+	return []*bool{
+		&f.Paused, &f.CountsMisses, &f.Pending, &f.Lags, &f.Ready, &f.Overtaken, &f.FilterFailed, &f.FilterKeepsFailing, &f.KeysWait,
+		&f.FilterHoldsEntry,
+	}
 }
 
 func (f *Facts) numbers() []*int64 {

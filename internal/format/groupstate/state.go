@@ -78,7 +78,7 @@ func (f *Facts) recent(atMS int64) bool  { return atMS != 0 && f.NowMS-atMS < re
 func (f *Facts) filterFails() bool {
 	neverWorked := f.FilterFailed && f.FilterWorkedMS == 0
 	stoppedWorking := f.FilterKeepsFailing && f.FilterFailedMS >= f.FilterWorkedMS
-	return neverWorked || stoppedWorking || f.recent(f.FilterFailedMS)
+	return neverWorked || stoppedWorking || f.FilterHoldsEntry || f.recent(f.FilterFailedMS)
 }
 
 // blocksKey reports whether an entry keeps its key busy for good. Other keys and its own redeliveries may look like progress.

@@ -47,6 +47,9 @@ var durations = map[string]func(ms int64) bool{
 	"LOCAL-MAXAGE": isSettingInSeconds,
 }
 
+// leastMS has the shortest values that the commands take. A smaller number cannot have been meant as milliseconds.
+var leastMS = map[string]int64{"ACK-TIMEOUT": 100, "EVERY": second, "TRIM-MAXAGE": second, "LOCAL-MAXAGE": second}
+
 // Check returns an error that shows the right spelling, if the value of an option is a bare number in the wrong unit. The name
 // of the option may have any case. A time is judged against nowMS.
 func Check(option, value []byte, nowMS int64) error {
@@ -101,6 +104,8 @@ func checkDuration(name string, value []byte, inSeconds func(ms int64) bool) err
 		case !bare || n <= 0:
 		case isNanoseconds(n):
 			return fmt.Errorf("%s %d looks like nanoseconds: write %s, or %[2]dms for milliseconds", name, n, fromNanoseconds(n))
+		case n < leastMS[name]:
+			return fmt.Errorf("%s %d looks like seconds: write %[2]ds", name, n)
 		case inSeconds(n):
 			list := string(value)
 			return fmt.Errorf("%s %s looks like seconds: write %s, or %s for milliseconds", name, list, withUnit(list, "s"), withUnit(list, "ms"))

@@ -267,11 +267,11 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 
 // checkAt runs the Check of a command by the rules of a feature level.
 func checkAt(featureLevel uint8, c *keyspace.Command, argv [][]byte) *resp.Value {
-	switch {
-	case c.CheckAt != nil:
+	if c.AtLevel3 != nil && featureLevel < level.Four {
+		argv = c.AtLevel3(argv)
+	}
+	if c.CheckAt != nil {
 		return c.CheckAt(featureLevel, argv)
-	case c.AtLevel3 != nil && featureLevel < level.Four:
-		return c.Check(c.AtLevel3(argv))
 	}
 	return c.Check(argv)
 }

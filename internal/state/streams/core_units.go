@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -52,16 +53,13 @@ func RefuseUnitsOfAdd(argv [][]byte, nowMS int64) *resp.Value {
 	if string(argv[2]) == "*" || !slices.ContainsFunc(argv[2:], isTimeOfAdd) {
 		return nil
 	}
-	a, refusal := parseAdd(argv) // only this can tell an option from a field with the same name
-	if refusal != nil {
-		return nil
-	}
-	if i := a.delay.index; i != 0 {
+	a, refusal := parseAdd(argv)    // only this can tell an option from a field with the same name
+	if i := a.delay.index; i != 0 { // the refusal may be that it is out of range
 		if err := timeunit.Check(argv[i], argv[i+1], nowMS); err != nil {
 			return wrongUnit(err)
 		}
 	}
-	if a.end.Text == nil || a.end.Relative {
+	if refusal != nil || a.end.Text == nil || a.end.Relative {
 		return nil
 	}
 	option := "PXAT"
@@ -69,6 +67,40 @@ func RefuseUnitsOfAdd(argv [][]byte, nowMS int64) *resp.Value {
 		option = "EXAT"
 	}
 	return wrongUnit(timeunit.Check([]byte(option), a.end.Text, nowMS))
+}
+
+// checkAddAt is the Check of XADD at a feature level. A number in the wrong unit may be out of range too, and then the unit is named.
+func checkAddAt(featureLevel uint8, argv [][]byte) *resp.Value {
+	refusal := checkXAdd(argv)
+	if refusal == nil || featureLevel < level.WrongUnitsAreRefused {
+		return refusal
+	}
+	return cmp.Or(RefuseUnitsOfAdd(argv, 0), refusal)
+}
+
+// checkGroupCfgSetAt is checkAddAt for XGROUP CFGSET. It leaves the numbers within range to the shard, because they may be stored.
+func checkGroupCfgSetAt(featureLevel uint8, argv [][]byte) *resp.Value {
+	refusal := checkGroupCfgSet(argv)
+	if refusal == nil || featureLevel < level.WrongUnitsAreRefused {
+		return refusal
+	}
+	for option := range slices.Chunk(argv[4:], 2) {
+		err := checkUnits(option, nil, 0)
+		if err != nil && setGroupOptions(option, &groupRules{}) != nil {
+			return wrongUnit(err)
+		}
+	}
+	return refusal
+}
+
+// checkSchedSet is checkGroupCfgSetAt for XSCHED SET. No script can run that, so it needs no level.
+func checkSchedSet(argv [][]byte) *resp.Value {
+	refusal := resolver(resolveSchedSet).check(argv)
+	outOfRange := refusal != nil && bytes.Equal(refusal.Str, errEvery.Str)
+	if !outOfRange {
+		return refusal
+	}
+	return cmp.Or(wrongUnit(checkUnits(argv[4:6], nil, 0)), refusal)
 }
 
 func isTimeOfAdd(word []byte) bool {

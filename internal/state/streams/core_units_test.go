@@ -7,6 +7,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/detail"
+	"millrace/internal/state"
 	"millrace/internal/state/statetest"
 )
 
@@ -81,8 +82,10 @@ func TestPlausibleNumbersPass(t *testing.T) {
 		XCFGSET s LOCAL-MAXAGE 3600 => -ERR wrong unit`)
 }
 
+// Below the level, a script can store these refusals, so they stay those of release 1.2.
 func TestRefusalsNameTheUnit(t *testing.T) {
 	r := statetest.NewRig(t)
+	r.State.SetLevel(level.Six)
 	r.NowMS = 1_777_636_800_000
 	r.Do("XGROUP CREATE s g 0 MKSTREAM")
 	for line, want := range map[string]bool{
@@ -94,7 +97,11 @@ func TestRefusalsNameTheUnit(t *testing.T) {
 		"XGROUP CFGSET s g ACK-TIMEOUT 8d":         false,
 		"XGROUP CFGSET s g MAX-DELIVERIES 20000":   false,
 	} {
-		reply := detail.Shown(new(r.Do(line)))
+		argv := statetest.Commands(line)[0]
+		reply := r.Apply(argv)[0]
+		if c, _ := state.Lookup(argv); c.CheckAt != nil && !reflect.DeepEqual(detail.Shown(c.CheckAt(level.Six, argv)).Str, reply.Str) {
+			t.Errorf("a script gets another refusal of %s", line)
+		}
 		if !reply.IsErr() || strings.Contains(string(reply.Str), "counts milliseconds") != want {
 			t.Errorf("%s answers %v", line, reply)
 		}

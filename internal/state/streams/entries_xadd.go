@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -32,11 +33,12 @@ var xadd = keyspace.Command{
 		Since:      "5.0.0", Group: "stream",
 		Summary:    "Adds an entry to the end of a stream, which need not exist before.",
 		Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
-		Check:      checkXAdd,
+		Check:      func(argv [][]byte) *resp.Value { return checkAddAt(level.WrongUnitsAreRefused, argv) },
 		Resolve:    resolver(resolveXAdd).resolve,
 	},
-	Work: trimWork,
-	Run:  withTx(runXAdd),
+	CheckAt: checkAddAt,
+	Work:    trimWork,
+	Run:     withTx(runXAdd),
 }
 
 // Refusals of XADD.

@@ -8,7 +8,7 @@ import (
 
 // A lag of 1 does not tell a job that has just come from one that has waited for a day. So the lag has an age: the wait of
 // the oldest entry that the group has yet to deliver, parked or new. No record says when an entry was added, so the age comes
-// from its ID. A delayed entry gets its ID when it is due, so its delay is no part of its wait.
+// from its ID. A delayed entry gets its ID when it is due, so its delay is no part of its wait. A retry waits from its turn on.
 //
 // The search needs no cold block. The manifest names the first and the last live entry of each block, and the entry after a
 // position inside a block lies between that position and the block's end. So the search returns a span of IDs.
@@ -44,10 +44,35 @@ func (c *lagCounter) ageMS(g *group) (resp.Value, error) {
 	if err == nil && !comesFirst {
 		oldest, waits, err = c.firstUnread(g)
 	}
-	if err != nil || !waits {
-		return resp.Int(0), err
+	if err != nil {
+		return resp.Value{}, err
 	}
-	return waitOf(oldest, c.tx.NowMS), nil
+	age := resp.Int(0)
+	if waits {
+		age = waitOf(oldest, c.tx.NowMS)
+	}
+	if age.IsNull() {
+		return age, nil
+	}
+	retryMS, err := c.retryWaitMS(g)
+	return resp.Int(max(age.Int, retryMS)), err
+}
+
+// retryWaitMS returns for how long the first retry of g has been due, or 0 if none is. It leaves out the turns at longAgoMS.
+func (c *lagCounter) retryWaitMS(g *group) (int64, error) {
+	if !g.retry.on() || g.pending == 0 {
+		return 0, nil
+	}
+	c.left -= searchRecords
+	from := claimPlace{due: turnPlaces | firstTimeMS}
+	if from.less(g.retry.from) {
+		from = g.retry.from
+	}
+	atMS, err := c.tx.firstTurn(c.h, g, from, readyBelow(c.tx.NowMS))
+	if err != nil || atMS == 0 {
+		return 0, err
+	}
+	return max(c.tx.NowMS-atMS, 1), nil
 }
 
 // waitOf returns for how long an entry with an ID in ids has waited at least. It returns null if these IDs are no times, or are too far apart.

@@ -81,6 +81,21 @@ func TestLagAgeOfParkedEntries(t *testing.T) {
 	wantLagAge(r, ":1000")
 }
 
+func TestLagAgeOfRetries(t *testing.T) {
+	r := newAgesRig(t, "")
+	r.Do("XGROUP CFGSET s g ACK-TIMEOUT 10s")
+	addEachSecond(r, "a")
+	r.Do("XREADGROUP GROUP g c STREAMS s >")
+	settle(r, 9000)
+	wantLagAge(r, ":0")
+	settle(r, 5000)
+	wantLagAge(r, ":4000")
+	addEachSecond(r, "a")
+	wantLagAge(r, ":5000")
+	r.Do("XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+	wantLagAge(r, ":1000")
+}
+
 func TestDelayIsNoPartOfLagAge(t *testing.T) {
 	r := newAgesRig(t, "")
 	r.Do("XADD s DELAY 1h * k a")

@@ -30,14 +30,9 @@ var xgroupCfgSet = keyspace.Command{
 		Summary:    "Sets the limits of a group, when it delivers entries again that were not acknowledged, and when it gives them up.",
 		Complexity: "O(1); pending entries get their new times later.",
 		Resolve:    resolver(resolveGroupCfgSet).resolve,
-		Check: func(argv [][]byte) *resp.Value {
-			argv, refusal := resolveGroupCfgSet(argv)
-			if refusal != nil {
-				return refusal
-			}
-			return cmp.Or(refuseCreateOptions(argv), parseGroupOptions(argv, &groupRules{}))
-		},
+		Check:      func(argv [][]byte) *resp.Value { return checkGroupCfgSetAt(level.WrongUnitsAreRefused, argv) },
 	},
+	CheckAt:  checkGroupCfgSetAt,
 	Work:     keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*tablePages*pageSlots},
 	Run:      withTx(runXGroupCfgSet),
 	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2, createOptions...) },
@@ -152,6 +147,14 @@ func (p *groupRules) setPaused(value []byte) bool {
 
 func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
 	return plainOptions(argv, 4, len(argv))
+}
+
+func checkGroupCfgSet(argv [][]byte) *resp.Value {
+	argv, refusal := resolveGroupCfgSet(argv)
+	if refusal != nil {
+		return refusal
+	}
+	return cmp.Or(refuseCreateOptions(argv), parseGroupOptions(argv, &groupRules{}))
 }
 
 // createOptions are the options of a group that only XGROUP CREATE takes.

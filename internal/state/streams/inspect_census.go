@@ -22,7 +22,8 @@ import (
 //	        and with limits or a stopped position: its FAIR field or "", MAX-PENDING, the number and the ms of RATE, KEY-PENDING,
 //	        the limit that holds it back or "",
 //	        and from the index 19 on: missed entries, failures of its filter, groupstate.Facts, its lag-ms,
-//	        the time until which new entries would land behind its position. Nulls stand for the parts that it lacks
+//	        the time until which new entries would land behind its position, the time of its last loss that has one or 0.
+//	        Nulls stand for the parts that it lacks
 //
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
@@ -198,7 +199,11 @@ func (c *censusWalk) endRow(h *Head, g *group, row []resp.Value) ([]resp.Value, 
 	counter := lagCounter{tx: c.tx, h: h, left: lagRecords}
 	ageMS, err := counter.ageMS(g)
 	c.work += lagRecords - counter.left
-	return append(row, ageMS, resp.Int(g.skipsUntilMS(h))), err
+	lostMS := g.misses.lostMS
+	if lostMS > uint64(c.tx.NowMS) { // the shard's time has been reset since
+		lostMS = 0
+	}
+	return append(row, ageMS, resp.Int(g.skipsUntilMS(h)), countValue(lostMS)), err
 }
 
 // eachGroup calls f with the groups of h from a name on, until it returns false or an error.

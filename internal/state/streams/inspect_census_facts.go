@@ -54,12 +54,9 @@ func (c *censusWalk) addPolicy(f *groupstate.Facts, h *Head, g *group) (err erro
 		return nil
 	}
 	c.work += 2
-	unfiltered, err := c.tx.keepsUnfiltered(h, g)
+	f.FilterHoldsEntry, err = c.tx.keepsUnfiltered(h, g)
 	if err != nil {
 		return err
-	}
-	if unfiltered { // the failure lasts for as long as its entry waits
-		f.FilterFailedMS = f.NowMS
 	}
 	if g.refilters() { // the next read asks a new filter about the spent entries
 		f.Ready = !g.withholds()

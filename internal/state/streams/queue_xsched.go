@@ -57,7 +57,7 @@ var xschedSet = keyspace.Command{
 		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
 		Summary:    "Adds an entry to a stream again and again, with a period or at the times of a cron expression.",
 		Complexity: "O(N) for an entry of N bytes.",
-		Check:      resolver(resolveSchedSet).check,
+		Check:      checkSchedSet,
 		Resolve:    resolver(resolveSchedSet).resolve,
 	},
 	Work: trimWork,

@@ -55,8 +55,8 @@ var (
 	Streams = Of[admin.Stream]{"STREAM,#ENTRIES,#SIZE,#ADDED/S,#GROUPS,#LAG,#PENDING,#OLDEST", func(s admin.Stream) []any {
 		return []any{s.Name, s.Entries, admin.Size(uint64(s.Bytes)), figures.StreamRate(&s), s.Groups, s.Lag, s.Pending, admin.Age(s.OldestPendingMS)}
 	}}
-	Groups = Of[admin.Group]{groupHead + ",STATE", func(g admin.Group) []any {
-		return append(groupCells(&g), figures.GroupState(&g))
+	Groups = Of[admin.Group]{groupHead + ",STATE,#LAG AGE", func(g admin.Group) []any {
+		return append(groupCells(&g), figures.GroupState(&g), g.LagAgeText())
 	}}
 	Queues = Of[admin.Queue]{"#DB,QUEUE,TYPE,#DEPTH,#ADDED/S,#TAKEN/S,#WAITING,#LEASES,#OLDEST", func(q admin.Queue) []any {
 		return []any{q.DB, q.Name, q.Type, q.Depth, figures.QueueRate(q.InRate), figures.QueueRate(q.OutRate), Count(q.Waiting), Count(q.Leases), figures.OldestWait(&q)}
