@@ -126,14 +126,13 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if hasCompany && slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.comesAlone(r.g, e.pendingEntry) }) {
 		return resp.Null(), nil // another delivery was counted since _XHISTORY
 	}
+	if barred, err := tx.barsReviewed(r, &a, list); barred || err != nil {
+		return resp.Null(), err
+	}
 	defer tx.uncounted(r.g)()
 	c, err := tx.attend(r.h, r.g, a.Consumer)
 	if err != nil {
 		return resp.Value{}, err
-	}
-	t, err := tx.historyRetaker(r, c, a.Share != command.ShareWhole)
-	if err != nil || slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.bars(&t, r.g, e.pendingEntry) }) {
-		return resp.Null(), err
 	}
 	for _, e := range list {
 		if err := tx.deliverAgain(r, c, e.id, e.pendingEntry); err != nil {
@@ -141,6 +140,19 @@ func runXReviewed(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	return resp.OK, nil
+}
+
+// barsReviewed reports whether the rules of last deliveries withhold an entry of list. It changes nothing.
+func (tx *Tx) barsReviewed(r *groupRead, a *command.Read, list []reviewedEntry) (bool, error) {
+	c, err := tx.consumer(r.h, r.g, a.Consumer)
+	if c == nil || err != nil {
+		return false, err
+	}
+	t, err := tx.historyRetaker(r, c, a.Share != command.ShareWhole)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(list, func(e reviewedEntry) bool { return tx.bars(&t, r.g, e.pendingEntry) }), nil
 }
 
 // reviewedEntry is a pending entry that the stream still has.
