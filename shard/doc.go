@@ -53,7 +53,7 @@
 //	view.go       runs the machine's methods that read, on the goroutines of pool.go; large.go has the reads with large replies
 //	wait.go       blocked calls wait in order of arrival, and waiter.go has the states of one
 //	waitkeys.go   finds them by key, waitcount.go lists the pops, waitlook.go checks whether they are ready, and timeout.go ends them
-//	serve.go      serves those that take entries at the end of a record
+//	serve.go      serves those that take entries at the end of a record; serve_aside.go passes over those without a right to them
 //	messages.go   published messages stay in a ring, from which nodes with subscribers fetch them
 //	cold.go       calls that need cold entries wait for the bucket: reads pin blocks (cold_pins.go), the leader
 //	              loads those of writes (cold_load.go), and blocked calls do either (cold_wait.go)
