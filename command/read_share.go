@@ -8,7 +8,7 @@ type Share uint8
 const (
 	// ShareWhole is a read without the option. The shard decides about last deliveries.
 	ShareWhole Share = iota
-	// ShareUnchecked is ShareOrdinary, but the read is refused if a last delivery is due or held, or if the consumer is watched.
+	// ShareUnchecked is ShareOrdinary, but the read is refused if a last delivery is due or running, or if the consumer is watched.
 	ShareUnchecked
 	// ShareOrdinary gives anything but a last delivery.
 	ShareOrdinary

@@ -19,7 +19,7 @@ import (
 //
 //  1. It asks all pieces for the consumer's standing.
 //  2. If a last delivery is due, it marks the consumer as watched in all of them. They refuse its unchecked reads from then on,
-//     through whichever node these come. The marks stay until no last delivery is due or held.
+//     through whichever node these come. The marks stay until no last delivery is due or running.
 //  3. It reads nothing, one last delivery, or ordinary entries, as the standings allow.
 //
 // A blocked read of a watched consumer polls, because the XACK that frees it may come on any shard.
@@ -93,8 +93,11 @@ func (m *mixedRead) readIsolated() ([]byte, error) {
 		return m.null(), nil
 	}
 	steps := []func() ([]byte, error){m.readOrdinaryEntries}
-	if s.all.Has(streams.LastDue) && !s.all.Has(streams.Busy) && s.complete {
+	if s.all.Has(streams.LastDue) && s.all.GetsLast() && s.complete {
 		at := m.r.groups.turns.among(2, m.Consumer, m.Group, m.Keys[0]) // they take turns, so that neither starves the other
+		if s.all.Has(streams.Yields) {
+			at = len(steps)
+		}
 		steps = slices.Insert(steps, at, func() ([]byte, error) { return m.readLast(s.due) })
 	}
 	for _, step := range steps {
@@ -193,7 +196,7 @@ func (m *mixedRead) checkConsumer() (standings, error) {
 	if err != nil {
 		return s, err
 	}
-	*m.mustCheck = s.all.Has(streams.LastDue | streams.HoldsLast)
+	*m.mustCheck = s.all.Has(streams.LastDue | streams.RunsLast)
 	switch {
 	case !m.needsCheck() && len(s.watched) > 0:
 		_, err = m.askPieces(s.watched, call.Write, m.name, command.ShareUnwatch)

@@ -152,3 +152,32 @@ func TestHolderOfLastDeliveryHoldsUpOnlyItself(t *testing.T) {
 		}
 	})
 }
+
+// The worker leaves its last deliveries without an answer.
+func TestUnansweredLastDeliveryStallsBriefly(t *testing.T) {
+	eachPoolRig(t, func(t *testing.T, p *poolRig) {
+		p.readStreams(p.command(""))
+		p.add(p.names[0])
+		p.pass(10_000)
+		fresh := p.readStreams(p.command(""))
+		if len(fresh) != 1 {
+			t.Fatalf("after the hold, the worker gets %v", fresh)
+		}
+		p.ackAll(fresh)
+		if got := p.readStreams(p.command("")); len(got) > 0 {
+			t.Fatalf("a second last delivery joins the first: %v", got)
+		}
+		p.pass(50_000)
+		for range 4 {
+			p.add(p.names[0])
+			got := p.readStreams(p.command(""))
+			if all, lasts := p.holdings(); all != lasts+1 {
+				t.Fatalf("while a new entry waits, the worker gets %v", got)
+			}
+			p.ackAll(got)
+		}
+		if got := p.readStreams(p.command("")); len(got) != 1 {
+			t.Errorf("while only last deliveries wait, the worker gets %v", got)
+		}
+	})
+}

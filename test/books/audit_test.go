@@ -103,7 +103,7 @@ func (a *audit) checkPending(g *groupBook, rows []resp.Value, present map[*entry
 }
 
 // checkLastDeliveries fails if a worker holds an entry in its last delivery beside another one. If the first entry killed the
-// worker, the other would be blamed too.
+// worker, the other would be blamed too. No ACK-TIMEOUT of a scenario exceeds the 10 s after which ordinary entries may join.
 func (a *audit) checkLastDeliveries(g *groupBook, rows []resp.Value) {
 	if g.maxDeliveries < 2 {
 		return

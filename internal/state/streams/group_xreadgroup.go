@@ -202,10 +202,9 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	limit := groupLimit(&a, tx.Room(maxReadGroupBytes))
-	limit.isolation = iso
 	memory := limit.memory
 	ends := dueOfStream // units for entries that are due, in all streams
-	err = order.each(&limit, func(i int) error {
+	err = iso.each(order, reads, &limit, func(i int) error {
 		if ends > 0 {
 			n, _, err := endEntries(tx, reads[i].h, ends)
 			if err != nil {

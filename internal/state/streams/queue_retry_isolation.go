@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"cmp"
+
 	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/resp"
@@ -9,10 +11,13 @@ import (
 // A reply of its own (queue_retry_last.go) does not isolate a last delivery from a worker that runs several replies at once. So from
 // level.LastDeliveriesAreAlone on, these rules hold across all streams of a read:
 //
-//  1. A last delivery goes only to a consumer that holds nothing else (group_hand.go). Others get the entries behind it.
-//  2. That consumer gets nothing more until the entry is acknowledged, released or timed out.
-//  3. A worker may always have a job in hand. So once a last delivery has waited for drainAfterMS, busy consumers get nothing, and
-//     drain. One that is still busy after an ACK-TIMEOUT has a long job, and is served again until its next attempt.
+//  1. A last delivery goes only to a consumer that holds nothing else (group_hand.go). Others get the entries behind it. Once it has
+//     waited for an ACK-TIMEOUT, it may join silent ordinary entries, because a worker that leaves its failed jobs may always hold some.
+//  2. That consumer gets nothing more while the entry is running. If no answer comes, ordinary entries go first for a while, so that
+//     a series of bad entries takes only a small share of the worker's time.
+//  3. A worker may always have a job in hand. So once a last delivery has waited for drainAfterMS, consumers with running entries get
+//     nothing, and drain, unless a silent entry would bar them anyway. Heartbeats can keep an entry running for hours, so an attempt
+//     to drain has an end, and the consumer is served until the next one.
 //  4. If a history or a claim meets an entry of the consumer itself that these rules withhold, it releases the entry. Otherwise a
 //     restarted worker would wait for jobs that it has lost.
 //
@@ -21,8 +26,9 @@ import (
 const (
 	// drainAfterMS leaves a last delivery to the consumers that are free anyway.
 	drainAfterMS = 1000
-	// drainEvery is the time from one attempt to drain a consumer to the next, in lengths of an attempt.
-	drainEvery = 10
+	// vainEvery spaces the waits that were in vain, be it for a drain or for the answer to a last delivery. While ordinary entries
+	// are ready, the next wait begins this many lengths of a wait after the previous one began.
+	vainEvery = 10
 	// maxLastsPassed bounds the last deliveries that a read passes over to find other retries.
 	maxLastsPassed = 2 * maxRun
 )
@@ -33,23 +39,42 @@ func (tx *Tx) isolatesConsumers(g *group) bool {
 }
 
 // Standing is a set of facts about a consumer in one stream, or the union for several streams.
-type Standing uint8
+type Standing uint16
 
 // The facts of a Standing.
 const (
-	HoldsLast Standing = 1 << iota // it holds a last delivery
-	Busy                           // it holds an entry
-	LastDue                        // the next retry is a last delivery
-	Drains                         // that delivery is overdue, and the consumer is to make room for it
-	Watched                        // see hand.watchedMS
-	unwatched                      // a last delivery is due, and the consumer has yet to be watched
+	RunsLast   Standing = 1 << iota // it has a running last delivery
+	silentLast                      // it has a silent last delivery
+	Yields                          // its latest last delivery got no answer, so that ordinary entries go first
+	running                         // it has a running entry
+	silent                          // it has a silent entry
+	LastDue                         // the next retry is a last delivery
+	drains                          // that delivery is overdue, and an attempt to drain the consumer is under way
+	starves                         // that delivery has waited for an ACK-TIMEOUT
+	Watched                         // see hand.watchedMS
+	unwatched                       // a last delivery is due, and the consumer has yet to be watched
 )
+
+// Busy is the facts that say that a consumer holds an entry.
+const Busy = running | silent
 
 // Has reports whether s has one of the facts.
 func (s Standing) Has(facts Standing) bool { return s&facts != 0 }
 
 // GetsNothing reports whether the rules withhold all entries from the consumer.
-func (s Standing) GetsNothing() bool { return s.Has(HoldsLast) || s.Has(Busy) && s.Has(Drains) }
+func (s Standing) GetsNothing() bool {
+	mustDrain := s.Has(running) && s.Has(drains) && !s.Has(Yields) && !s.isBarredBySilent()
+	return s.Has(RunsLast) || mustDrain
+}
+
+// GetsLast reports whether the rules allow the consumer a last delivery.
+func (s Standing) GetsLast() bool { return !s.Has(running) && !s.isBarredBySilent() }
+
+// isBarredBySilent reports whether a silent entry keeps last deliveries from the consumer. Two last deliveries never meet, because
+// a crash would make dead letters of both.
+func (s Standing) isBarredBySilent() bool {
+	return s.Has(silentLast) || s.Has(silent) && !s.Has(starves)
+}
 
 // TextUnchecked is the refusal of a read with command.ShareUnchecked.
 const TextUnchecked = "TRYAGAIN The consumer has to be checked for a last delivery. The command was not done."
@@ -66,16 +91,17 @@ func (tx *Tx) standing(r *groupRead, name []byte, withBusy bool) (s Standing, _ 
 	if c.hand.watchedMS != 0 {
 		s |= Watched
 	}
-	if tx.holdsLast(r.g, c) {
-		s |= HoldsLast
-	}
+	s |= tx.latestLastOf(r.g, c)
 	if withBusy {
 		held, err := tx.countHeld(r.h, r.g, c)
 		if err != nil {
 			return 0, err
 		}
-		if held > 0 {
-			s |= Busy
+		if held.running > 0 {
+			s |= running
+		}
+		if held.silent > 0 {
+			s |= silent
 		}
 	}
 	if !r.fresh || !tx.isolatesConsumers(r.g) || r.g.pending == 0 || r.g.paused() {
@@ -90,6 +116,24 @@ func (tx *Tx) standing(r *groupRead, name []byte, withBusy bool) (s Standing, _ 
 	return s, err
 }
 
+// latestLastOf returns the facts that follow from the latest last delivery to c.
+func (tx *Tx) latestLastOf(g *group, c *consumer) (s Standing) {
+	deliveredMS := cmp.Or(c.hand.lastMS, c.hand.lapsedMS)
+	if deliveredMS == 0 || !tx.isolatesConsumers(g) {
+		return 0
+	}
+	if tx.runsLast(g, c) {
+		return RunsLast
+	}
+	if c.hand.lastMS != 0 && tx.stillHeld(g, deliveredMS) {
+		s |= silentLast
+	}
+	if nowMS := uint64(tx.NowMS); deliveredMS <= nowMS && nowMS < deliveredMS+vainEvery*g.runningMS() {
+		s |= Yields
+	}
+	return s
+}
+
 // lastDueFor returns the facts for c that follow if the last delivery of p is due.
 func (tx *Tx) lastDueFor(g *group, c *consumer, p pendingEntry) Standing {
 	s, watchedForMS := LastDue, uint64(0)
@@ -98,21 +142,25 @@ func (tx *Tx) lastDueFor(g *group, c *consumer, p pendingEntry) Standing {
 	} else {
 		watchedForMS = uint64(max(tx.NowMS-sinceMS, sinceMS-tx.NowMS))
 	}
-	attemptMS := drainAfterMS + g.holdMS()
+	attemptMS := drainAfterMS + g.holdMS() + g.runningMS() // so that a drain can still succeed once the delivery starves
 	isOverdue := p.at+drainAfterMS <= uint64(tx.NowMS)
-	if isOverdue && watchedForMS%(drainEvery*attemptMS) < attemptMS {
-		s |= Drains
+	if isOverdue && watchedForMS%(vainEvery*attemptMS) < attemptMS {
+		s |= drains
+	}
+	if p.at+g.holdMS() <= uint64(tx.NowMS) {
+		s |= starves
 	}
 	return s
 }
 
 // isolation is what the rules allow one XREADGROUP. Its zero value restricts nothing.
 type isolation struct {
-	standing  Standing
-	refuses   bool // the answer is TextUnchecked
-	withholds bool // it gets no entry
-	barsLast  bool // it gets no last delivery
-	onlyLast  bool // it gets no other entry
+	standing   Standing
+	refuses    bool // the answer is TextUnchecked
+	withholds  bool // it gets no entry
+	barsLast   bool // it gets no last delivery
+	onlyLast   bool // it gets no other entry
+	defersLast bool // it gets a last delivery only if it finds no other entry
 }
 
 // isolationOf applies the rules to a read. It changes nothing.
@@ -138,11 +186,31 @@ func (tx *Tx) isolationOf(a *command.Read, reads []groupRead) (iso isolation, er
 	if seeksLast {
 		iso.standing, err = tx.standingInAll(a, reads, true)
 	}
-	iso.refuses = a.Share == command.ShareUnchecked && iso.standing.Has(LastDue|HoldsLast|Watched)
-	iso.barsLast = !seeksLast || iso.standing.Has(Busy)
+	iso.refuses = a.Share == command.ShareUnchecked && iso.standing.Has(LastDue|RunsLast|Watched)
+	iso.barsLast = !seeksLast || !iso.standing.GetsLast()
+	iso.defersLast = a.Share == command.ShareWhole && !iso.barsLast && iso.standing.Has(Yields)
 	iso.onlyLast = a.Share == command.ShareLast
 	iso.withholds = iso.standing.GetsNothing() || iso.onlyLast && (iso.barsLast || !iso.standing.Has(LastDue))
 	return iso, err
+}
+
+// each calls read for the streams of an XREADGROUP, in their order and under the rules of iso.
+func (iso isolation) each(order readOrder, reads []groupRead, limit *readLimit, read func(i int) error) error {
+	limit.isolation = iso
+	limit.isolation.barsLast = iso.barsLast || iso.defersLast
+	if err := order.each(limit, read); err != nil {
+		return err
+	}
+	if !iso.defersLast || limit.entries > 0 {
+		return nil
+	}
+	limit.isolation = isolation{onlyLast: true}
+	return order.each(limit, func(i int) error {
+		if !reads[i].fresh {
+			return nil
+		}
+		return read(i)
+	})
 }
 
 // standingInAll returns the union of the standings in the streams of a read.
@@ -164,7 +232,7 @@ func (iso isolation) beginsWatch(a *command.Read) bool {
 
 // keepWatch begins or ends the watch of the consumer of a whole read.
 func (tx *Tx) keepWatch(a *command.Read, reads []groupRead, iso isolation) error {
-	isNeedless := iso.standing.Has(Watched) && !iso.standing.Has(LastDue|HoldsLast)
+	isNeedless := iso.standing.Has(Watched) && !iso.standing.Has(LastDue|RunsLast)
 	switch {
 	case iso.beginsWatch(a):
 		return tx.setWatched(a, reads, true)
@@ -229,7 +297,7 @@ func (tx *Tx) newRetaker(h *Head, g *group, c *consumer) (retaker, error) {
 		return retaker{}, nil
 	}
 	held, err := tx.countHeld(h, g, c)
-	return retaker{c: c, held: held}, err
+	return retaker{c: c, held: held.all()}, err
 }
 
 // bars reports whether the rules keep the next delivery of p from the consumer of t.
@@ -237,7 +305,7 @@ func (tx *Tx) bars(t *retaker, g *group, p pendingEntry) bool {
 	switch {
 	case t.c == nil:
 		return false
-	case tx.holdsLast(g, t.c):
+	case tx.runsLast(g, t.c):
 		return true
 	case !tx.comesAlone(g, p):
 		return false

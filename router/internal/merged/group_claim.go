@@ -202,7 +202,7 @@ func xautoclaim(r *Request) ([]byte, error) {
 // isolate prepares the claim of the chosen entries, so that a last delivery is all that its consumer holds.
 func (t *retaking) isolate(chosen map[int][]streams.ID) error {
 	switch {
-	case t.standing.Has(streams.HoldsLast):
+	case t.standing.Has(streams.RunsLast):
 		clear(chosen)
 	case t.standing.Has(streams.Busy):
 		t.claim.Purpose = []byte(streams.RetakeBusy)

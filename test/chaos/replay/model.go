@@ -116,6 +116,7 @@ func (m *Model) Do(words []string) (v resp.Value, err error) {
 			err = fmt.Errorf("replay: %q: %v", words, p)
 		}
 	}()
+	m.noteLapses()
 	name := strings.ToUpper(words[0])
 	if name == "_DUE" {
 		m.due(!slices.Contains(words, "NOSPACE"))

@@ -29,6 +29,7 @@ type consumer struct {
 	seenMS, activeMS int64 // activeMS is -1 until the consumer receives an entry
 
 	latestLast *pending // the latest entry that it has got in its last delivery
+	lapsedMS   int64    // the time of that delivery, if it has timed out; otherwise zero
 	watchedMS  int64    // from when its attempts to drain count; zero: no last delivery waits for it
 }
 
@@ -199,6 +200,8 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 	if g.retries != nil && !flag(options, "NOACK") && !m.isolate(g, c, b) {
 		return resp.NullArray()
 	}
+	defersLast := g.retries != nil && !b.barsLast && !flag(options, "NOACK") && m.yields(g, c)
+	b.barsLast = b.barsLast || defersLast
 	if g.retries != nil && g.retries.newFirst {
 		g.retries.newFirst = false
 		m.deliver(s, g, c, options, b)
@@ -208,6 +211,10 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 	} else {
 		m.retry(s, g, c, b)
 		m.deliver(s, g, c, options, b)
+	}
+	if defersLast && b.out == nil {
+		b.barsLast = false
+		m.retry(s, g, c, b)
 	}
 	if b.out == nil {
 		return resp.NullArray()

@@ -185,9 +185,32 @@ func (m *Model) noteLast(g *group, p *pending) {
 		return
 	}
 	p.owner.latestLast = p
+	p.owner.lapsedMS = 0
 	if p.owner.watchedMS != 0 {
 		p.owner.watchedMS = m.NowMS
 	}
+}
+
+// noteLapses notes the last deliveries that have timed out, before a command can take them from their owners.
+func (m *Model) noteLapses() {
+	for _, s := range m.streams {
+		for _, g := range s.groups {
+			if g.retries == nil {
+				continue
+			}
+			for _, p := range g.pel {
+				isLatestLast := p.owner != nil && p.owner.latestLast == p && g.usedUp(p)
+				if isLatestLast && p.atMS+g.retries.timeoutMS <= m.NowMS {
+					p.owner.lapsedMS = p.atMS
+				}
+			}
+		}
+	}
+}
+
+// yields reports whether ordinary entries go first for c, because a last delivery has timed out within ten ACK-TIMEOUTs.
+func (m *Model) yields(g *group, c *consumer) bool {
+	return c.lapsedMS != 0 && m.NowMS < c.lapsedMS+10*g.retries.timeoutMS
 }
 
 // holdsLast reports whether c holds an entry in its last delivery.
@@ -196,7 +219,8 @@ func (m *Model) holdsLast(g *group, c *consumer) bool {
 }
 
 // isolate reports whether c may get entries for ">", and tells b if a last delivery may be one. A consumer gets nothing beside a last
-// delivery. A busy one also gets nothing while one is overdue, for a second and an ACK-TIMEOUT out of ten such periods.
+// delivery. A busy one also gets nothing while one is overdue, for a second and two ACK-TIMEOUTs out of ten such periods, unless
+// it yields. The model knows only ACK-TIMEOUTs of up to 10 s, so that no held entry is silent.
 func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 	const overdueMS = 1000
 	ready, busy := m.inState(g, "ready"), len(m.held(g, c)) > 0
@@ -207,8 +231,9 @@ func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 		c.watchedMS = 0
 	case lastIsDue && busy:
 		c.watchedMS = cmp.Or(c.watchedMS, m.NowMS)
-		periodMS, watchedForMS := overdueMS+g.retries.timeoutMS, max(m.NowMS-c.watchedMS, c.watchedMS-m.NowMS)
-		if g.turn(g.pel[ready[0]])+overdueMS <= m.NowMS && watchedForMS%(10*periodMS) < periodMS {
+		periodMS, watchedForMS := overdueMS+2*g.retries.timeoutMS, max(m.NowMS-c.watchedMS, c.watchedMS-m.NowMS)
+		isOverdue := g.turn(g.pel[ready[0]])+overdueMS <= m.NowMS
+		if isOverdue && watchedForMS%(10*periodMS) < periodMS && !m.yields(g, c) {
 			return false
 		}
 	}
