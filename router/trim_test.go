@@ -33,6 +33,19 @@ func testLargeTrimInPipeline(t *testing.T) {
 	}
 }
 
+func TestLargeTrimBehindASparedEntry(t *testing.T) { onFakeClock(t, testLargeTrimBehindASparedEntry) }
+
+func testLargeTrimBehindASparedEntry(t *testing.T) {
+	g := newRig(t, 1, nil)
+	c := g.dial()
+	fillForTrims(g, c)
+	c.want("XGROUP CREATE s g 0", "+OK")
+	c.want("XGROUP CFGSET s g BACKOFF 1h", "+OK")
+	c.do("XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+	c.send("XTRIM s MAXLEN 2", "XLEN s")
+	c.recvAll(":197", ":3")
+}
+
 // Small trims do not end the pipelining of the writes around them.
 func TestSmallTrimsArePipelined(t *testing.T) { onFakeClock(t, testSmallTrimsArePipelined) }
 

@@ -88,6 +88,9 @@ func (f *finder) deleteEntry(id ID, tombstone bool) (bool, error) {
 	if err != nil || !ok {
 		return false, err
 	}
+	if err := f.dropUnfiltered(id); err != nil {
+		return false, err
+	}
 	return true, f.dropEntry(id, tombstone)
 }
 

@@ -25,6 +25,9 @@ import (
 //
 // None of this needs retries, so it also serves a group that has only a filter, and readers with NOACK.
 //
+// No worker knows an unfiltered entry, so none would acknowledge it. Therefore it leaves the group when it is deleted, also with
+// KEEPREF. For that, a trim goes entry by entry through the pending entries of such a group (Tx.findHeld).
+//
 // In an ordered group, each pending entry needs a busy key. An unfiltered entry gets one of its own, so that it holds up no other
 // entry. Like a replayed letter, it joins the queue of its real key when a filter has accepted it.
 
@@ -84,6 +87,54 @@ func (tx *Tx) keepsUnfiltered(h *Head, g *group) (found bool, err error) {
 		return !found && left > 0, nil
 	})
 	return found, err
+}
+
+// mayHaveUnfiltered reports whether g has spent entries that may be unfiltered ones.
+func (tx *Tx) mayHaveUnfiltered(h *Head, g *group) (bool, error) {
+	if !g.filters() && !g.refilters() {
+		return false, nil
+	}
+	spentMS, err := tx.firstTurn(h, g, g.retry.finalFrom, keptPlaces)
+	return spentMS != 0, err
+}
+
+// unfilteredWithin returns the unfiltered entries of g within ids.
+func (tx *Tx) unfilteredWithin(h *Head, g *group, ids span) (found []ID, err error) {
+	if may, err := tx.mayHaveUnfiltered(h, g); !may {
+		return nil, err
+	}
+	err = tx.eachPending(h, g, ids.from, ids.to, func(id ID, p pendingEntry) (bool, error) {
+		if p.state == turnUnfiltered {
+			found = append(found, id)
+		}
+		return true, nil
+	})
+	return found, err
+}
+
+// dropUnfiltered precedes the deletion of the entry id by a client. It removes the entry from the groups in which it is unfiltered.
+func (f *finder) dropUnfiltered(id ID) error {
+	h := f.h
+	isRuledOut := h.Pending == 0 || !h.spared.has(id) && id.Less(h.spared.retryFrom)
+	if isRuledOut || f.tx.Level < level.FilterFailuresStay {
+		return nil
+	}
+	if err := f.listHolders(); err != nil {
+		return err
+	}
+	for _, g := range f.holders.groups {
+		if !g.filters() && !g.refilters() {
+			continue
+		}
+		e, isPending, err := f.pendingIn(g, id)
+		if isPending && e.state == turnUnfiltered {
+			err = f.tx.dropPending(h, g, id)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // walkForNewFilter returns the walk that g needs when its filter changes.

@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -79,4 +80,50 @@ func TestFilterFailsInAPartition(t *testing.T) {
 		r.settle(time.Second)
 	}
 	t.Error("the entry does not come")
+}
+
+// No worker could acknowledge an unfiltered entry, so it leaves the group with the stream.
+func TestUnfilteredEntriesGoWhenDeleted(t *testing.T) {
+	for deletion, missed := range map[string]int{
+		"XTRIM s MAXLEN 100":                               200,
+		"XTRIM s MINID ~ 250":                              200,
+		"XCFGSET s TRIM-MAXLEN 100 TRIM-REFS KEEPREF":      200,
+		"XGROUP CFGSET s g FILTER OFF; XTRIM s MAXLEN 100": 200,
+		"XDEL s " + statetest.IDList(1, 200, 1):            0,
+	} {
+		for _, options := range []string{"", "ORDERED k"} {
+			if options != "" && strings.Contains(deletion, "MINID") { // it is careful
+				continue
+			}
+			r := spareRig{unfilteredRig(t, options, 300)}
+			r.script(deletion)
+			settle(r.Rig, 2000)
+			r.WantShown("XPENDING s g", `[:100, "201-0"`)
+			r.wantMissed(missed)
+			r.Check(t)
+		}
+	}
+}
+
+func TestUnfilteredEntriesGoWithACap(t *testing.T) {
+	r := spareRig{unfilteredRig(t, "", 1)}
+	for i := 2; i <= 50; i++ {
+		r.script(fmt.Sprint("XADD s MAXLEN 5 ", i, " k 1.5; ", orderedRead))
+	}
+	r.WantShown("XPENDING s g", `[:5, "46-0"`)
+	r.wantMissed(45)
+	r.Check(t)
+}
+
+func TestUnfilteredEntriesGoWithColdBlocks(t *testing.T) {
+	cold := withCold(t)
+	r := spareRig{cold.Rig}
+	r.script("XGROUP CREATE s g 0; XGROUP CFGSET s g FILTER int(f.f)>0")
+	for range 20 {
+		cold.do("XREADGROUP GROUP g c STREAMS s >")
+	}
+	r.WantShown("XPENDING s g", `[:105, "1-0"`)
+	r.script("XTRIM s MAXLEN 3")
+	r.WantShown("XPENDING s g", `[:3, "103-0"`)
+	r.wantMissed(102)
 }

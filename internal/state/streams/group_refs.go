@@ -95,19 +95,23 @@ func (f *finder) dropReference(g *group, id ID) error {
 	return f.tx.dropPending(f.h, g, id)
 }
 
-// takeReferences precedes the deletion of the entry id by a trim with refs. With KEEPREF, it stays pending in the groups.
+// takeReferences precedes the deletion of the entry id by a trim with refs. With KEEPREF, it stays pending unless it is unfiltered.
 func (f *finder) takeReferences(id ID, refs refPolicy) error {
 	if refs == delRef {
 		return f.dropReferences(id, nil)
 	}
 	for _, g := range f.holders.groups {
-		_, isPending, err := f.pendingIn(g, id)
-		if err != nil {
-			return err
-		}
-		if isPending {
+		e, isPending, err := f.pendingIn(g, id)
+		switch {
+		case err != nil:
+		case !isPending:
+			err = f.unpark(g, id)
+		case e.state == turnUnfiltered:
+			err = f.dropReference(g, id)
+		default:
 			f.tx.missHeldEntry(f.h, g, id)
-		} else if err := f.unpark(g, id); err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -163,7 +163,7 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 	}
 	g.pending++
 	h.Pending++
-	h.spared.hold(id, g.retry.on())
+	h.spared.hold(id, g.retry.on() || p.state == turnUnfiltered)
 	if id.Less(g.minPending) {
 		g.minPending = id
 	}

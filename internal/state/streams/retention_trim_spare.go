@@ -103,7 +103,7 @@ func (t *trimArgs) isCarefulFor(g *group) bool {
 }
 
 // findHeld makes the bounds of the held entries of h exact, for the entries from an ID on. It returns the first of
-// these that t spares, or MaxID.
+// these that t must look at, or MaxID.
 func (tx *Tx) findHeld(h *Head, t *trimArgs, from ID) (barrier ID, err error) {
 	groups, err := tx.visitGroups(h, t)
 	if err != nil {
@@ -112,9 +112,14 @@ func (tx *Tx) findHeld(h *Head, t *trimArgs, from ID) (barrier ID, err error) {
 	held, retried, barrier := MaxID, MaxID, MaxID
 	for _, g := range groups {
 		isCareful := t.isCarefulFor(g)
+		hasUnfiltered, err := tx.mayHaveUnfiltered(h, g)
+		if err != nil {
+			return ID{}, err
+		}
+		stopsTrims := g.retry.on() || hasUnfiltered
 		to := held // a later entry of g changes no result
 		switch {
-		case g.retry.on():
+		case stopsTrims:
 			to = retried
 		case isCareful:
 			to = barrier
@@ -124,7 +129,7 @@ func (tx *Tx) findHeld(h *Head, t *trimArgs, from ID) (barrier ID, err error) {
 			return ID{}, err
 		}
 		held = minID(held, minID(pending, parked))
-		if g.retry.on() {
+		if stopsTrims {
 			retried = minID(retried, pending)
 			barrier = minID(barrier, pending)
 		}
@@ -227,6 +232,10 @@ func (w *sparingTrim) run() error {
 	}
 	if !w.reaches(from, least) {
 		return nil
+	}
+	if s.carefulUpTo == MaxID { // the zone has only retries now, and this trim would have passed all of them itself
+		s.carefulUpTo = ID{}
+		w.f.tx.dirty(h)
 	}
 	_, err := w.walk(span{from, MaxID})
 	return err
@@ -419,7 +428,7 @@ func (w *sparingTrim) trimBlock(c chunk) error {
 		return nil
 	}
 	if w.t.refs == keepRef {
-		err = f.tx.missHeld(h, f.holders.groups, ids, c.Live)
+		err = w.leaveReferences(ids, c.Live)
 	} else {
 		var all bool
 		all, err = w.dropAllReferences(&c)
@@ -431,6 +440,27 @@ func (w *sparingTrim) trimBlock(c chunk) error {
 	w.blocks++
 	w.limit = max(w.limit, w.deleted+c.Live)
 	return w.remove(ids, c.Live, func() error { return f.tx.dropColdBlock(h, c) })
+}
+
+// leaveReferences is finder.takeReferences with KEEPREF for the n entries of a cold block. It may reach the bound of work before.
+func (w *sparingTrim) leaveReferences(ids span, n uint64) error {
+	f := w.f
+	for _, g := range f.holders.groups {
+		unfiltered, err := f.tx.unfilteredWithin(f.h, g, ids)
+		if err != nil {
+			return err
+		}
+		for _, id := range unfiltered {
+			if w.mustStop() {
+				return nil
+			}
+			w.looked++
+			if err := f.dropReference(g, id); err != nil {
+				return err
+			}
+		}
+	}
+	return f.tx.missHeld(f.h, f.holders.groups, ids, n)
 }
 
 // spare reports whether a group needs one of the n entries within ids, which are in the chunk c. Then they join the zone.

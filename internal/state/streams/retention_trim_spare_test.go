@@ -164,6 +164,23 @@ func TestSparedEntriesAreBounded(t *testing.T) {
 	}
 }
 
+// A careful MINID may spare more entries than a cap. That ends with the next cap, but costs no entry within it.
+func TestCapBoundsSparedEntriesAfterACarefulTrim(t *testing.T) {
+	r := spareRig{statetest.NewRig(t)}
+	r.script("XGROUP CREATE s g 0 MKSTREAM ORDERED k; XGROUP CFGSET s g ACK-TIMEOUT 1h")
+	fillOrdered(r.Rig, 1, 10_300, strconv.Itoa)
+	for range 11 {
+		r.script("XREADGROUP GROUP g c COUNT 1000 STREAMS s >")
+	}
+	r.script("XTRIM s MINID 10200; XTRIM s MAXLEN 10299")
+	settle(r.Rig, 2000)
+	r.WantShown("XLEN s", ":10300")
+	r.script("XTRIM s MAXLEN 100")
+	settle(r.Rig, 2000)
+	r.WantShown("XLEN s", ":10100")
+	r.Check(t)
+}
+
 func TestSparedBytesAreBounded(t *testing.T) {
 	r := spareRig{statetest.NewRig(t)}
 	r.script("XGROUP CREATE s g 0 MKSTREAM; XGROUP CFGSET s g BACKOFF 1h")

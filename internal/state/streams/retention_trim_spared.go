@@ -16,7 +16,7 @@ import (
 //	+--------------------------------+---------------+---------------------------------------------------+
 type sparedHead struct {
 	// Behind the zone, no entry before heldFrom is pending or parked in any group, and none before retryFrom is pending in
-	// a group with retries. A delivery lowers these bounds, and only a trim that reaches them raises them.
+	// a group with retries, or unfiltered. A delivery lowers these bounds, and only a trim that reaches them raises them.
 	heldFrom  ID
 	retryFrom ID
 
@@ -26,7 +26,8 @@ type sparedHead struct {
 	count uint64 // of the spared entries
 	bytes uint64 // about their part of sizesHead.bytes
 
-	// carefulUpTo is zero unless entries were spared for an ordered group. A MINID up to it spares them too.
+	// carefulUpTo is zero unless entries were spared for an ordered group. A MINID up to it spares them too. It is MaxID from
+	// the first trim that is careful for no group until one has got through the zone, so that no entry within a cap is evicted.
 	carefulUpTo ID
 }
 
@@ -65,7 +66,7 @@ func (s *sparedHead) print() string {
 // has reports whether a live entry id is spared.
 func (s *sparedHead) has(id ID) bool { return id.Less(s.zone.upTo) }
 
-// hold notes that the entry id has become pending or parked in a group. retried means that it is pending in one with retries.
+// hold notes that the entry id has become pending or parked in a group. retried means that it counts for retryFrom.
 func (s *sparedHead) hold(id ID, retried bool) {
 	s.heldFrom = minID(s.heldFrom, id)
 	if retried {

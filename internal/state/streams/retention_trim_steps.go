@@ -151,6 +151,8 @@ func (s *TrimSteps) MayBeSeveral() bool {
 		return false
 	case t.refs != keepRef:
 		return true
+	case s.marked: // trims spare entries at this level, and then find no cut from the end
+		return true
 	case t.limit > 0:
 		return t.limit > maxTrimChunks
 	}
