@@ -47,7 +47,7 @@ func (tx *Tx) finder(h *Head, n int) *finder {
 }
 
 // close stores the chunk in hand and closes all iterators. It returns err if that is not
-// nil, and otherwise the first failure.
+// nil, and otherwise the first failure. A later look-up opens new iterators.
 func (f *finder) close(err error) error {
 	if err == nil {
 		err = f.storeChunk()
@@ -55,6 +55,7 @@ func (f *finder) close(err error) error {
 	err = keyspace.FirstError(err, f.entries.close())
 	if f.chunks != nil {
 		err = keyspace.FirstError(err, f.chunks.Close())
+		f.chunks = nil
 	}
 	return err
 }
@@ -96,10 +97,15 @@ func (f *finder) deleteEntry(id ID, tombstone bool) (bool, error) {
 
 // dropEntry is deleteEntry for an entry that is known to exist.
 func (f *finder) dropEntry(id ID, tombstone bool) error {
-	h := f.h
 	if err := f.entries.erase(id); err != nil {
-		return fmt.Errorf("delete entry %v of %q: %w", id, h.Name, err)
+		return fmt.Errorf("delete entry %v of %q: %w", id, f.h.Name, err)
 	}
+	return f.countErased(id, tombstone)
+}
+
+// countErased takes the entry id, which is no longer stored, from the head and from its chunk.
+func (f *finder) countErased(id ID, tombstone bool) error {
+	h := f.h
 	if tombstone && h.MaxDeleted.Less(id) {
 		h.MaxDeleted = id
 	}

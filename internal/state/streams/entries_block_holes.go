@@ -67,6 +67,7 @@ func (tx *Tx) holesOf(h *Head, last ID) (holes, error) {
 // erase moves Head.First if id is there and the next live entry is in the same block.
 func (c *entryCursor) erase(id ID) error {
 	tx, h := c.tx, c.h
+	h.spared.front = nil
 	if h.isCold(id) {
 		return c.eraseCold(id)
 	}
@@ -101,18 +102,28 @@ func (c *entryCursor) erase(id ID) error {
 	}
 	switch {
 	case live == len(b.ids):
-		if it.holes != (holes{}) {
-			tx.emptied = append(tx.emptied, last.appendBytes(h.namedKey(kindHoles, nil)))
-		}
-		return tx.Batch.Delete(tx.blockKey(h, last))
+		return tx.dropBlock(h, last, it.holes)
 	case id == h.First:
 		h.First = b.ids[live]
 		return tx.reclaimLater(h)
 	}
 	it.holes.set(it.at)
+	return tx.putHoles(h, last, it.holes)
+}
+
+// dropBlock deletes the block that ends with last, and has the holes d.
+func (tx *Tx) dropBlock(h *Head, last ID, d holes) error {
+	if d != (holes{}) {
+		tx.emptied = append(tx.emptied, last.appendBytes(h.namedKey(kindHoles, nil)))
+	}
+	return tx.Batch.Delete(tx.blockKey(h, last))
+}
+
+// putHoles stores the holes of the block that ends with last.
+func (tx *Tx) putHoles(h *Head, last ID, d holes) error {
 	h.garbage.noteHoles(last)
 	var value [16]byte
-	return keyspace.FirstError(tx.Batch.Set(tx.idKey(h, kindHoles, last), it.holes.append(value[:0])), tx.reclaimLater(h))
+	return keyspace.FirstError(tx.Batch.Set(tx.idKey(h, kindHoles, last), d.append(value[:0])), tx.reclaimLater(h))
 }
 
 // findStored moves c.it to the entry id, which is live and in no open block.
@@ -279,6 +290,7 @@ func (tx *Tx) rewriteBlockOf(h *Head, id ID) (err error) {
 	if it.alone() || it.holes == (holes{}) && !old.ids[0].Less(h.First) {
 		return nil
 	}
+	h.spared.front = nil
 	var live block
 	for i, id := range old.ids {
 		if !id.Less(h.First) && !it.holes.has(i) {

@@ -242,7 +242,7 @@ func (r *retention) trimUnsparedBytes(most uint64) error {
 	h, sizes := r.h, &r.h.policy.sizes
 	for h.spared.count > 0 {
 		length, n := h.unspared(), uint64(0)
-		if allowed := most + h.spared.bytes; r.exact && length > 0 && sizes.bytes > allowed {
+		if allowed := most + h.spared.bytes; length > 0 && sizes.bytes > allowed {
 			front, err := r.tx.firstUnsparedChunk(h)
 			if err != nil {
 				return err
@@ -268,9 +268,9 @@ func (r *retention) trim(t trimArgs) error {
 	case r.left <= 0:
 		r.at(tx.NowMS)
 		return nil
-	case !r.exact && h.spared.count > 0: // no whole chunks can go behind spared entries
+	case !r.exact && h.spared.count > 0:
 		r.at(tx.NowMS + retainPauseMS)
-		return nil
+		return r.trimUnheld(t, refs)
 	case refs == keepRef || refs == delRef && h.Pending == 0:
 		r.free = MaxID
 	case !r.exact: // not even the groups are listed after each call
@@ -321,6 +321,17 @@ func (r *retention) trim(t trimArgs) error {
 		r.at(tx.NowMS)
 	}
 	return nil
+}
+
+// trimUnheld is trim after a call, for a stream with spared entries.
+func (r *retention) trimUnheld(t trimArgs, refs refPolicy) error {
+	if refs == ackedRef {
+		return nil
+	}
+	t.refs, t.work, t.unheldOnly = refs, r.left, true
+	_, err := r.tx.trim(r.h, &t)
+	r.left--
+	return err
 }
 
 // freeBefore returns an ID before which entries can go without a look at the groups.

@@ -119,6 +119,8 @@ type trimArgs struct {
 
 	until ID  // entries go only before it, because a group may hold the next; 0-0: all may
 	work  int // only for policies: operations on the key space after which the trim ends; zero: its usual bound
+	// unheldOnly is for the policy of a stream with spared entries: only the chunks go that sparingTrim.dropUnheld can take.
+	unheldOnly bool
 	// worked is set by the trim: about the operations that it has made.
 	worked int
 	// stopped is set by the trim: it has ended at its bound of work, and another run would get further.

@@ -62,6 +62,7 @@ func (s *State) boundFronts() {
 			h.hasRoom = false
 			h.following = nil
 			h.ahead = nil
+			h.spared.front = nil
 		}
 	}
 	s.fronts = frontRooms{}

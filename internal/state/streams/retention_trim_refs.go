@@ -102,11 +102,16 @@ func (w *refTrim) work() int {
 
 // done reports whether the trim has made as many operations as it may. With stepWork, it may go on until it has achieved something.
 func (w *refTrim) done() bool {
-	achieved := w.looked > 0 || w.blocks > 0 || w.pending != w.f.h.Pending
+	achieved := w.looked > 0 || w.deleted > 0 || w.blocks > 0 || w.pending != w.f.h.Pending
 	if w.t.stepWork > 0 && !achieved {
 		return false
 	}
-	return w.work() >= cmp.Or(w.t.work, w.t.stepWork, w.f.tx.state.TrimBound, maxTrimWork)
+	return w.work() >= w.bound()
+}
+
+// bound returns the number of operations after which the trim ends.
+func (w *refTrim) bound() int {
+	return cmp.Or(w.t.work, w.t.stepWork, w.f.tx.state.TrimBound, maxTrimWork)
 }
 
 // run trims the entries at it, chunk by chunk.

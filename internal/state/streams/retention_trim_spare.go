@@ -23,7 +23,8 @@ import (
 // A stream may have thousands of groups, so most trims must not look at them. The head has a lower bound of the entries that groups
 // hold (sparedHead). Up to there, Tx.dropStart deletes whole chunks. A trim that reaches the bound computes it anew, and if it has
 // really come to an entry that it must spare, a sparingTrim goes on entry by entry. While entries are spared, each trim begins where
-// the last one has ended, and returns only to those that a group has let go. retention_trim_evict.go bounds the spared entries.
+// the last one has ended, and returns only to those that a group has let go. retention_trim_evict.go bounds the spared entries, and
+// retention_trim_behind.go deletes the entries behind them that no group holds.
 //
 // A cold block with such an entry stays whole. A sparingTrim never goes into a cold block.
 
@@ -182,6 +183,8 @@ type sparingTrim struct {
 	refTrim
 	end   ID   // the trim takes nothing from here on
 	moved bool // whether it has got past an entry that no trim had passed
+	// paused says that walk has ended before a chunk that dropUnheld may take.
+	paused bool
 }
 
 // trimSparing is the second way of trimStretch.
@@ -217,6 +220,9 @@ func (tx *Tx) trimSparing(h *Head, t *trimArgs) (n uint64, again bool, err error
 // run first returns to the spared entries that groups have let go, and then goes on behind the zone.
 func (w *sparingTrim) run() error {
 	h, s := w.f.h, &w.f.h.spared
+	if w.t.unheldOnly {
+		return w.dropUnheld()
+	}
 	if s.count > 0 {
 		if err := w.letGoOfOrdered(); err != nil {
 			return err
@@ -237,8 +243,24 @@ func (w *sparingTrim) run() error {
 		s.carefulUpTo = ID{}
 		w.f.tx.dirty(h)
 	}
-	_, err := w.walk(span{from, MaxID})
-	return err
+	return w.goOn()
+}
+
+// goOn trims the entries behind the zone.
+func (w *sparingTrim) goOn() error {
+	for {
+		if err := w.dropUnheld(); err != nil {
+			return err
+		}
+		from := w.f.h.unsparedFrom()
+		if w.t.stopped || !w.reaches(from, 1) {
+			return nil
+		}
+		w.paused = false
+		if _, err := w.walk(span{from, MaxID}); err != nil || !w.paused {
+			return err
+		}
+	}
 }
 
 // letGoOfOrdered lets go of the entries that careful trims have spared, in the groups for which this trim is not careful.
@@ -304,7 +326,7 @@ func (w *sparingTrim) reaches(last ID, n uint64) bool {
 
 // mustStop reports whether the trim has reached its bound of work, and notes that.
 func (w *sparingTrim) mustStop() bool {
-	w.t.stopped = w.looked+w.blocks > 0 && w.done()
+	w.t.stopped = (w.looked+w.blocks > 0 || w.deleted > 0) && w.done()
 	return w.t.stopped
 }
 
@@ -342,10 +364,13 @@ func (w *sparingTrim) walkHot(it *entryIter) (stop ID, err error) {
 			return id, err
 		}
 		if c := w.f.chunk; chunkEnd.Less(id) {
-			chunkEnd = c.Last
-			if !w.f.h.spared.has(id) && !w.enters(&c, w.t.chunksOnly()) {
+			s := &w.f.h.spared
+			isNew := !s.has(id)
+			w.paused = isNew && !chunkEnd.IsZero() && s.count > 0 && w.takesAll(&c)
+			if w.paused || isNew && !w.enters(&c, w.t.chunksOnly()) {
 				return id, nil
 			}
+			chunkEnd = c.Last
 		}
 		if err := w.trimEntry(id); err != nil {
 			return id, err

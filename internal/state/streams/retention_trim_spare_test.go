@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/state/statetest"
+	"millrace/kv/pebblekv"
 	"millrace/resp"
 )
 
@@ -433,5 +434,105 @@ func TestCompactionMissesOnlyFailedDeliveries(t *testing.T) {
 		r.wantEntries("2")
 		r.wantMissed(want)
 		r.Check(t)
+	}
+}
+
+// addTogether adds n entries from the ID from on in one call, so that they share blocks.
+func (r spareRig) addTogether(options string, from, n int) {
+	adds := make([]string, n)
+	for i := range adds {
+		adds[i] = fmt.Sprint("XADD s ", options, " ", from+i, " f v")
+	}
+	r.Apply(statetest.Commands(adds...)...)
+}
+
+// newWaitingRig returns the entries 1-0 to n-0, of which the first waits for its retry.
+func newWaitingRig(t *testing.T, n int) spareRig {
+	r := spareRig{statetest.NewRig(t)}
+	t.Cleanup(func() { r.Check(t) })
+	r.addTogether("", 1, n)
+	r.script("XGROUP CREATE s g 0; XGROUP CFGSET s g BACKOFF 1h; XREADGROUP GROUP g c COUNT 1 STREAMS s >")
+	return r
+}
+
+func TestPolicyKeepsUpBehindASparedEntry(t *testing.T) {
+	for _, limit := range []string{"TRIM-MAXLEN 1000", "TRIM-MAXLEN 1000 TRIM-REFS KEEPREF", "TRIM-MAXBYTES 12000", "TRIM-MAXAGE 2s"} {
+		t.Run(limit, func(t *testing.T) {
+			r := newWaitingRig(t, 1550)
+			r.script("XCFGSET s " + limit)
+			settle(r.Rig, 5000)
+			adds := statetest.Commands(slices.Repeat([]string{"XADD s * f v"}, 500)...)
+			for range 40 { // without _DUE
+				r.NowMS += 1000
+				r.Apply(adds...)
+			}
+			if n := r.Do("XLEN s").Int; n > 2500 {
+				t.Errorf("the stream has %d entries", n)
+			}
+			r.WantShown("XRANGE s - + COUNT 1", `"1-0"`)
+		})
+	}
+}
+
+func TestLargeTrimTakesChunksBehindSparedEntries(t *testing.T) {
+	for _, refs := range []string{"KEEPREF", "DELREF"} {
+		t.Run(refs, func(t *testing.T) {
+			r := newWaitingRig(t, 20_000)
+			r.script("XGROUP CREATE s plain 5000; XREADGROUP GROUP plain c COUNT 3 STREAMS s >; XDEL s 7000; XCLAIM s g c 0 9050 FORCE")
+			trim := "XTRIM s MAXLEN 2 " + refs
+			if ops, _ := r.WorksOn(statetest.Argv(strings.Fields(trim)...)); ops > 2000 {
+				t.Errorf("the trim takes %d operations", ops)
+			}
+			r.WantShown(trim, ":19995")
+			r.wantEntries("1 9050 19999 20000")
+			if got := groupNumber(t, r.Do("XINFO GROUPS s POLICY"), "plain", "missed"); got != 14_996 {
+				t.Errorf("the group has missed %d entries", got)
+			}
+		})
+	}
+}
+
+func TestExactCapReadsAheadBehindASparedEntry(t *testing.T) {
+	r := newWaitingRig(t, 1000)
+	r.addTogether("MAXLEN 1000", 1001, 10)
+	b := r.DB.NewIndexedBatch()
+	defer b.Close()
+	counted := &statetest.OpsBatch{Batch: pebblekv.NewBatch(b)}
+	adds := statetest.Commands(slices.Repeat([]string{"XADD s MAXLEN 1000 * f v"}, 500)...)
+	if _, _, err := r.State.Apply(counted, r.NowMS, adds); err != nil {
+		t.Fatal(err)
+	}
+	r.State.Reset()
+	if counted.Lookups > 50 {
+		t.Errorf("500 capped XADDs take %d look-ups", counted.Lookups)
+	}
+}
+
+// A replica that has lost its caches must store the same bytes.
+func TestTrimsBehindTheZoneNeedNoCache(t *testing.T) {
+	for seed := range uint64(8) {
+		warm, cold := newWaitingRig(t, 30), newWaitingRig(t, 30)
+		rng, last := rand.New(rand.NewPCG(seed, 3)), 30
+		for range 150 {
+			n, maxLen, id, kind := 1+rng.IntN(40), rng.IntN(120), max(last-rng.IntN(60), 2), rng.IntN(8)
+			cold.State.Reset()
+			for _, r := range []spareRig{warm, cold} {
+				switch kind {
+				case 0:
+					r.script(fmt.Sprint("XDEL s ", id, "; _SETTING stream-node-max-entries ", n))
+				case 1:
+					settle(r.Rig, 31_000)
+				case 2, 3:
+					r.addTogether("", last+1, n)
+				default:
+					r.addTogether(fmt.Sprint("MAXLEN ", maxLen), last+1, n)
+					r.WantShown(fmt.Sprint("XTRIM s MAXLEN ", maxLen), ":0")
+				}
+			}
+			last += n
+		}
+		if warm.Records() != cold.Records() {
+			t.Fatalf("seed %d: the records differ", seed)
+		}
 	}
 }

@@ -29,6 +29,8 @@ type sparedHead struct {
 	// carefulUpTo is zero unless entries were spared for an ordered group. A MINID up to it spares them too. It is MaxID from
 	// the first trim that is careful for no group until one has got through the zone, so that no entry within a cap is evicted.
 	carefulUpTo ID
+
+	front *zoneFront // a cache, which is not stored; nil: none
 }
 
 func (s *sparedHead) none() bool { return s.heldFrom.IsZero() && s.retryFrom.IsZero() && s.count == 0 }
@@ -148,14 +150,7 @@ func (tx *Tx) firstUnsparedChunk(h *Head) (chunk, error) {
 		c, _, err := tx.nextChunk(h, first)
 		return c, err
 	}
-	err := tx.walkEntries(h, first, MaxID, false, func(id ID, _ []byte) (bool, error) {
-		first = id
-		return false, nil
-	})
-	if err != nil {
-		return chunk{}, err
-	}
-	return tx.chunkOf(h, first)
+	return tx.chunkBehindZone(h)
 }
 
 // checkSpared verifies the number of spared entries, and the bounds of the pending ones.
