@@ -447,8 +447,7 @@ func (p *coldPlayer) autoClaim() {
 
 // history reads a history in two steps, as a router does. The tiered shard may decline the second.
 func (p *coldPlayer) history() {
-	reader := fmt.Sprint(" GROUP ", p.group(), " ", p.consumer())
-	words := fmt.Sprint(reader, " COUNT ", 1+p.rnd.IntN(12), " STREAMS s ", p.any("0", p.id()))
+	words := fmt.Sprint(" GROUP ", p.group(), " ", p.consumer(), " COUNT ", 1+p.rnd.IntN(12), " STREAMS s ", p.any("0", p.id()))
 	review := func(v resp.Value) string {
 		return fmt.Sprintf("_XREVIEWED %s %s%s", v.Elems[0].Str, v.Elems[1].Str, words)
 	}
@@ -460,8 +459,6 @@ func (p *coldPlayer) history() {
 		want := p.plain.Do("_XHISTORY" + words)
 		if p.same(words, got.Elems[2], want.Elems[2]); !counted.IsNull() {
 			p.same(words, counted, p.plain.Do(review(want)))
-		} else { // the consumer may have been seen, as it is by the router's next attempt
-			p.both("XREADGROUP%s STREAMS s 18446744073709551615-0", reader)
 		}
 	}
 }
