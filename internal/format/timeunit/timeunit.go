@@ -102,6 +102,8 @@ func checkDuration(name string, value []byte, inSeconds func(ms int64) bool) err
 		n, bare := command.ParseInt(item)
 		switch {
 		case !bare || n <= 0:
+		case name == "DELAY" && isLongAndOdd(n): // a program may well have computed it
+			return fmt.Errorf("DELAY %d looks like nanoseconds: write %s, or %[1]dms for %[3]d days; AT takes a date", n, fromNanoseconds(n), n/day)
 		case isNanoseconds(n):
 			return fmt.Errorf("%s %d looks like nanoseconds: write %s, or %[2]dms for milliseconds", name, n, fromNanoseconds(n))
 		case n < leastMS[name]:
@@ -118,9 +120,11 @@ func checkDuration(name string, value []byte, inSeconds func(ms int64) bool) err
 func isNanoseconds(n int64) bool {
 	wholeSeconds := n%(second*nanosInMilli) == 0
 	roundFraction := n%(50*nanosInMilli) == 0 && n%day != 0
-	longAndOdd := n > 31*day && n < year2001 && n%second != 0 // as from time.Until
-	return wholeSeconds || roundFraction || longAndOdd
+	return wholeSeconds || roundFraction || isLongAndOdd(n)
 }
+
+// isLongAndOdd reports whether a number of milliseconds looks like a result of Go's time.Until.
+func isLongAndOdd(n int64) bool { return n > 31*day && n < year2001 && n%second != 0 }
 
 // fromNanoseconds writes a duration in seconds, or else in whole milliseconds.
 func fromNanoseconds(n int64) string {

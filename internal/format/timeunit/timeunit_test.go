@@ -46,6 +46,7 @@ func TestSpellings(t *testing.T) {
 		"BACKOFF 1,2,1m":            "write 1s,2s,1m, or 1ms,2ms,1m for",
 		"DELAY 30000000000":         "write 30s, or 30000000000ms for",
 		"DELAY 29999876543":         "write 29999ms, or",
+		"DELAY 3456000123":          "or 3456000123ms for 40 days; AT takes a date",
 		"AT 1798996938":             "write @1798996938, or 1798996938000 in",
 		"AT 30":                     "write DELAY 30s or DELAY 30ms",
 		"UNTIL 1798996938123456789": "write 1798996938123 in",
