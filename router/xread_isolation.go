@@ -95,8 +95,11 @@ func (m *mixedRead) readIsolated() ([]byte, error) {
 	steps := []func() ([]byte, error){m.readOrdinaryEntries}
 	if s.all.Has(streams.LastDue) && s.all.GetsLast() && s.complete {
 		at := m.r.groups.turns.among(2, m.Consumer, m.Group, m.Keys[0]) // they take turns, so that neither starves the other
-		if s.all.Has(streams.Yields) {
+		switch {
+		case s.all.Has(streams.Yields):
 			at = len(steps)
+		case s.all.PrefersLast():
+			at = 0
 		}
 		steps = slices.Insert(steps, at, func() ([]byte, error) { return m.readLast(s.due) })
 	}

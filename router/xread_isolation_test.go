@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -180,4 +181,60 @@ func TestUnansweredLastDeliveryStallsBriefly(t *testing.T) {
 			t.Errorf("while only last deliveries wait, the worker gets %v", got)
 		}
 	})
+}
+
+// Workers run one job at a time, and leave every tenth one without an answer. It succeeds in its last delivery.
+func TestWorkerThatLeavesJobsSeldomDrains(t *testing.T) {
+	const steps, stepMS = 1600, 200
+	for _, tc := range []struct {
+		name, first, streams, policy string
+		workers                      int
+	}{
+		{"one stream", "PING", "a", "12s", 1},
+		{"two workers", "PING", "a", "4s", 2},
+		{"MAX-PENDING", "PING", "a", "4s MAX-PENDING 1000", 1},
+		{"one shard", "PING", "{a}1 {a}2", "4s", 1},
+		{"partitions", "XPART CREATE a 3 BY k", "a", "12s", 1},
+		{"two workers on partitions", "XPART CREATE a 3 BY k", "a", "4s", 2},
+	} {
+		runInBubble(t, tc.name, func(t *testing.T) {
+			g := newRig(t, 3, nil)
+			p := &poolRig{client: g.dial(), g: g, names: strings.Fields(tc.streams)}
+			p.do(tc.first)
+			for _, name := range p.names {
+				p.want("XGROUP CREATE "+name+" g 0 MKSTREAM", "+OK")
+				p.want("XGROUP CFGSET "+name+" g MAX-DELIVERIES 2 ACK-TIMEOUT "+tc.policy, "+OK")
+			}
+			failedAt, fresh, waits := map[string]int{}, make([]int, tc.workers), make([]int, tc.workers)
+			for step := range steps {
+				p.pass(stepMS)
+				for w := range tc.workers {
+					p.add(p.names[step%len(p.names)])
+					got := p.readStreams(strings.Replace(p.command(""), " w ", fmt.Sprint(" w", w, " "), 1))
+					if len(got) == 0 {
+						waits[w]++
+					}
+					for name, ids := range got {
+						job := name + " " + ids[0]
+						if _, isLast := failedAt[job]; isLast {
+							delete(failedAt, job)
+						} else if fresh[w]++; fresh[w]%10 == 0 {
+							failedAt[job] = step
+							delete(got, name)
+						}
+					}
+					p.ackAll(got)
+				}
+			}
+			t.Logf("of %d steps, the workers got new jobs in %v, and waited in %v", steps, fresh, waits)
+			if slices.Max(waits) > steps/5 || slices.Min(fresh) < steps*7/10 {
+				t.Error("the workers got too few jobs")
+			}
+			for job, step := range failedAt {
+				if waitedMS := (steps - step) * stepMS; waitedMS > 120_000 {
+					t.Fatalf("%s has waited for its last delivery for %d ms", job, waitedMS)
+				}
+			}
+		})
+	}
 }

@@ -27,21 +27,22 @@ const consumerHand = 32
 
 // hand tells what a consumer holds; see queue_retry_isolation.go.
 //
-//	+-----------------------------------------------------------------+---------------------------------------+
-//	| watchedMS, latestMS, staleMS, stale, lapsedMS, lastMS: uvarints | only if lastMS > 0: last, a short ID  |
-//	+-----------------------------------------------------------------+---------------------------------------+
+//	+-------------------------------------------------------------------------+---------------------------------------+
+//	| watchedMS, latestMS, staleMS, stale, leftMS, lapsedMS, lastMS: uvarints | only if lastMS > 0: last, a short ID  |
+//	+-------------------------------------------------------------------------+---------------------------------------+
 type hand struct {
 	watchedMS uint64 // since when its reads wait for a last delivery, or when it got the latest one; zero: it is not watched
 	latestMS  uint64 // no entry was delivered to it later; zero: not known
 	staleMS   uint64 // entries that were delivered before this time are no longer running
 	stale     uint64 // how many of those it owns
+	leftMS    uint64 // the latest delivery time of an entry that has timed out and left the hand; zero: there was none
 	lapsedMS  uint64 // the time of its latest last delivery, if that has timed out and left the hand; otherwise zero
 	lastMS    uint64 // the delivery time of last; zero: it owns no last delivery
 	last      ID
 }
 
 func (d *hand) append(b []byte) []byte {
-	b = keyspace.AppendUvarints(b, d.watchedMS, d.latestMS, d.staleMS, d.stale, d.lapsedMS, d.lastMS)
+	b = keyspace.AppendUvarints(b, d.watchedMS, d.latestMS, d.staleMS, d.stale, d.leftMS, d.lapsedMS, d.lastMS)
 	if d.lastMS == 0 {
 		return b
 	}
@@ -49,7 +50,10 @@ func (d *hand) append(b []byte) []byte {
 }
 
 func readHand(r *keyspace.Reader) hand {
-	d := hand{watchedMS: r.Uvarint(), latestMS: r.Uvarint(), staleMS: r.Uvarint(), stale: r.Uvarint(), lapsedMS: r.Uvarint(), lastMS: r.Uvarint()}
+	d := hand{
+		watchedMS: r.Uvarint(), latestMS: r.Uvarint(), staleMS: r.Uvarint(), stale: r.Uvarint(),
+		leftMS: r.Uvarint(), lapsedMS: r.Uvarint(), lastMS: r.Uvarint(),
+	}
 	if d.lastMS != 0 {
 		d.last = readShortID(r)
 	}
@@ -61,12 +65,12 @@ func (d *hand) print() string {
 	if *d == (hand{}) {
 		return ""
 	}
-	return fmt.Sprintf(" hand=[watchedMS=%d latestMS=%d staleMS=%d stale=%d lapsedMS=%d lastMS=%d last=%v]",
-		d.watchedMS, d.latestMS, d.staleMS, d.stale, d.lapsedMS, d.lastMS, d.last)
+	return fmt.Sprintf(" hand=[watchedMS=%d latestMS=%d staleMS=%d stale=%d leftMS=%d lapsedMS=%d lastMS=%d last=%v]",
+		d.watchedMS, d.latestMS, d.staleMS, d.stale, d.leftMS, d.lapsedMS, d.lastMS, d.last)
 }
 
 // empty notes that the consumer owns nothing.
-func (d *hand) empty() { *d = hand{watchedMS: d.watchedMS, lapsedMS: d.lapsedMS} }
+func (d *hand) empty() { *d = hand{watchedMS: d.watchedMS, leftMS: d.leftMS, lapsedMS: d.lapsedMS} }
 
 // watch marks the consumer as watched, unless it is.
 func (d *hand) watch(nowMS int64) { d.watchedMS = cmp.Or(d.watchedMS, uint64(nowMS)) }
@@ -145,6 +149,9 @@ func (tx *Tx) dropFromHand(h *Head, g *group, id ID, p pendingEntry, heir *consu
 	if p.time < c.hand.staleMS && c.hand.stale > 0 {
 		c.hand.stale--
 	}
+	if tx.isolatesConsumers(g) && !tx.stillHeld(g, p.time) {
+		c.hand.leftMS = max(min(c.hand.leftMS, uint64(tx.NowMS)), p.time) // min, because the time of the shard may have been reset
+	}
 	if c != heir && c.hand.last == id {
 		tx.forgetLast(g, &c.hand)
 	}
@@ -154,6 +161,23 @@ func (tx *Tx) dropFromHand(h *Head, g *group, id ID, p pendingEntry, heir *consu
 // runsLast reports whether an entry of c is running in its last delivery.
 func (tx *Tx) runsLast(g *group, c *consumer) bool {
 	return c.hand.lastMS != 0 && tx.isolatesConsumers(g) && tx.stillRunning(g, c.hand.lastMS)
+}
+
+// leavesJobs reports whether c evidently leaves jobs without an answer: it owns an entry that is no longer running, or one of its
+// entries has timed out within the length of a cycle. The latter counts because another consumer may have taken that entry.
+func (tx *Tx) leavesJobs(h *Head, g *group, c *consumer) (found bool, err error) {
+	leftMS, nowMS := c.hand.leftMS, uint64(tx.NowMS)
+	leftLately := leftMS != 0 && leftMS <= nowMS && nowMS < leftMS+g.holdMS()+g.cycleMS()
+	if leftLately || c.pending == 0 {
+		return leftLately, nil
+	}
+	scanned := 0
+	err = tx.eachOwned(h, g, c, ID{}, MaxID, func(_ ID, p pendingEntry) (bool, error) {
+		scanned++
+		found = !tx.stillRunning(g, p.time)
+		return !found && scanned < maxHandScan, nil
+	})
+	return found, err
 }
 
 // heldEntries counts the entries that a consumer holds. A count is exact if it is zero, or if the two add up to less than several.

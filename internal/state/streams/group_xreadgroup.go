@@ -196,7 +196,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	order, err := tx.orderOfGroupReads(&a, reads)
 	if err == nil && len(reads) > 1 && !a.Joined && !iso.barsLast {
-		err = tx.owedLastFirst(order.positions, reads)
+		err = tx.owedLastFirst(order.positions, reads, iso)
 	}
 	if err != nil {
 		return resp.Value{}, err
@@ -403,7 +403,7 @@ func (tx *Tx) fill(r *groupRead, c *consumer, a *command.Read, take *readTake) e
 	if take.limit.isolation.onlyLast {
 		return tx.fillPending(r, c, a, take)
 	}
-	if r.g.retry.on() && r.g.retry.freshFirst {
+	if r.g.retry.on() && r.g.retry.freshFirst && !take.limit.isolation.prefersLast {
 		r.g.retry.freshFirst = false
 		tx.changedGroup(r.h, r.g)
 		if err := tx.fillFresh(r, c, a, take); err != nil && !tx.passOver(r, take.limit, err) {

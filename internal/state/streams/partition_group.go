@@ -46,7 +46,7 @@ func runXReady(tx *Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		if ready {
-			owed, err := tx.owesLast(&reads[i])
+			owed, err := tx.owesLast(&reads[i], isolation{})
 			if err != nil {
 				return resp.Value{}, err
 			}

@@ -18,7 +18,10 @@ import (
 //  3. A worker may always have a job in hand. So once a last delivery has waited for drainAfterMS, consumers with running entries get
 //     nothing, and drain, unless a silent entry would bar them anyway. Heartbeats can keep an entry running for hours, so an attempt
 //     to drain has an end, and the consumer is served until the next one.
-//  4. If a history or a claim meets an entry of the consumer itself that these rules withhold, it releases the entry. Otherwise a
+//  4. A consumer that leaves its failed jobs can drain only by waiting until they are silent, and its next failure undoes that. So it
+//     skips the first attempt of rule 3, and drains at the start of each cycle of the clock. Then it gets last deliveries before other
+//     entries, so that one drain serves them all. The later attempts remain for jobs that are too long for such a drain.
+//  5. If a history or a claim meets an entry of the consumer itself that these rules withhold, it releases the entry. Otherwise a
 //     restarted worker would wait for jobs that it has lost.
 //
 // If a read has pieces on several shards, the router applies the rules to the standings of all; see router/xread_isolation.go.
@@ -33,6 +36,26 @@ const (
 	maxLastsPassed = 2 * maxRun
 )
 
+// cycleMS returns the length of a cycle of rule 4. The clock alone defines the cycles, so that all partitions agree on them.
+// In units of runningMS, a cycle is:
+//
+//	0       1.25                3                                       8
+//	+-------+-------------------+---------------------------------------+
+//	| drain | last deliveries   | no drain; entries come in their turns |
+//	+-------+-------------------+---------------------------------------+
+func (g *group) cycleMS() uint64 { return 8 * g.runningMS() }
+
+// cyclePhase returns the facts that follow from the place of the present time in its cycle.
+func (tx *Tx) cyclePhase(g *group) Standing {
+	switch phaseMS := uint64(tx.NowMS) % g.cycleMS(); {
+	case phaseMS < g.runningMS()*5/4: // a little more than a left entry needs to go silent
+		return cycleDrains | cycleServes
+	case phaseMS < g.runningMS()*3: // the bound keeps the backlog of an outage from starving new entries
+		return cycleServes
+	}
+	return 0
+}
+
 // isolatesConsumers reports whether the rules above hold for g.
 func (tx *Tx) isolatesConsumers(g *group) bool {
 	return tx.isolates(g) && tx.Level >= level.LastDeliveriesAreAlone
@@ -43,16 +66,20 @@ type Standing uint16
 
 // The facts of a Standing.
 const (
-	RunsLast   Standing = 1 << iota // it has a running last delivery
-	silentLast                      // it has a silent last delivery
-	Yields                          // its latest last delivery got no answer, so that ordinary entries go first
-	running                         // it has a running entry
-	silent                          // it has a silent entry
-	LastDue                         // the next retry is a last delivery
-	drains                          // that delivery is overdue, and an attempt to drain the consumer is under way
-	starves                         // that delivery has waited for an ACK-TIMEOUT
-	Watched                         // see hand.watchedMS
-	unwatched                       // a last delivery is due, and the consumer has yet to be watched
+	RunsLast    Standing = 1 << iota // it has a running last delivery
+	silentLast                       // it has a silent last delivery
+	Yields                           // its latest last delivery got no answer, so that ordinary entries go first
+	running                          // it has a running entry
+	silent                           // it has a silent entry
+	LastDue                          // the next retry is a last delivery
+	drains                           // that delivery is overdue, and the first attempt to drain the consumer is under way
+	drainsAgain                      // the same for a later attempt
+	cycleDrains                      // that delivery is overdue, and the cycle is in its drain
+	cycleServes                      // a last delivery is due, and the cycle is in its drain or in the part for last deliveries
+	leaves                           // see Tx.leavesJobs
+	starves                          // that delivery has waited for an ACK-TIMEOUT
+	Watched                          // see hand.watchedMS
+	unwatched                        // a last delivery is due, and the consumer has yet to be watched
 )
 
 // Busy is the facts that say that a consumer holds an entry.
@@ -63,8 +90,20 @@ func (s Standing) Has(facts Standing) bool { return s&facts != 0 }
 
 // GetsNothing reports whether the rules withhold all entries from the consumer.
 func (s Standing) GetsNothing() bool {
-	mustDrain := s.Has(running) && s.Has(drains) && !s.Has(Yields) && !s.isBarredBySilent()
+	mustDrain := s.Has(running) && s.isTimeToDrain() && !s.Has(Yields) && !s.isBarredBySilent()
 	return s.Has(RunsLast) || mustDrain
+}
+
+func (s Standing) isTimeToDrain() bool {
+	if s.Has(leaves) {
+		return s.Has(cycleDrains | drainsAgain)
+	}
+	return s.Has(drains | drainsAgain)
+}
+
+// PrefersLast reports whether last deliveries go before all other entries, if the consumer may get one.
+func (s Standing) PrefersLast() bool {
+	return s.Has(leaves) && s.Has(cycleServes) && s.Has(Watched) && !s.Has(Yields)
 }
 
 // GetsLast reports whether the rules allow the consumer a last delivery.
@@ -79,7 +118,7 @@ func (s Standing) isBarredBySilent() bool {
 // TextUnchecked is the refusal of a read with command.ShareUnchecked.
 const TextUnchecked = "TRYAGAIN The consumer has to be checked for a last delivery. The command was not done."
 
-// standing returns the facts about a consumer in the stream of r. It finds Busy only on request, because that may take a scan.
+// standing returns the facts about a consumer in the stream of r. It finds Busy and leaves only on request, because they may take a scan.
 func (tx *Tx) standing(r *groupRead, name []byte, withBusy bool) (s Standing, _ error) {
 	c, err := tx.consumer(r.h, r.g, name)
 	if err != nil {
@@ -102,6 +141,13 @@ func (tx *Tx) standing(r *groupRead, name []byte, withBusy bool) (s Standing, _ 
 		}
 		if held.silent > 0 {
 			s |= silent
+		}
+		leavesJobs, err := tx.leavesJobs(r.h, r.g, c)
+		if err != nil {
+			return 0, err
+		}
+		if leavesJobs {
+			s |= leaves
 		}
 	}
 	if !r.fresh || !tx.isolatesConsumers(r.g) || r.g.pending == 0 || r.g.paused() {
@@ -136,16 +182,20 @@ func (tx *Tx) latestLastOf(g *group, c *consumer) (s Standing) {
 
 // lastDueFor returns the facts for c that follow if the last delivery of p is due.
 func (tx *Tx) lastDueFor(g *group, c *consumer, p pendingEntry) Standing {
-	s, watchedForMS := LastDue, uint64(0)
+	s, watchedForMS := LastDue|tx.cyclePhase(g), uint64(0)
 	if sinceMS := int64(c.hand.watchedMS); sinceMS == 0 {
 		s |= unwatched
 	} else {
 		watchedForMS = uint64(max(tx.NowMS-sinceMS, sinceMS-tx.NowMS))
 	}
 	attemptMS := drainAfterMS + g.holdMS() + g.runningMS() // so that a drain can still succeed once the delivery starves
-	isOverdue := p.at+drainAfterMS <= uint64(tx.NowMS)
-	if isOverdue && watchedForMS%(vainEvery*attemptMS) < attemptMS {
+	switch isOverdue := p.at+drainAfterMS <= uint64(tx.NowMS); {
+	case !isOverdue:
+		s &^= cycleDrains
+	case watchedForMS < attemptMS:
 		s |= drains
+	case watchedForMS%(vainEvery*attemptMS) < attemptMS:
+		s |= drainsAgain
 	}
 	if p.at+g.holdMS() <= uint64(tx.NowMS) {
 		s |= starves
@@ -155,12 +205,13 @@ func (tx *Tx) lastDueFor(g *group, c *consumer, p pendingEntry) Standing {
 
 // isolation is what the rules allow one XREADGROUP. Its zero value restricts nothing.
 type isolation struct {
-	standing   Standing
-	refuses    bool // the answer is TextUnchecked
-	withholds  bool // it gets no entry
-	barsLast   bool // it gets no last delivery
-	onlyLast   bool // it gets no other entry
-	defersLast bool // it gets a last delivery only if it finds no other entry
+	standing    Standing
+	refuses     bool // the answer is TextUnchecked
+	withholds   bool // it gets no entry
+	barsLast    bool // it gets no last delivery
+	onlyLast    bool // it gets no other entry
+	defersLast  bool // it gets a last delivery only if it finds no other entry
+	prefersLast bool // it gets a last delivery even if it is the turn of other entries
 }
 
 // isolationOf applies the rules to a read. It changes nothing.
@@ -189,6 +240,7 @@ func (tx *Tx) isolationOf(a *command.Read, reads []groupRead) (iso isolation, er
 	iso.refuses = a.Share == command.ShareUnchecked && iso.standing.Has(LastDue|RunsLast|Watched)
 	iso.barsLast = !seeksLast || !iso.standing.GetsLast()
 	iso.defersLast = a.Share == command.ShareWhole && !iso.barsLast && iso.standing.Has(Yields)
+	iso.prefersLast = !iso.barsLast && iso.standing.PrefersLast()
 	iso.onlyLast = a.Share == command.ShareLast
 	iso.withholds = iso.standing.GetsNothing() || iso.onlyLast && (iso.barsLast || !iso.standing.Has(LastDue))
 	return iso, err

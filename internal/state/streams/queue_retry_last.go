@@ -103,10 +103,10 @@ func (tx *Tx) retryFits(r *groupRead, a *command.Read, iso isolation) (fits bool
 }
 
 // owedLastFirst moves a stream to the front whose last delivery an earlier reply has left out. Otherwise a trickle of
-// entries in the streams before it would hold up all its retries.
-func (tx *Tx) owedLastFirst(positions []int, reads []groupRead) error {
+// entries in the streams before it would hold up all its retries. If iso prefers last deliveries, each one counts as left out.
+func (tx *Tx) owedLastFirst(positions []int, reads []groupRead, iso isolation) error {
 	for place, i := range positions {
-		owed, err := tx.owesLast(&reads[i])
+		owed, err := tx.owesLast(&reads[i], iso)
 		if owed || err != nil {
 			copy(positions[1:], positions[:place])
 			positions[0] = i
@@ -117,8 +117,8 @@ func (tx *Tx) owedLastFirst(positions []int, reads []groupRead) error {
 }
 
 // owesLast reports whether r would begin with a last delivery that an earlier reply has left out.
-func (tx *Tx) owesLast(r *groupRead) (bool, error) {
-	wasLeftOut := r.fresh && tx.isolates(r.g) && r.g.retry.lastFirst
+func (tx *Tx) owesLast(r *groupRead, iso isolation) (bool, error) {
+	wasLeftOut := r.fresh && tx.isolates(r.g) && (r.g.retry.lastFirst || iso.prefersLast)
 	if !wasLeftOut {
 		return false, nil
 	}

@@ -30,6 +30,7 @@ type consumer struct {
 
 	latestLast *pending // the latest entry that it has got in its last delivery
 	lapsedMS   int64    // the time of that delivery, if it has timed out; otherwise zero
+	leftMS     int64    // the latest delivery time of an entry that has timed out in its hands
 	watchedMS  int64    // from when its attempts to drain count; zero: no last delivery waits for it
 }
 
@@ -202,7 +203,7 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 	}
 	defersLast := g.retries != nil && !b.barsLast && !flag(options, "NOACK") && m.yields(g, c)
 	b.barsLast = b.barsLast || defersLast
-	if g.retries != nil && g.retries.newFirst {
+	if g.retries != nil && g.retries.newFirst && !b.prefersLast {
 		g.retries.newFirst = false
 		m.deliver(s, g, c, options, b)
 		if !b.full() {

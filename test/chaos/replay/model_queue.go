@@ -150,6 +150,8 @@ type batch struct {
 	count int64 // zero: any number
 	// barsLast says that the reply passes over last deliveries.
 	barsLast bool
+	// prefersLast says that a last delivery comes even if it is the turn of new entries.
+	prefersLast bool
 }
 
 func (b *batch) full() bool { return b.count > 0 && int64(len(b.out)) >= b.count }
@@ -191,7 +193,7 @@ func (m *Model) noteLast(g *group, p *pending) {
 	}
 }
 
-// noteLapses notes the last deliveries that have timed out, before a command can take them from their owners.
+// noteLapses notes the deliveries that have timed out, before a command can take them from their owners.
 func (m *Model) noteLapses() {
 	for _, s := range m.streams {
 		for _, g := range s.groups {
@@ -199,8 +201,11 @@ func (m *Model) noteLapses() {
 				continue
 			}
 			for _, p := range g.pel {
-				isLatestLast := p.owner != nil && p.owner.latestLast == p && g.usedUp(p)
-				if isLatestLast && p.atMS+g.retries.timeoutMS <= m.NowMS {
+				if p.owner == nil || m.NowMS < p.atMS+g.retries.timeoutMS {
+					continue
+				}
+				p.owner.leftMS = max(p.owner.leftMS, p.atMS)
+				if p.owner.latestLast == p && g.usedUp(p) {
 					p.owner.lapsedMS = p.atMS
 				}
 			}
@@ -220,12 +225,18 @@ func (m *Model) holdsLast(g *group, c *consumer) bool {
 
 // isolate reports whether c may get entries for ">", and tells b if a last delivery may be one. A consumer gets nothing beside a last
 // delivery. A busy one also gets nothing while one is overdue, for a second and two ACK-TIMEOUTs out of ten such periods, unless
-// it yields. The model knows only ACK-TIMEOUTs of up to 10 s, so that no held entry is silent.
+// it yields. If it leaves jobs, the start of each cycle replaces the first such period, and last deliveries go first after it.
+// The model knows only ACK-TIMEOUTs of up to 10 s, so that no held entry is silent.
 func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 	const overdueMS = 1000
 	ready, busy := m.inState(g, "ready"), len(m.held(g, c)) > 0
 	lastIsDue := len(ready) > 0 && g.nextIsLast(g.pel[ready[0]])
 	b.barsLast = busy || !lastIsDue
+	timeoutMS := g.retries.timeoutMS
+	cycleMS := 8 * timeoutMS
+	leftLately := c.leftMS != 0 && m.NowMS < c.leftMS+timeoutMS+cycleMS
+	leaves := leftLately || len(g.owned(c)) > len(m.held(g, c))
+	b.prefersLast = !b.barsLast && leaves && m.NowMS%cycleMS < 3*timeoutMS && c.watchedMS != 0 && !m.yields(g, c)
 	switch {
 	case !lastIsDue && !m.holdsLast(g, c):
 		c.watchedMS = 0
@@ -233,7 +244,11 @@ func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 		c.watchedMS = cmp.Or(c.watchedMS, m.NowMS)
 		periodMS, watchedForMS := overdueMS+2*g.retries.timeoutMS, max(m.NowMS-c.watchedMS, c.watchedMS-m.NowMS)
 		isOverdue := g.turn(g.pel[ready[0]])+overdueMS <= m.NowMS
-		if isOverdue && watchedForMS%(10*periodMS) < periodMS && !m.yields(g, c) {
+		drains := watchedForMS%(10*periodMS) < periodMS
+		if leaves {
+			drains = m.NowMS%cycleMS < timeoutMS*5/4 || (drains && watchedForMS >= periodMS)
+		}
+		if isOverdue && drains && !m.yields(g, c) {
 			return false
 		}
 	}
@@ -257,7 +272,7 @@ func (m *Model) retry(s *stream, g *group, c *consumer, b *batch) {
 	for _, id := range m.inState(g, "ready") {
 		switch i, ok := s.find(id); {
 		case b.full() || room == 0:
-			g.retries.newFirst = b.full() && newWait
+			g.retries.newFirst = g.retries.newFirst || (b.full() && newWait)
 			return
 		case b.barsLast && g.nextIsLast(g.pel[id]):
 		case !ok:
