@@ -47,7 +47,7 @@ func TestChangeReplies(t *testing.T) {
 		"XGROUP CREATECONSUMER s g c -> 1",
 		"XGROUP CREATECONSUMER s g c -> 0",
 		"XGROUP DELCONSUMER s g "+strings.Repeat("c", 1<<16)+" -> ERR the arguments",
-		"XGROUP CFGSET s g ACK-TIMEOUT 1 -> ERR ACK-TIMEOUT must be",
+		"XGROUP CFGSET s g ACK-TIMEOUT 1ms -> ERR ACK-TIMEOUT must be",
 		"XGROUP DESTROY s h -> 0",
 		"XGROUP DESTROY s g -> 1",
 		"XCFGSET s COMPACT other -> ERR COMPACT must name the partition field: got \"other\"",
