@@ -25,6 +25,7 @@ type blockedRead struct {
 	admitted bool       // it counts in Router.blocked
 	end      int64      // of the BLOCK time; zero until that has begun
 	unblock  *unblocker // nil before the first step
+	isFinal  bool       // the client's input had ended by that step
 
 	jobs    round
 	since   int64       // when the jobs were started; zero: not yet
@@ -170,6 +171,10 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		if errors.Is(err, errDismissed) {
 			reply, err = b.q.c.endWait(b.q)
 		}
+		if b.isFinal && isNull(reply) { // its BLOCK time is not over, so neither null nor the commands behind it may follow
+			b.q.c.pipe.locked(b.q.c.pipe.drainLocked)
+			reply, err = nil, errGone
+		}
 		if !errors.Is(err, errWaits) { // also after a panic
 			b.close()
 		}
@@ -178,13 +183,10 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		if !b.admit() {
 			return nil, errManyBlocked(b.r.lim.Blocked)
 		}
-		b.unblock = b.q.c.pipe.beginBlocking()
+		b.begin()
 		if !b.q.c.session.stillPermits(b.q) { // Router.review sees the read only from now on
 			b.q.c.pipe.kill()
 			return nil, errGone
-		}
-		if b.end == 0 { // the time begins when the commands that were pipelined before have ended
-			b.end = b.blockEnd()
 		}
 	}
 	if b.pop != nil {
@@ -201,6 +203,29 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		b.mix(b.xread.mixed())
 	}
 	return b.onPartitions()
+}
+
+// begin marks the connection as blocked, and starts the BLOCK time, now that the commands that were pipelined before have ended.
+//
+// A client whose input has ended is most likely dead. So its read gets the entries that are ready, as in Redis, but waits for no others.
+func (b *blockedRead) begin() {
+	p := b.q.c.pipe
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	wasSentAhead := b.end != 0
+	if p.inputEnded && !wasSentAhead {
+		b.isFinal = true
+		b.unblock = &unblocker{} // the reader would end a blocked connection before the reply
+		b.end = b.r.now()
+		return
+	}
+	b.unblock = p.beginBlocking()
+	if !wasSentAhead {
+		b.end = b.blockEnd()
+	}
+	if p.inputEnded {
+		p.room.Broadcast() // the reader ends it
+	}
 }
 
 // advance is step for one placement of the keys on shards.

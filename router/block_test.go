@@ -676,3 +676,42 @@ func testBlockBehindFilterOverShards(t *testing.T) {
 	g.cl.put(1, "XADD "+b+" 20000 k wanted")
 	c.want(fmt.Sprintf("XREADGROUP GROUP g me BLOCK 0 STREAMS %s %s > >", a, b), fmt.Sprintf(`[[%q, [["20000-0", ["k", "wanted"]]]]]`, b))
 }
+
+// A worker may die right after it has sent a read. The read must take no entry that comes later.
+func TestBlockAfterEndOfInput(t *testing.T) { onFakeClock(t, testBlockAfterEndOfInput) }
+
+func testBlockAfterEndOfInput(t *testing.T) {
+	g := newRig(t, 1, nil)
+	admin := g.dial()
+	admin.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
+	leave := func(lines ...string) *client {
+		c := g.dial()
+		g.cl.hold(0, true) // so that the input ends before the read begins
+		c.send(lines...)
+		if err := c.nc.(*memConn).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Millisecond)
+		g.cl.hold(0, false)
+		time.Sleep(100 * time.Millisecond)
+		return c
+	}
+	const read = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >"
+	leave("XDEL s 9-9", read, "DEL s").endedAfter(":0")
+	leave("XACK s g 9-9", read, "DEL s").endedAfter(":0")
+	for range 20 { // the reader and the writer race
+		for _, lines := range [][]string{{"XDEL s 9-9", read}, {"XACK s g 9-9", read}, {read}, {"BLPOP {s}list 0"}} {
+			leave(lines...)
+			if got := admin.do("INFO clients"); !strings.Contains(got, "blocked_clients:0") {
+				t.Fatalf("%q is still blocked: %s", lines, got)
+			}
+		}
+	}
+	admin.want("XADD s 1-1 a b", `"1-1"`)
+	time.Sleep(10 * time.Millisecond)
+	admin.want("XPENDING s g - + 1", "[]")
+
+	c := leave("XDEL s 9-9", read)
+	c.recv()
+	c.endedAfter(`[["s", [["1-1", ["a", "b"]]]]]`)
+}

@@ -46,6 +46,7 @@ type pipeline struct {
 	oversize   int                // bytes of waiting replies that the hard output limit does not count; see reply_room.go
 	sendsFirst bool               // the client sends its pipeline before it reads; see outbox.go
 	draining   bool               // no more commands are read
+	inputEnded bool               // the reader has seen the end of the input behind a serial request
 	readerDone bool               // no more requests come
 	dead       bool               // nothing is sent any more
 	calls      *dispatch.Pipeline // takes the jobs of the requests to their shards

@@ -142,6 +142,7 @@ func (r *reader) guard(q *request) bool {
 		switch {
 		case err == nil, errors.Is(err, os.ErrDeadlineExceeded):
 		case r.mayGoOn(err):
+			p.inputEnded = errors.Is(err, io.EOF)
 			if !q.done && !p.dead && !p.draining {
 				wake := time.AfterFunc(hangUpPause, p.room.Broadcast)
 				p.room.Wait()
@@ -164,7 +165,7 @@ func (r *reader) guard(q *request) bool {
 
 // mayGoOn reports whether guard should wait although Fill has failed with err. A client that will
 // send nothing more may still wait for its replies. But a call that blocks would take entries that
-// nobody reads, so it ends.
+// nobody reads, so it ends. One that has yet to begin does not wait; see blockedRead.begin.
 func (r *reader) mayGoOn(err error) bool {
 	ended := errors.Is(err, io.EOF)
 	if !ended && !errors.Is(err, resp.ErrBufferFull) {
