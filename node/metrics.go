@@ -79,7 +79,7 @@ func (x *exporter) nodeMetrics(s scrape) {
 	s.gauge("other_secrets_nodes", float64(len(x.members.otherSecrets())), "Nodes that have read other cluster secrets than this one.")
 	s.counter("spans_dropped_total", float64(x.tracer.Dropped()), "Spans of traces that were beyond a bound, or that the collector did not take.")
 	for listener, c := range x.certs.of {
-		s.with("listener", listener).gauge("tls_certificate_expiry_seconds", time.Until(c.Material().Expires).Seconds(), "Seconds until a listener's certificate, or the last authority that it trusts, expires.")
+		s.with("listener", listener).gauge("tls_certificate_expiry_seconds", time.Until(c.Material().Expires).Seconds(), "Seconds until a listener's certificate, an authority in its chain, or the last authority that it trusts expires.")
 	}
 	for listener, count := range map[string]float64{"client": float64(x.certs.refusals.client.Load()), "http": float64(x.certs.refusals.http.Load()), "peer": float64(x.members.peers.TLSRefused())} {
 		s.with("listener", listener).counter("tls_handshakes_refused_total", count, "TLS connections that ended before their handshake was complete, for example because of a certificate.")

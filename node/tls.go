@@ -162,12 +162,19 @@ func (c *certificates) listenHTTP(ln net.Listener, t TLS) net.Listener {
 func (c *certificates) problems(now time.Time) (problems, warnings []string) {
 	for _, s := range c.stores {
 		m := s.Material()
-		left, on := m.Expires.Sub(now), m.Expires.UTC().Format(time.DateTime)
-		switch {
-		case left <= 0:
-			problems = append(problems, fmt.Sprintf("the certificate in %s has expired on %s", s.Files().Cert, on))
-		case m.EndsSoon(now):
-			warnings = append(warnings, fmt.Sprintf("the certificate in %s expires in %s, on %s", s.Files().Cert, days(left), on))
+		ending := m.Ending(now)
+		if ending == nil {
+			continue
+		}
+		what := "the certificate in " + s.Files().Cert
+		if !m.IsOwn(ending) {
+			what = fmt.Sprintf("the authority %q, which %s needs,", ending.Subject, what)
+		}
+		left, on := ending.NotAfter.Sub(now), ending.NotAfter.UTC().Format(time.DateTime)
+		if left <= 0 {
+			problems = append(problems, fmt.Sprintf("%s has expired on %s", what, on))
+		} else {
+			warnings = append(warnings, fmt.Sprintf("%s expires in %s, on %s", what, days(left), on))
 		}
 	}
 	return problems, warnings

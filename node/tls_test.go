@@ -269,6 +269,7 @@ func TestCertificateProblems(t *testing.T) {
 		{90 * day, 75 * day, "", ""},
 		{90 * day, 77 * day, "", "expires in 12 days"},
 		{90 * day, 91 * day, "has expired on", ""},
+		{2000 * day, 990 * day, "", `the authority "CN=lasting", which`},
 		{day, 0, "", ""}, // a short life
 		{day, 20 * time.Hour, "", "expires in 3 hours"},
 	} {

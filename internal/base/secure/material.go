@@ -1,12 +1,14 @@
 package secure
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -14,11 +16,12 @@ import (
 type Material struct {
 	Cert tls.Certificate
 	// Expires is the moment from which on the other side refuses the certificate, or this side
-	// refuses all others: the end of the certificate, of one of its intermediate authorities,
-	// or of the last authority in Files.CA.
+	// refuses all others: the end of the certificate, of an authority in its chain, or of the
+	// last authority in Files.CA.
 	Expires time.Time
 
 	chain       []*x509.Certificate // of Cert, its own first
+	needed      []*x509.Certificate // the first of them to end sets Expires
 	authorities *x509.CertPool      // never nil, which would stand for those of the system
 	sum         [sha256.Size]byte
 }
@@ -35,17 +38,49 @@ func (m *Material) setCertificate(cert, key []byte) (err error) {
 			return fmt.Errorf("certificate %d: %w", i+1, err)
 		}
 		m.chain = append(m.chain, c)
-		if i == 0 || c.NotAfter.Before(m.Expires) {
-			m.Expires = c.NotAfter
-		}
+		m.need(c)
 	}
 	return nil
+}
+
+// need notes that connections fail once c has ended.
+func (m *Material) need(c *x509.Certificate) {
+	m.needed = append(m.needed, c)
+	m.Expires = slices.MinFunc(m.needed, byEnd).NotAfter
+}
+
+func byEnd(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+
+// signers returns the authorities that lead from c towards a root, or none if no candidate has signed c.
+// Of several chains, as after the renewal of an authority, it returns the one that lasts longest.
+//
+// Certificate.Verify cannot tell this. It returns no chain that has expired, and it stops at the first
+// trusted authority, while OpenSSL goes on to the root.
+func signers(c *x509.Certificate, candidates []*x509.Certificate) (longest []*x509.Certificate) {
+	if signedBy(c, c) {
+		return nil
+	}
+	for _, signer := range candidates {
+		if !signedBy(c, signer) {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(candidates), signer.Equal) // authorities may sign each other
+		chain := append(signers(signer, others), signer)
+		if longest == nil || byEnd(slices.MinFunc(chain, byEnd), slices.MinFunc(longest, byEnd)) > 0 {
+			longest = chain
+		}
+	}
+	return longest
+}
+
+func signedBy(c, signer *x509.Certificate) bool {
+	return bytes.Equal(c.RawIssuer, signer.RawSubject) && c.CheckSignatureFrom(signer) == nil
 }
 
 // setAuthorities sets the authorities from PEM. Unlike CertPool.AppendCertsFromPEM, it fails if
 // one of them is malformed, instead of trusting only the others.
 func (m *Material) setAuthorities(b []byte) error {
-	var last time.Time // the end of the authority that ends last
+	var trusted []*x509.Certificate
 	for n := 1; ; n++ {
 		var block *pem.Block
 		if block, b = pem.Decode(b); block == nil {
@@ -59,15 +94,14 @@ func (m *Material) setAuthorities(b []byte) error {
 			return fmt.Errorf("certificate %d: %w", n, err)
 		}
 		m.authorities.AddCert(c)
-		if c.NotAfter.After(last) {
-			last = c.NotAfter
-		}
+		trusted = append(trusted, c)
 	}
-	if last.IsZero() {
+	if len(trusted) == 0 {
 		return errors.New("it holds no certificate in PEM format")
 	}
-	if last.Before(m.Expires) {
-		m.Expires = last
+	m.need(slices.MaxFunc(trusted, byEnd))
+	for _, c := range signers(m.chain[0], slices.Concat(m.chain[1:], trusted)) {
+		m.need(c)
 	}
 	return nil
 }
@@ -119,13 +153,22 @@ func (m *Material) Verify(chain []*x509.Certificate, use x509.ExtKeyUsage, host 
 // alarm is the time before the end of a certificate at which somebody should care.
 const alarm = 14 * 24 * time.Hour
 
-// EndsSoon reports whether the certificate should have been replaced by now: less than 14 days
-// are left, or less than a quarter of its life if that is shorter. A certificate of a day is
-// replaced every few hours, and has always less than 14 days left.
-func (m *Material) EndsSoon(now time.Time) bool {
-	life := m.chain[0].NotAfter.Sub(m.chain[0].NotBefore)
-	return m.Expires.Sub(now) < min(alarm, life/4)
+// Ending returns the first certificate to end among those that should have been replaced by now, or nil. It is
+// the node's own or that of an authority. Less than 14 days are left of it, or less than a quarter of its life
+// if that is shorter: a certificate of a day is replaced every few hours, and has always less than 14 days left.
+// An authority's life counts as no shorter than that of the node's certificate, which relies on it for so long.
+func (m *Material) Ending(now time.Time) *x509.Certificate {
+	life := func(c *x509.Certificate) time.Duration { return c.NotAfter.Sub(c.NotBefore) }
+	for _, c := range slices.SortedStableFunc(slices.Values(m.needed), byEnd) {
+		if c.NotAfter.Sub(now) < min(alarm, max(life(c), life(m.chain[0]))/4) {
+			return c
+		}
+	}
+	return nil
 }
+
+// IsOwn reports whether c is the certificate of this side, and not that of an authority.
+func (m *Material) IsOwn(c *x509.Certificate) bool { return m.chain[0].Equal(c) }
 
 // AsClient returns the settings for a connection to another server, with the certificate and the authorities of s.
 // If s is nil or has no authorities, those of the system count.

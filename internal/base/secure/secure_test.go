@@ -1,6 +1,8 @@
 package secure
 
 import (
+	"cmp"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -149,27 +151,62 @@ func TestRefresh(t *testing.T) {
 	look(true, false, "ca.pem")
 }
 
-// TestExpires shows that the end of the last authority counts too.
-func TestExpires(t *testing.T) {
-	short, err := NewAuthority("short", time.Minute)
+// signed returns an authority that parent has signed, or a root if parent is nil. It has the key of like, unless that is nil.
+func signed(t *testing.T, name string, valid time.Duration, parent, like *Authority) *Authority {
+	t.Helper()
+	a := &Authority{key: cmp.Or(like, authority(t)).key, cert: template(name, valid)}
+	a.cert.IsCA, a.cert.KeyUsage = true, x509.KeyUsageCertSign
+	parent = cmp.Or(parent, a)
+	der, err := x509.CreateCertificate(rand.Reader, a.cert, parent.cert, a.key.Public(), parent.key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := filesIn(t.TempDir())
-	write(t, short, f, time.Hour)
-	left := func() time.Duration {
+	if a.cert, err = x509.ParseCertificate(der); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// TestExpires shows which authorities count beside the certificate itself.
+func TestExpires(t *testing.T) {
+	const day = 24 * time.Hour
+	root, oldRoot := signed(t, "root", 3650*day, nil, nil), signed(t, "old root", 3*day, nil, nil)
+	issuing, belowOld := signed(t, "issuing", 2*day, root, nil), signed(t, "below old", 900*day, oldRoot, nil)
+	renewed, namesake := signed(t, "issuing", 900*day, root, issuing), signed(t, "issuing", 900*day, root, nil)
+	expired := signed(t, "expired", -day, root, nil)
+	for _, c := range []struct {
+		name    string
+		signer  *Authority
+		trusted []*Authority
+		left    time.Duration
+		ending  string
+	}{
+		{"an intermediate ends", issuing, []*Authority{issuing, root}, 2 * day, "issuing"},
+		{"it has ended", expired, []*Authority{expired, root}, -day, "expired"},
+		{"it was renewed", issuing, []*Authority{issuing, renewed, root}, 365 * day, ""},
+		{"another has its name", issuing, []*Authority{namesake, issuing, root}, 2 * day, "issuing"},
+		{"the root above it ends", belowOld, []*Authority{belowOld, oldRoot, root}, 3 * day, "old root"},
+		{"a former root ends", root, []*Authority{oldRoot, root}, 365 * day, ""},
+		{"the only authority of clients ends", root, []*Authority{oldRoot}, 3 * day, "old root"},
+	} {
+		f := filesIn(t.TempDir())
+		write(t, c.signer, f, 365*day)
+		var file []byte
+		for _, a := range c.trusted {
+			file = append(file, a.PEM()...)
+		}
+		put(t, f.CA, string(file))
 		s, err := Open(f, false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return time.Until(s.Material().Expires)
-	}
-	if d := left(); d > time.Minute {
-		t.Errorf("%v are left", d)
-	}
-	put(t, f.CA, string(short.PEM())+string(authority(t).PEM()))
-	if d := left(); d < 50*time.Minute {
-		t.Errorf("with a second authority, %v are left", d)
+		ending := ""
+		if cert := s.Material().Ending(time.Now()); cert != nil {
+			ending = cert.Subject.CommonName
+		}
+		if left := time.Until(s.Material().Expires).Round(day); left != c.left || ending != c.ending {
+			t.Errorf("%s: %v are left, and %q ends soon; want %v and %q", c.name, left, ending, c.left, c.ending)
+		}
 	}
 }
 
