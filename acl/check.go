@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"millrace/command"
+	"millrace/internal/format/database"
 	"millrace/internal/lang/glob"
 )
 
@@ -46,12 +47,15 @@ func (u *User) Unlimited() bool {
 
 // Check reports whether u may run cmd with the words argv, which have passed
 // [command.Table.Lookup]. If several selectors refuse, the answer is from the one that got
-// furthest.
-func (u *User) Check(cmd *command.Command, argv [][]byte) Denial {
+// furthest. Check knows no databases, so a command with keys needs [User.CheckAt].
+func (u *User) Check(cmd *command.Command, argv [][]byte) Denial { return u.check(cmd, argv, nil) }
+
+// check takes the keys for stored names if enters is not nil. That function tells which databases u can enter.
+func (u *User) check(cmd *command.Command, argv [][]byte, enters func(database.Number) bool) Denial {
 	var worst Denial
 	at := -1
 	for _, s := range u.Selectors {
-		d, i := s.check(cmd, argv)
+		d, i := s.check(cmd, argv, enters)
 		if d.Reason == Allowed {
 			return Denial{}
 		}
@@ -63,26 +67,29 @@ func (u *User) Check(cmd *command.Command, argv [][]byte) Denial {
 }
 
 // check returns the refusal of s, and the index of the refused word in argv.
-func (s *Selector) check(cmd *command.Command, argv [][]byte) (d Denial, at int) {
+func (s *Selector) check(cmd *command.Command, argv [][]byte, enters func(database.Number) bool) (d Denial, at int) {
 	if !cmd.Is(command.NoAuth) && !s.allows(cmd, argv) {
 		return Denial{NoCommand, cmd.Name}, 0
 	}
 	if !s.allChannels && cmd.Group == command.PubSub {
 		return s.checkChannels(cmd, argv)
 	}
-	if s.allKeys {
+	if s.allKeys && enters == nil {
 		return Denial{}, 0
 	}
 	keys := cmd.KeyIndexes(argv)
 	for n, i := range keys {
-		if !s.allowsKey(needs(cmd, argv, n), argv[i]) {
+		if !s.allowsKey(needs(cmd, argv, n), argv[i], enters) {
 			return Denial{NoKey, string(argv[i])}, i
 		}
 	}
 	return Denial{}, 0
 }
 
-func (s *Selector) allowsKey(need access, key []byte) bool {
+func (s *Selector) allowsKey(need access, key []byte, enters func(database.Number) bool) bool {
+	if enters != nil {
+		return s.allowsStoredName(need, key, enters)
+	}
 	for _, p := range s.keys {
 		if p.access&need == need && glob.Match([]byte(p.glob), key) {
 			return true

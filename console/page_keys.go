@@ -86,7 +86,7 @@ func (v *view) findKeys(kind string) error {
 // each calls visit in those of some databases that the user may select, until it returns false.
 func (f *keySearch) each(first, last database.Number, visit func() (bool, error)) error {
 	for db := first; db <= last; db++ {
-		if db != 0 && !f.v.may("SELECT", fmt.Sprint(db)) {
+		if !f.mayEnter(db) {
 			continue
 		}
 		err := f.enter(db)
@@ -101,6 +101,13 @@ func (f *keySearch) each(first, last database.Number, visit func() (bool, error)
 		}
 	}
 	return nil
+}
+
+func (f *keySearch) mayEnter(db database.Number) bool {
+	if db == 0 {
+		return f.v.door.MayUseDatabaseZero(f.v.User)
+	}
+	return f.v.may("SELECT", fmt.Sprint(db))
 }
 
 // enter takes the connection to db. A user who may not select database 0 gets back there with a new connection.

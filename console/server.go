@@ -28,6 +28,8 @@ type Door interface {
 	Dial(from netip.AddrPort, user, stamp string) (net.Conn, error)
 	// May reports whether such a connection may run a command.
 	May(user string, command []string) bool
+	// MayUseDatabaseZero reports whether a user may see the keys of the database in which such a connection starts.
+	MayUseDatabaseZero(user string) bool
 	// Stamp returns a secret text that changes with the user's passwords, or "" if the user cannot log in.
 	Stamp(user string) string
 	// Key returns the key that signs cookies.

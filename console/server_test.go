@@ -21,6 +21,7 @@ import (
 type fakeNode func(command string) resp.Value
 
 func (fakeNode) Admit(*http.Request) (Visit, error) { return Visit{Local: true, Open: true}, nil }
+func (fakeNode) MayUseDatabaseZero(string) bool     { return true }
 func (fakeNode) May(string, []string) bool          { return true }
 func (fakeNode) Stamp(string) string                { return "stamp" }
 func (fakeNode) Key() []byte                        { return []byte("key") }

@@ -56,5 +56,7 @@ func (d consoleDoor) May(user string, command []string) bool {
 	return d.router.May(d.guest(user, ""), words(command))
 }
 
+func (d consoleDoor) MayUseDatabaseZero(user string) bool { return d.router.MayUseDatabaseZero(user) }
+
 func (d consoleDoor) Stamp(user string) string { return d.router.Stamp(user) }
 func (d consoleDoor) Key() []byte              { return *d.credentials.session.Load() }

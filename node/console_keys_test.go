@@ -237,6 +237,28 @@ func TestConsoleSearchesEachAllowedDatabase(t *testing.T) {
 	}
 }
 
+// The console starts in database 0, although the clients of this node start in database 15.
+func TestConsoleKeepsUserInTheDefaultDatabase(t *testing.T) {
+	b, client := consoleNode(t, func(c *Config) { c.DefaultDB = 15 })
+	ask := asker(t, client)
+	ask("ACL SETUSER ann on >pw ~* +@read")
+	zero := client.Conn()
+	defer zero.Close()
+	if err := zero.Select(t.Context(), 0).Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"private", "{millrace-db-3}private"} {
+		if err := zero.Do(t.Context(), "XADD", key, "1-1", "f", "hidden").Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.want("login", "user=ann&password=pw", 303)
+	b.want("stream?key=%7Bmillrace-db-15%7Ds", "", 200)
+	b.want("keys", "", 200, "!private")
+	b.want("entry?key=private&id=1-1", "", 403)
+	b.want("entry?key=%7Bmillrace-db-3%7Dprivate&id=1-1", "", 403)
+}
+
 func TestConsolePagesLeaveACLLogEmpty(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
 	ask := asker(t, client)

@@ -321,7 +321,7 @@ func runACLDryRun(c *conn, q *request, argv [][]byte) {
 	case refusal != nil:
 		c.refuse(q, string(refusal.Str))
 	default:
-		if d := u.Check(cmd, argv[3:]); d.Reason != acl.Allowed {
+		if d := u.CheckAt(acl.In(c.session.db), cmd, argv[3:]); d.Reason != acl.Allowed {
 			c.answer(q, resp.BulkString(denial(u.Name, d, true)))
 			return
 		}

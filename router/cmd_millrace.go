@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"strconv"
 
 	"millrace/acl"
 	"millrace/command"
@@ -83,7 +82,7 @@ func (c *conn) checkDrop(q *request, key []byte) acl.Denial {
 		return acl.Denial{}
 	}
 	argv[1] = key
-	return c.session.check(q, xdel, argv)
+	return c.session.check(q, c.r.access.overview, xdel, argv)
 }
 
 type (
@@ -124,15 +123,18 @@ func (r *Router) ReadableWith(user string, commands ...string) func(key []byte) 
 
 // allows is Readable for any command whose key is argv[1]. The function changes that argument. u may be nil.
 func (r *Router) allows(u *acl.User, cmd *command.Command, argv [][]byte) func(key []byte) bool {
-	runs := func(name []byte) bool {
+	runs := func(at acl.Place, name []byte) bool {
 		argv[1] = name
-		return u.Unlimited() || u.Check(cmd, argv).Reason == acl.Allowed
-	}
-	selects := func(db database.Number) bool {
-		return u.Check(r.table["select"], [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(db), 10)}).Reason == acl.Allowed
+		return u.Unlimited() || u.CheckAt(at, cmd, argv).Reason == acl.Allowed
 	}
 	return func(key []byte) bool {
+		if u == nil {
+			return false
+		}
+		if runs(r.access.overview, key) {
+			return true
+		}
 		db := database.Of(key)
-		return u != nil && (runs(key) || db != 0 && (db == r.defaultDB || selects(db)) && runs(db.Name(key)))
+		return db != 0 && u.Enters(r.defaultDB, db) && runs(acl.In(db), db.Name(key))
 	}
 }

@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"millrace/call"
@@ -235,8 +236,12 @@ func runClusterCountKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots:
 		c.refuse(q, textBadSlot)
 	default:
+		page, closed := op.SlotCount, c.closedDatabase(uint16(slot))
+		if closed != 0 {
+			page = op.SlotNames // only its name tells the database of a key
+		}
 		c.serially(q, func() ([]byte, error) {
-			n, _, err := q.overSlot(op.SlotCount, uint16(slot), forever)
+			n, _, err := q.overSlot(page, uint16(slot), forever, closed)
 			return q.count(n, err)
 		})
 	}
@@ -252,31 +257,63 @@ func runClusterGetKeys(c *conn, q *request, argv [][]byte) {
 	case slot < 0 || slot >= kv.Slots || count < 0:
 		c.refuse(q, textBadSlotCount)
 	default:
+		closed := c.closedDatabase(uint16(slot))
 		c.serially(q, func() ([]byte, error) {
-			n, names, err := q.overSlot(op.SlotNames, uint16(slot), count)
+			n, names, err := q.overSlot(op.SlotNames, uint16(slot), count, closed)
 			return append(resp.AppendArrayLen(nil, int(n)), names...), err
 		})
 	}
 }
 
+// closedDatabase returns the numbered database in a slot if the user may not select it, and otherwise 0.
+func (c *conn) closedDatabase(slot uint16) database.Number {
+	for db := database.Number(1); db < database.Count; db++ {
+		if db.Slot() == slot && !c.session.user.Enters(c.session.db, db) {
+			return db
+		}
+	}
+	return 0
+}
+
+// withoutDatabase returns an encoded array of keys without those of db, and with at most limit others.
+func withoutDatabase(array []byte, db database.Number, limit int64) ([]byte, error) {
+	keys, err := elements(array)
+	if err != nil {
+		return nil, err
+	}
+	keys = slices.DeleteFunc(keys, func(key []byte) bool { return database.Of(decoded(key).Str) == db })
+	keys = keys[:min(int64(len(keys)), limit)]
+	return append(resp.AppendArrayLen(nil, len(keys)), slices.Concat(keys...)...), nil
+}
+
 // overSlot walks in steps over up to limit keys of a slot, and returns their number. If page lists the keys, it also
-// returns their encodings, because decoded keys take five times the memory.
-func (q *request) overSlot(page func(uint16, []byte, int64) op.Command, slot uint16, limit int64) (n int64, keys []byte, err error) {
+// returns their encodings, because decoded keys take five times the memory. It leaves out the keys of
+// the database closed, unless that is 0.
+func (q *request) overSlot(page func(uint16, []byte, int64) op.Command, slot uint16, limit int64, closed database.Number) (n int64, keys []byte, err error) {
 	shard, err := q.c.r.locateSlot(slot)
 	if err != nil {
 		return 0, nil, err
 	}
 	from := func(cursor []byte) []fanout.Call {
-		return []fanout.Call{newCall(shard, call.Read, page(slot, cursor, min(limit-n, generic.MaxSlotStep)))}
+		step := min(limit-n, generic.MaxSlotStep)
+		if closed != 0 && step > 0 {
+			step = generic.MaxSlotStep // a small limit must not cost a call for each key that is left out
+		}
+		return []fanout.Call{newCall(shard, call.Read, page(slot, cursor, step))}
 	}
 	size := 0
 	err = q.inSteps(func(r round) (next []fanout.Call, changed bool, err error) {
 		answer, err := r[0].elements()
-		switch size += len(r[0].res.Reply); {
-		case size > q.c.r.outputHard():
-			return nil, false, errOutput
-		case len(answer) != 2:
+		if len(answer) != 2 {
 			return nil, false, cmp.Or(err, fanout.ErrShape)
+		}
+		if closed != 0 {
+			if answer[1], err = withoutDatabase(answer[1], closed, limit-n); err != nil {
+				return nil, false, err
+			}
+		}
+		if size += len(answer[1]); size > q.c.r.outputHard() {
+			return nil, false, errOutput
 		}
 		if found, list, err := openArray(answer[1]); err == nil {
 			n, keys = n+int64(found), append(keys, list...)

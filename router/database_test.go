@@ -169,6 +169,59 @@ func testDatabaseRights(t *testing.T) {
 	c.wantAll("SELECT 0 => +OK", "GET {millrace-db-1}app:k => ~-NOPERM")
 }
 
+func TestStoredNamesNeedSelect(t *testing.T) { onFakeClock(t, testStoredNamesNeedSelect) }
+
+func testStoredNamesNeedSelect(t *testing.T) {
+	g := newRig(t, 1, nil)
+	const stored, neighbour = "{millrace-db-3}k", "x{millrace-db-3}" // they share a slot
+	admin := g.dial()
+	admin.wantAll("MSET "+stored+" v "+neighbour+" v => +OK", "ACL SETUSER app on >p => +OK")
+	c := g.dial()
+	c.want("AUTH app p", "+OK")
+	for rules, allowed := range map[string]bool{
+		"~* +@all -select":                          false,
+		"~* +@all -@connection":                     false,
+		"~* +@all -@fast +get":                      false,
+		"~* +@all -select +select|2":                false,
+		"~* +@all -select +select|3":                true,
+		"~* +@all -select (+select)":                true,
+		"~*k ~x* +@all -select":                     false,
+		"~*k ~x* +@all":                             true,
+		"~{* ~x* +@all":                             false,
+		"~{millrace-db-3}* ~x* +@all -select":       true,
+		"~* +@all -select (+set ~{millrace-db-3}*)": false,
+	} {
+		admin.want("ACL SETUSER app reset on >p "+rules, "+OK")
+		for _, line := range []string{"GET " + stored, "EVAL " + scriptPcall + " 1 " + neighbour + " GET " + stored} {
+			if got := c.do(line); (got == `"v"`) != allowed {
+				t.Errorf("%s: %s answers %s", rules, line, got)
+			}
+		}
+		if got := admin.do("ACL DRYRUN app GET " + stored); (got == "+OK") != allowed {
+			t.Errorf("%s: DRYRUN answers %s", rules, got)
+		}
+	}
+
+	admin.want("ACL SETUSER app reset on >p ~* +@all", "+OK")
+	c.wantAll("MULTI => +OK", "DEL "+stored+" => +QUEUED")
+	admin.want("ACL SETUSER app -select", "+OK")
+	c.wantAll("EXEC => ~-NOPERM")
+	for _, line := range []string{
+		"DEL %s", "WATCH %s", "RENAME " + neighbour + " %s", "COPY %s " + neighbour, "XREAD STREAMS %s 0", "BLPOP %s 1", "MEMORY USAGE %s",
+		"XGROUP CFGSET " + neighbour + " g DEAD-LETTER %s", "EVAL return(1) 1 %s",
+	} {
+		c.wantStart(fmt.Sprintf(line, stored), "-NOPERM")
+	}
+	slot, own := fmt.Sprint(database.Number(3).Slot()), `["`+neighbour+`"]`
+	c.wantAll("SET a "+stored+" => +OK", "KEYS *millrace* => "+own, "KEYS {millrace-db-3}* => []", `SCAN 0 MATCH {millrace-db-3}* COUNT 100 => ~, []]`,
+		"CLUSTER GETKEYSINSLOT "+slot+" 1 => "+own, "CLUSTER GETKEYSINSLOT "+slot+" 9 => "+own, "CLUSTER COUNTKEYSINSLOT "+slot+" => :1")
+	admin.want("CLUSTER COUNTKEYSINSLOT "+slot, ":2")
+	if g.r.Readable("app")([]byte(stored)) {
+		t.Error("the listings show the key")
+	}
+	g.dialDatabase("1").wantAll("AUTH app p => +OK", "GET "+stored+" => nil") // there it is a name like any other
+}
+
 func TestDatabaseLooksStandalone(t *testing.T) { onFakeClock(t, testDatabaseLooksStandalone) }
 
 func testDatabaseLooksStandalone(t *testing.T) {

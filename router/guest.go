@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"millrace/acl"
 	"millrace/command"
 	"millrace/internal/base/lobby"
+	"millrace/internal/format/database"
 )
 
 // Guest is a client inside this process: the console, on behalf of a browser. Rules, limits, the slow log and the audit
@@ -86,8 +88,18 @@ func (r *Router) May(g Guest, argv [][]byte) bool {
 	if cmd == nil || refusal != nil || u == nil || g.refuses(cmd) {
 		return false
 	}
-	reason := u.Check(cmd, argv).Reason
+	at := acl.In(0) // a plain name may be meant for any database that the guest has entered
+	if slices.ContainsFunc(argv, database.IsStoredName) {
+		at = r.access.overview
+	}
+	reason := u.CheckAt(at, cmd, argv).Reason
 	return reason == acl.Allowed || reason == acl.NoKey && len(argv[1]) == 0
+}
+
+// MayUseDatabaseZero reports whether a user starts in database 0 as a client, or may select it.
+func (r *Router) MayUseDatabaseZero(user string) bool {
+	u := r.access.users().Get(user)
+	return u != nil && u.Enters(r.defaultDB, 0)
 }
 
 // The reasons why Authorize refuses somebody.

@@ -150,6 +150,7 @@ func New(cfg Config) (*Router, error) {
 	r.access = &access{
 		shared: &r.shared, table: r.table, source: cfg.Users, first: acl.NewDefault(cfg.RequirePass), otherForm: otherForms(cfg.RequirePass, cfg.SecondPass),
 		pendingPass: cfg.PendingPass, passDiffers: cfg.PassDiffers, diskUsed: cfg.DiskUsed, auditLog: cfg.Audit, seats: seats{taken: make(map[string]int64)},
+		overview: acl.Place{Home: r.defaultDB},
 	}
 	if cfg.Users == nil {
 		r.access.source = &usersInMemory{}

@@ -256,7 +256,7 @@ func (s *session) permit(q *request) (refusal string) {
 			return refusal
 		}
 	}
-	switch d := s.check(q, q.cmd, q.argv); {
+	switch d := s.check(q, s.place(q.db), q.cmd, q.argv); {
 	case d.Reason != acl.Allowed:
 		return "NOPERM " + denial(s.user.Name, d, false)
 	case s.guest.refuses(q.cmd):
@@ -273,13 +273,13 @@ func (s *session) stillPermits(q *request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u := s.userIn(s.access.users())
-	return u != nil && (u.Unlimited() || u.Check(q.cmd, q.argv).Reason == acl.Allowed)
+	return u != nil && (u.Unlimited() || u.CheckAt(s.place(q.db), q.cmd, q.argv).Reason == acl.Allowed)
 }
 
 // deniedLater returns the text of a refusal if the user may no longer run a command that MULTI has queued, or "".
 func (s *session) deniedLater(q *request, cmd *command.Command, argv [][]byte) string {
 	why := ""
-	switch s.check(q, cmd, argv).Reason {
+	switch s.check(q, s.place(q.db), cmd, argv).Reason {
 	case acl.Allowed:
 		return ""
 	case acl.NoCommand:
@@ -293,13 +293,22 @@ func (s *session) deniedLater(q *request, cmd *command.Command, argv [][]byte) s
 		"This command is no longer allowed for the following reason: " + why
 }
 
+// place returns where the session's commands in db run. The console starts in database 0 on every node, which must not
+// open that database to its user. The caller is the owner, or holds s.mu.
+func (s *session) place(db database.Number) acl.Place {
+	if s.guest != nil && db == 0 {
+		return s.access.overview
+	}
+	return acl.In(db)
+}
+
 // check asks whether the user, as current has found it, may run cmd. It counts and logs a refusal.
-func (s *session) check(q *request, cmd *command.Command, argv [][]byte) acl.Denial {
+func (s *session) check(q *request, at acl.Place, cmd *command.Command, argv [][]byte) acl.Denial {
 	u := s.user
 	if u.Unlimited() {
 		return acl.Denial{}
 	}
-	d := u.Check(cmd, argv)
+	d := u.CheckAt(at, cmd, argv)
 	switch d.Reason {
 	case acl.Allowed:
 		return d

@@ -101,6 +101,7 @@ type access struct {
 	first    *acl.User    // the default user until the source has rules for it
 	diskUsed func() int64 // see Config
 	auditLog *slog.Logger // may be nil
+	overview acl.Place    // of the console and the listings, which use the stored names of all databases
 
 	otherForm   map[string]string          // see otherForms
 	pendingPass func(password []byte) bool // see Config
@@ -330,7 +331,7 @@ func (r *Router) review() {
 			s.early = early && !mapped
 			if u == nil && !s.leaves || early && changed && !open ||
 				c.monitorRevoked(u) ||
-				u != nil && blocked != nil && u.Check(blocked.cmd, blocked.argv).Reason != acl.Allowed {
+				u != nil && blocked != nil && u.CheckAt(s.place(blocked.db), blocked.cmd, blocked.argv).Reason != acl.Allowed {
 				c.pipe.kill()
 			}
 		})

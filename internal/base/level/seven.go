@@ -57,3 +57,6 @@ const RewindsKeepParked = Seven
 
 // LastDeliveriesAreAlone gives the last delivery of an entry only to a consumer that holds nothing else, and nothing else to that consumer.
 const LastDeliveriesAreAlone = Seven
+
+// StoredNamesNeedSelect refuses a script the stored names of a database that its user may not select.
+const StoredNamesNeedSelect = Seven

@@ -23,8 +23,8 @@ const Count = 16
 // Number is the number of a database, below Count.
 type Number uint8
 
-// prefixStart is the part that all prefixes have in common.
-const prefixStart = "{millrace-db-"
+// PrefixStart is the part that all prefixes have in common.
+const PrefixStart = "{millrace-db-"
 
 // known has the prefix, the slot and the word in the envelope of each database. The entry of database 0 is empty.
 var known = func() (all [Count]struct {
@@ -34,7 +34,7 @@ var known = func() (all [Count]struct {
 ) {
 	for n := 1; n < Count; n++ {
 		d, word := &all[n], strconv.Itoa(n)
-		d.prefix, d.word = []byte(prefixStart+word+"}"), []byte(word)
+		d.prefix, d.word = []byte(PrefixStart+word+"}"), []byte(word)
 		d.slot = kv.Slot(d.prefix)
 	}
 	return all
@@ -72,7 +72,7 @@ func (n Number) Text(text []byte) []byte {
 
 // Of returns the database that a stored name belongs to.
 func Of(key []byte) Number {
-	if !bytes.HasPrefix(key, []byte(prefixStart)) {
+	if !bytes.HasPrefix(key, []byte(PrefixStart)) {
 		return 0
 	}
 	for n := Number(1); n < Count; n++ {
@@ -82,6 +82,9 @@ func Of(key []byte) Number {
 	}
 	return 0
 }
+
+// IsStoredName reports whether key has the prefix of a numbered database.
+func IsStoredName(key []byte) bool { return Of(key) != 0 }
 
 // Qualify returns the arguments of a command with the prefix on each key. It does not change argv.
 func (n Number) Qualify(c *command.Command, argv [][]byte) [][]byte {

@@ -195,7 +195,7 @@ func (h *host) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
 		if h.tx.Spent > h.tx.Budget {
 			return &errSpent
 		}
-		switch d := h.user.Check(&c.Command, argv); d.Reason {
+		switch d := h.check(c, argv); d.Reason {
 		case acl.Allowed:
 		case acl.NoCommand:
 			return new(resp.Err("ERR ACL failure in script: User " + h.context.User + " has no permissions to run the '" + d.Object + "' command"))
@@ -207,6 +207,14 @@ func (h *host) permit(c *keyspace.Command, argv [][]byte) *resp.Value {
 		return &errReadOnly
 	}
 	return nil
+}
+
+// check asks whether the rules of the user allow a command.
+func (h *host) check(c *keyspace.Command, argv [][]byte) acl.Denial {
+	if h.tx.Level < level.StoredNamesNeedSelect {
+		return h.user.Check(&c.Command, argv)
+	}
+	return h.user.CheckAt(acl.In(h.tx.DB), &c.Command, argv)
 }
 
 // namedBytes returns the bytes of the keys or the channel of a command, and one more for each.
