@@ -10,7 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/service/tier"
+	"millrace/internal/state"
+	"millrace/kv"
 	"millrace/node/offline"
+	"millrace/placement"
 )
 
 // RestoreOptions says where a restore goes.
@@ -21,7 +24,7 @@ type RestoreOptions struct {
 	Log         *slog.Logger
 }
 
-// Restored describes what a restored cluster needs from the bucket of tiered storage.
+// Restored describes what a restored cluster needs from its operator, and from the bucket of tiered storage.
 type Restored struct {
 	OldCluster string // the ID of the cluster that was backed up
 	// EarlierClusters are the IDs of further clusters with objects that the state needs, because OldCluster was restored too.
@@ -31,6 +34,8 @@ type Restored struct {
 	Hold string
 	// RepositoryHold protects the backups of the old cluster. It is empty if Hold is, or if its name is lost.
 	RepositoryHold string
+	// PausedMirrors are the sorted names of the mirrors that wait for a person to resume or promote them.
+	PausedMirrors []string
 }
 
 // Restore fills a data directory with p, for the first node of a new cluster. If the state has cold entries, it leaves a hold
@@ -70,6 +75,9 @@ func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (d
 		if err == nil && unprotected && done.Objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
 			err = ErrNoTier
 		}
+		if err == nil {
+			done.PausedMirrors, err = pauseMirrors(writerOf(db), m)
+		}
 		return err
 	})
 	switch {
@@ -83,4 +91,21 @@ func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (d
 		done.Hold = ""
 	}
 	return done, err
+}
+
+// pauseMirrors pauses the mirrors of all shards, and returns their names. A mirror that followed its source would repeat
+// the very deletion that the restore is meant to undo.
+func pauseMirrors(write writer, m *placement.Map) (names []string, err error) {
+	err = write(func(b kv.Batch) error {
+		for _, s := range m.Shards {
+			paused, err := state.PauseMirrors(b, s.First)
+			if err != nil {
+				return fmt.Errorf("pause the mirrors of shard %d: %w", s.ID, err)
+			}
+			names = append(names, paused...)
+		}
+		return nil
+	})
+	slices.Sort(names)
+	return slices.Compact(names), err
 }

@@ -317,6 +317,10 @@ func backupRestoreCommand() *cobra.Command {
 		} else if err != nil {
 			return err
 		}
+		for _, name := range restored.PausedMirrors {
+			in.cmd.PrintErrf("The mirror %v is paused. millrace mirror promote lets clients write to its streams. "+
+				"millrace mirror resume follows the source again, and deletes all that the source has deleted.\n", admin.Text(name))
+		}
 		defer in.cmd.PrintErrf("Start millrace server --data %s with your usual settings. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.args[1])
 		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, restored))
 	})

@@ -34,7 +34,7 @@ func mirrorCommand() *cobra.Command {
 		mirrorCreateCommand(),
 		o.verb("list", "Show the mirrors with their lags", o.printMirrors),
 		state("pause", "Stop copying for a while", "Copies nothing. Clients still cannot write to its streams.", false),
-		state("resume", "Go on copying", "Copies all that is missing.", false),
+		state("resume", "Go on copying", "Copies all that is missing, and deletes all that the source has deleted.", false),
 		mirrorVerifyCommand(),
 		state("promote", "Take over from a source that is lost", ends, true),
 		mirrorFailBackCommand(),

@@ -81,3 +81,8 @@ func (s *State) Load(b kv.Batch, nowMS int64, k *rdb.Key) error {
 func TakeOver(b kv.Batch, first, last uint16, nowMS int64, active uint8) error {
 	return New(first, last).reading(b, nowMS).TakeOver(b, active)
 }
+
+// PauseMirrors pauses the mirrors of the shard that begins at the slot first; see [streams.PauseMirrors].
+func PauseMirrors(b kv.Batch, first uint16) (paused []string, err error) {
+	return streams.PauseMirrors(b, first)
+}
