@@ -21,29 +21,39 @@ const quietFor = 3 * time.Second
 // CutOver says how an import ends.
 type CutOver struct {
 	Spool string
-	// Pause is the time for which the source holds writes back. With 0, the writers must have been stopped.
+	// Pause is the longest time for which the source holds writes back while both sides are compared. With 0, the writers must have been stopped.
 	Pause time.Duration
+	// LeaveOpen lets the source take writes again after the whole Pause, for example because other applications go on using it.
+	LeaveOpen bool
 	// Deep compares all entries of the streams, instead of their counters and their ends.
 	Deep bool
 	// AllowLeftOut accepts that keys are missing because they are beyond a limit of Millrace.
 	AllowLeftOut bool
 }
 
+// CutOverResult says in which state a cut-over has left its source.
+type CutOverResult struct {
+	// PausedUntil is the time at which CutOver.Pause is over.
+	PausedUntil time.Time
+	// Closed are the masters that take no more writes, or may not.
+	Closed []ClosedMaster
+}
+
 // CutOver ends the import that follows the source, with all the databases that it takes. Each step is done for all
 // masters before the next begins:
 //
-//  1. It waits until that import has caught up.
+//  1. It finds a way to close the source, and waits until that import has caught up.
 //  2. It pauses the writers of the source, with a lease that it renews; see [pause].
 //  3. It waits for their last commands, compares both sides, and copies keys again that differ. The Tally has the result.
-//  4. It asks for the whole pause, and checks that no write has got through.
+//  4. It closes the source to writes for good, and checks that no write has got through.
 //  5. It ends the import, and deletes its positions.
 //
-// It returns the time at which the pause ends. After an error in 1 to 4, the import goes on. After one in 1 to 3, the
-// writers go on too, unless somebody else has paused them. After a later one, the log says how long they stay paused.
-func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) {
+// After an error in 1 to 4, the import goes on. After one in 1 to 3, the writers go on too, unless somebody else has
+// paused them. After a later one, the result names the masters that stay closed.
+func (im *Import) CutOver(source Redis, o CutOver) (result CutOverResult, err error) {
 	parts, err := im.split(im.target.ctx, source)
 	if err = cmp.Or(err, checkSlots(o.Spool, parts)); err != nil {
-		return until, err
+		return result, err
 	}
 	defer im.collect(parts)
 	cuts := make(map[*Import]*cut)
@@ -57,14 +67,14 @@ func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) 
 		return err
 	}
 	if ended(o.Spool) { // an earlier cut-over may have died in step 5
-		return until, cmp.Or(steps((*cut).end), errEnded)
+		return result, cmp.Or(steps((*cut).end), errEnded)
 	}
-	if err := steps((*cut).checkSentinel, (*cut).approach); err != nil {
-		return until, err
+	if err := steps((*cut).prepare, (*cut).approach); err != nil {
+		return result, err
 	}
-	until = time.Now().Add(o.Pause)
-	pauseSource := func(c *cut) error { return c.pauseSource(until) }
-	err = steps(pauseSource, (*cut).settleLast, (*cut).checkQuiet, (*cut).keepPause, (*cut).checkQuiet)
+	result.PausedUntil = time.Now().Add(o.Pause)
+	pauseSource := func(c *cut) error { return c.pauseSource(result.PausedUntil) }
+	err = steps(pauseSource, (*cut).settleLast, (*cut).checkQuiet, (*cut).closeSource, (*cut).checkQuiet)
 	if err == nil {
 		err = durable.Write(filepath.Join(o.Spool, endFile), func(io.Writer) error { return nil })
 	}
@@ -72,7 +82,12 @@ func (im *Import) CutOver(source Redis, o CutOver) (until time.Time, err error) 
 		err = steps((*cut).end)
 	}
 	_ = steps(func(c *cut) error { c.releasePause(err != nil, ended(o.Spool)); return nil })
-	return until, err
+	for _, part := range parts {
+		if c := cuts[part]; c.closed {
+			result.Closed = append(result.Closed, c.closer.wayBack)
+		}
+	}
+	return result, err
 }
 
 // cut is the cut-over of one master.
@@ -82,26 +97,40 @@ type cut struct {
 	spool   string // the directory of this master
 	pause   *pause // nil until the source is paused, and without options.Pause
 	last    moment // after the last write of the source
+	closer  closer // zero with options.LeaveOpen
+	closed  bool   // the source may have got the commands of closer
 }
 
 var errSentinel = errors.New("the source is watched by Sentinel, which would take the pause for a failure and promote a replica that takes writes: " +
 	"stop all Sentinels first, or stop the writers and leave out --pause-source")
 
-// checkSentinel refuses to pause a source that Sentinel watches. The pause holds back the PUBLISH of a Sentinel, and
-// the PINGs behind it on the same connection.
-func (c *cut) checkSentinel() error {
-	if c.options.Pause == 0 {
+// prepare refuses a source that cannot be paused or closed as the options demand, before anything is changed.
+func (c *cut) prepare() error {
+	if c.options.Pause == 0 && c.options.LeaveOpen {
 		return nil
 	}
+	watched, err := c.watchedBySentinel()
+	switch {
+	case err != nil:
+		return err
+	case watched && c.options.Pause > 0:
+		return errSentinel
+	case c.options.LeaveOpen:
+		return nil
+	}
+	c.closer, err = findCloser(c.source, watched)
+	return err
+}
+
+// watchedBySentinel reports whether Sentinel watches the source, which must not be paused then. The pause holds back the
+// PUBLISH of a Sentinel, and the PINGs behind it on the same connection.
+func (c *cut) watchedBySentinel() (bool, error) {
 	listeners, err := c.source.do("PUBSUB", "NUMSUB", "__sentinel__:hello")
 	if admin.Refused(err, "ERR", "NOPERM") {
 		c.Log.Warn("the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause", "error", err)
-		return nil
+		return false, nil
 	}
-	if err == nil && admin.Field(listeners, "__sentinel__:hello").Int > 0 {
-		return errSentinel
-	}
-	return err
+	return admin.Field(listeners, "__sentinel__:hello").Int > 0, err
 }
 
 // approach waits until the import is close behind the source, so that the pause is short. Without a pause, the source must be quiet.
@@ -273,7 +302,7 @@ func (c *cut) checkQuiet() error {
 	err := c.unchanged(c.spool, c.last)
 	switch {
 	case c.pause == nil:
-	case time.Now().After(c.pause.until):
+	case !c.closed && time.Now().After(c.pause.until):
 		return errors.New("the comparison took longer than --pause-source")
 	case errors.Is(err, errStillWriting):
 		return fmt.Errorf("clients have written during the pause: somebody has ended it, or it could not be renewed for %v; try again", pauseLease)
@@ -281,21 +310,29 @@ func (c *cut) checkQuiet() error {
 	return err
 }
 
-func (c *cut) keepPause() error {
-	if c.pause == nil {
-		return nil
+// closeSource keeps the writers out whatever becomes of this process: for good, or with LeaveOpen for the whole pause.
+func (c *cut) closeSource() error {
+	switch {
+	case !c.options.LeaveOpen:
+		c.closed = true
+		_, err := c.source.doAll(c.closer.commands...)
+		return err
+	case c.pause != nil:
+		return c.pause.keep()
 	}
-	return c.pause.keep()
+	return nil
 }
 
-// releasePause lets the writers go on, unless the pause is kept. Then it warns of a failure, because the error of an interrupt is not shown.
+// releasePause lets the writers go on, unless closeSource has run. Then it warns of a failure, because the error of an interrupt is not shown.
 func (c *cut) releasePause(failed, importEnded bool) {
-	if c.pause == nil {
-		return
+	staysPaused := c.closed
+	if c.pause != nil {
+		c.pause.kept = c.pause.kept || c.closed // no writer waits for the end of the lease
+		c.pause.release()
+		staysPaused = staysPaused || c.pause.kept && time.Now().Before(c.pause.until)
 	}
-	c.pause.release()
-	if left := time.Until(c.pause.until); failed && c.pause.kept && left > 0 {
-		c.Log.Warn("the cut-over has failed at its end, and the source stays paused", "for", left.Round(time.Second), "import_ended", importEnded)
+	if failed && staysPaused {
+		c.Log.Warn("the cut-over has failed at its end, and the source stays paused", "import_ended", importEnded)
 	}
 }
 

@@ -20,14 +20,14 @@ const (
 //
 // Redis has one pause for all who ask, and CLIENT UNPAUSE ends it for all of them: also for an operator, or for an earlier
 // cut-over that has promised it. So a pause never sends that command. It renews a short lease instead, which runs out if the
-// cut-over fails or dies, and asks for the whole time only at the end. Redis keeps the latest end that anybody has asked
+// cut-over fails or dies, and the cut-over asks for more only at its end. Redis keeps the latest end that anybody has asked
 // for, so a lease shortens no other pause.
 //
-// Writers get through if a renewal is late, so the cut-over must look for writes after it has called keep.
+// Writers get through if a renewal is late, so the cut-over must look for writes after it has called keep or closed the source.
 type pause struct {
 	source *pool
 	until  time.Time // no lease goes beyond it
-	kept   bool      // the source may have got the whole time
+	kept   bool      // the source may have got the whole time, or more
 
 	stop     context.CancelFunc
 	renewing sync.WaitGroup

@@ -235,20 +235,30 @@ func importCutOverCommand() *cobra.Command {
 			return usageError("--spool is required")
 		}
 		return i.withSource(cmd, func(r migrate.Redis) error {
-			until, err := im.CutOver(r, o)
+			result, err := im.CutOver(r, o)
+			defer printWayBack(cmd, result.Closed)
 			if err != nil {
 				return err
 			}
-			cmd.PrintErrf("The import has ended, after %v without writes. Point your clients to %s.\n", (o.Pause - time.Until(until)).Round(time.Millisecond), i.addr)
-			if o.Pause > 0 {
-				cmd.PrintErrf("Stop Redis within %v: after that it takes writes again, and they do not reach Millrace.\n", time.Until(until).Round(time.Second))
+			left := time.Until(result.PausedUntil)
+			cmd.PrintErrf("The import has ended, after %v without writes. Point your clients to %s.\n", (o.Pause - left).Round(time.Millisecond), i.addr)
+			if o.LeaveOpen {
+				cmd.PrintErrf("Redis takes writes again in %v, and they do not reach Millrace.\n", max(left, 0).Round(time.Second))
 			}
 			return nil
 		})
 	})
 	cmd.Flags().StringVar(&o.Spool, "spool", "", "`directory` of the import")
-	cmd.Flags().DurationVar(&o.Pause, "pause-source", 0, "`time` for which the source holds writes back; without it, stop the writers before")
+	cmd.Flags().DurationVar(&o.Pause, "pause-source", 0, "longest `time` for which the source holds writes back while both sides are compared; without it, stop the writers before")
+	cmd.Flags().BoolVar(&o.LeaveOpen, "leave-source-open", false, "let the source take writes again after --pause-source, for other applications that use it; those writes do not reach Millrace")
 	cmd.Flags().BoolVar(&o.Deep, "deep", false, "compare all entries too, which makes the pause longer")
 	cmd.Flags().BoolVar(&o.AllowLeftOut, "allow-left-out", false, "go on although keys are missing that are beyond a limit of Millrace, or in a database without a place in the cluster")
 	return cmd
+}
+
+// printWayBack names the masters that a cut-over has closed, each with the command that opens it.
+func printWayBack(cmd *cobra.Command, closed []migrate.ClosedMaster) {
+	for _, m := range closed {
+		cmd.PrintErrf("Redis at %s takes no more writes, unless it is restarted. To go back to it, send it %s.\n", m.Addr, m.WayBack)
+	}
 }
