@@ -117,14 +117,21 @@ func (b *run) clusterTime(ctx context.Context) (overview, error) {
 
 // addSegment writes the next records up to a time, as the segment with the number n.
 func (b *run) addSegment(ctx context.Context, cluster overview, n int, untilMS int64, leapt bool) error {
-	s, err := b.copySegment(ctx, logsDir+"/"+b.m.ID, untilMS)
+	dir := logsDir + "/" + b.m.ID
+	s, err := b.copySegment(ctx, dir, untilMS)
 	if err != nil {
+		return err
+	}
+	if s.Config, err = b.copyConfig(ctx, dir, cluster, s.Time); err != nil {
 		return err
 	}
 	s.Taken, s.Leapt = cluster.taken(s.Time), leapt
 	b.noteSlip(cluster, &s)
 	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
 		return err
+	}
+	if s.Config != nil {
+		b.config = cluster.Map
 	}
 	b.archivedMS.Store(untilMS)
 	return nil

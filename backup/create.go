@@ -56,6 +56,7 @@ type run struct {
 	holdErr        error                      // why the backup has begun without its hold
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
+	config         *placement.Map             // has the users and settings of the newest segment; owned by follow
 	slips          slips                      // of the archive so far; owned by follow
 	leaps          atomic.Pointer[leaps]      // written by follow; the next run of an archiver goes on from them
 }
@@ -160,6 +161,7 @@ func (b *run) begin(ctx context.Context) error {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
 	b.earlier, b.nodes, b.layered = earlier, cluster.Nodes, cluster.Level >= level.LayeredBackups
+	b.config = cluster.Map
 	b.noteTime(cluster)
 	if err := b.holdBefore(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
 		return err

@@ -10,7 +10,7 @@
 //	backups/ID.json          a manifest: the files of one backup; it is written last
 //	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup
 //	….done                   a receipt: it shows that the manifest or segment of this name was written
-//	logs/ID/ab/abcd…         these pieces
+//	logs/ID/ab/abcd…         these pieces, and the cluster map after a change of users or settings (config.go)
 //	locks/…                  a backup or a prune that is under way
 //
 // Each manifest is complete, and manifests share files. Pieces and layers are compressed with zstd, and then encrypted with age.

@@ -42,6 +42,8 @@ type Segment struct {
 	Leapt bool `json:"leapt,omitempty"`
 	// Slips are the periods up to this segment in which the moments of its archive were ahead of the clocks.
 	Slips slips `json:"slips,omitempty"`
+	// Config is set if users or settings have changed since the segment before; see config.go.
+	Config *Config `json:"config,omitempty"`
 }
 
 func manifestFile(id string) string       { return backupsDir + "/" + id + ".json" }
@@ -277,6 +279,9 @@ func (p *Point) needs() []Piece {
 	}
 	for _, s := range p.segments {
 		lists = slices.AppendSeq(lists, maps.Values(s.Records))
+	}
+	if c := p.config(); c != nil {
+		lists = append(lists, []Piece{c.Map})
 	}
 	return slices.Concat(lists...)
 }

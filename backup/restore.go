@@ -76,9 +76,22 @@ func (r *Repository) hasFiles(ctx context.Context, p *Point, files []Piece) erro
 	return r.present(ctx, files, piecesDir, layersDir, logsDir+"/"+p.Backup.ID)
 }
 
-// Map returns the cluster map at the time of the backup that p begins with.
+// Map returns the cluster map of the backup that p begins with, and in it the users, settings and feature level of p.
 func (r *Repository) Map(ctx context.Context, p *Point) (*placement.Map, error) {
-	b, err := r.getPiece(ctx, p.Backup.Map)
+	m, err := r.getMap(ctx, p.Backup.Map)
+	changed := p.config()
+	if err != nil || changed == nil {
+		return m, err
+	}
+	later, err := r.getMap(ctx, changed.Map)
+	if err != nil {
+		return nil, err
+	}
+	return placement.WithConfig(m, later), nil
+}
+
+func (r *Repository) getMap(ctx context.Context, piece Piece) (*placement.Map, error) {
+	b, err := r.getPiece(ctx, piece)
 	if err != nil {
 		return nil, err
 	}

@@ -138,6 +138,7 @@ type overview struct {
 	nowMS    int64  // the present: the node's clock, or the time of a shard that is far ahead
 	clockMS  int64  // the node's clock
 	received time.Time
+	changes  []configChange // the oldest first; a node of release 1.2 names none
 }
 
 func (c *client) overview(ctx context.Context) (overview, error) {
@@ -149,6 +150,11 @@ func (c *client) overview(ctx context.Context) (overview, error) {
 	o := overview{Map: m, encoded: reply[0].Str, nowMS: reply[1].Int, clockMS: reply[1].Int, received: time.Now()}
 	if len(reply) > 2 {
 		o.clockMS = reply[2].Int
+	}
+	if len(reply) > 3 {
+		for _, pair := range reply[3].Elems {
+			o.changes = append(o.changes, configChange{version: uint64(pair.Elems[0].Int), atMS: pair.Elems[1].Int})
+		}
 	}
 	return o, err
 }

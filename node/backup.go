@@ -22,7 +22,7 @@ import (
 
 // MILLRACE BACKUP lets package backup read the cluster through one node. Unlike other subcommands, these answer arrays, because pieces are large:
 //
-//	MAP                              the cluster map, the present moment, this node's time if that is earlier
+//	MAP                              the cluster map, the present moment, this node's time if that is earlier or else the moment, configChanges
 //	SECRETS                          see backup_secret.go
 //	HOLD name from repository        see backupHolds
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
@@ -58,6 +58,7 @@ type backups struct {
 	gatherer *gatherer
 	clock    *clock
 	archive  archiveReport
+	configs  configChanges
 
 	mu   sync.Mutex
 	sets map[string]*viewSet // the open views by token; guarded by mu, with all that they hold
@@ -92,16 +93,12 @@ func (b *backups) watch(ctx context.Context) error {
 }
 
 func (b *backups) clusterMap(ctx context.Context, _ []string) resp.Value {
-	m := b.members.maps.Table().Map()
-	if len(m.Shards) == 0 {
+	if len(b.members.maps.Table().Shards()) == 0 {
 		return errNotJoined
 	}
 	momentMS := b.momentMS(ctx)
-	reply := []resp.Value{resp.Bulk(m.Append(nil)), resp.Int(momentMS)}
-	if nowMS := b.clock.nowMS(); momentMS > nowMS {
-		reply = append(reply, resp.Int(nowMS))
-	}
-	return resp.Array(reply...)
+	m := b.members.maps.Table().Map() // afterwards, so that it has the changes up to the moment
+	return resp.Array(resp.Bulk(m.Append(nil)), resp.Int(momentMS), resp.Int(min(momentMS, b.clock.nowMS())), b.configs.reply())
 }
 
 // askLeader writes an empty record, and asks the node that has taken it for a part. So the state there has all

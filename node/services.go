@@ -47,6 +47,8 @@ func (n *Node) newServices() *services {
 	s.credentials.useForSessions(cfg.Secret)
 	s.backups = &backups{members: ms, replicas: replicas, space: n.space, log: n.disks.log, leaders: shards.leaders, caller: caller, gatherer: g, clock: &n.clock}
 	s.backups.sets = make(map[string]*viewSet)
+	s.backups.configs.clock = &n.clock
+	n.meta.machine.OnChange(s.backups.configs.note)
 	s.holds = backupHolds{tier: n.tier, shards: shards}
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
