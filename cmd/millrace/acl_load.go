@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,30 +17,34 @@ import (
 
 func aclLoadCommand() *cobra.Command {
 	var o operator
-	cmd := o.dryRunFlag(o.verb("load FILE", "Create or replace the users of a Redis ACL file", func(in *invocation) error {
+	var replaceDefault bool
+	cmd := o.dryRunFlag(o.verb("load FILE", "Replace the users with those of a Redis ACL file", func(in *invocation) error {
 		users, err := readUsers(in.args[0])
 		if err != nil {
 			return err
 		}
-		present, err := in.Strings("ACL", "USERS")
+		present, err := presentRules(in)
 		if err != nil {
 			return err
+		}
+		if !replaceDefault && changesGuardedDefault(users, present[acl.Default]) {
+			return usageError("%s: the line for the user default would change the cluster's password or its rights, so nothing was loaded: "+
+				"delete that line, or add --replace-default", in.args[0])
+		}
+		absent := absentUsers(users, present)
+		if slices.Contains(absent, o.user) {
+			return usageError("%s lacks the user %v, as whom you are logged in, so nothing was loaded: add its line, or log in as another user",
+				in.args[0], admin.Text(o.user))
 		}
 		// The user of this connection comes last, because its new rules may forbid ACL SETUSER.
 		if i := slices.IndexFunc(users, func(u *acl.User) bool { return u.Name == o.user }); i >= 0 {
 			users = slices.Concat(users[:i], users[i+1:], users[i:i+1])
 		}
-		plan := admin.Plan{Words: []string{"ACL", "SETUSER", "..."}, Effect: loadEffect(users, present, o.user)}
-		return o.carryOut(in, plan, true, func() (string, error) {
-			for i, u := range users {
-				if _, err := in.Change(append([]string{"ACL", "SETUSER", u.Name, "reset"}, strings.Fields(u.Rules())...)...); err != nil {
-					return "", fmt.Errorf("user %v: %w; %d of %d users are loaded, and the command can be repeated", admin.Text(u.Name), err, i, len(users))
-				}
-			}
-			return "OK", nil
-		})
+		plan := admin.Plan{Words: []string{"ACL", "SETUSER", "..."}, Effect: loadEffect(users, present, absent, o.user)}
+		return o.carryOut(in, plan, true, func() (string, error) { return "OK", replaceUsers(in, users, absent) })
 	}))
-	cmd.Long = `Create or replace the users of a Redis ACL file.
+	cmd.Flags().BoolVar(&replaceDefault, "replace-default", false, "let the file change the user default, and so the cluster's password")
+	cmd.Long = `Replace the users with those of a Redis ACL file.
 
 FILE has a line for each user, as the aclfile of Redis has and as ACL LIST prints:
 
@@ -48,8 +53,53 @@ FILE has a line for each user, as the aclfile of Redis has and as ACL LIST print
 Of a redis.conf, only these lines are read.
 
 The whole file is checked before any user changes. A line replaces all rules and passwords of
-its user. Users that the file lacks stay as they are. Only hashes of the passwords are sent.`
+its user. Users that the file lacks are deleted, except default. If the cluster demands a
+password, a line that changes default needs --replace-default. Only hashes of the passwords
+are sent.`
 	return cmd
+}
+
+// presentRules returns the rules of the cluster's users by name, with the hashes of their passwords.
+func presentRules(in *invocation) (map[string]string, error) {
+	lines, err := in.Strings("ACL", "LIST")
+	present := map[string]string{}
+	for _, line := range lines {
+		name, rules, _ := strings.Cut(strings.TrimPrefix(line, "user "), " ")
+		present[name] = rules
+	}
+	return present, err
+}
+
+// changesGuardedDefault reports whether the cluster demands a password, and users has other rules for default than the present ones.
+// A file from Redis nearly always has such a line. It would open the cluster, or lock out the tools that have the password file.
+func changesGuardedDefault(users []*acl.User, present string) bool {
+	isOpen := strings.HasPrefix(present, "on nopass ")
+	return !isOpen && slices.ContainsFunc(users, func(u *acl.User) bool { return u.Name == acl.Default && u.Rules() != present })
+}
+
+// absentUsers returns the names of the present users that a load deletes, in order.
+func absentUsers(users []*acl.User, present map[string]string) []string {
+	absent := maps.Clone(present)
+	delete(absent, acl.Default)
+	for _, u := range users {
+		delete(absent, u.Name)
+	}
+	return slices.Sorted(maps.Keys(absent))
+}
+
+// replaceUsers deletes the absent users first, so that they are locked out even if a later step fails, and leave room for new ones.
+func replaceUsers(in *invocation, users []*acl.User, absent []string) error {
+	if len(absent) > 0 {
+		if _, err := in.Change(append([]string{"ACL", "DELUSER"}, absent...)...); err != nil {
+			return fmt.Errorf("delete the users that the file lacks: %w; no user is loaded, and the command can be repeated", err)
+		}
+	}
+	for i, u := range users {
+		if _, err := in.Change(append([]string{"ACL", "SETUSER", u.Name, "reset"}, strings.Fields(u.Rules())...)...); err != nil {
+			return fmt.Errorf("user %v: %w; %d of %d users are loaded, and the command can be repeated", admin.Text(u.Name), err, i, len(users))
+		}
+	}
+	return nil
 }
 
 func readUsers(path string) ([]*acl.User, error) {
@@ -71,13 +121,13 @@ func readUsers(path string) ([]*acl.User, error) {
 }
 
 // loadEffect says what becomes of the present users when users are loaded by the user named self.
-func loadEffect(users []*acl.User, present []string, self string) string {
+func loadEffect(users []*acl.User, present map[string]string, absent []string, self string) string {
 	var created, replaced, open, sentences []string
 	for _, u := range users {
 		if u.Enabled && u.NoPass { // ACL SAVE of Redis writes such a line for the user default
 			open = append(open, u.Name)
 		}
-		if slices.Contains(present, u.Name) {
+		if _, exists := present[u.Name]; exists {
 			replaced = append(replaced, u.Name)
 		} else {
 			created = append(created, u.Name)
@@ -98,7 +148,7 @@ func loadEffect(users []*acl.User, present []string, self string) string {
 	}
 	say("Creates", created)
 	say("Replaces", replaced)
-	say("Keeps", slices.DeleteFunc(slices.Clone(present), func(name string) bool { return slices.Contains(replaced, name) }))
+	say("Deletes", absent)
 	say("Lets anybody log in without a password as", open)
 	if slices.Contains(replaced, self) {
 		sentences = append(sentences, fmt.Sprintf("You are logged in as %v, and wrong rules can lock you out.", admin.Text(self)))

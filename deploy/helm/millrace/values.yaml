@@ -43,7 +43,7 @@ auth:
   # A Secret of your own with the keys password, cluster-secret and metrics-token. Without one, the chart
   # makes random values and keeps them. Tools that use `helm template`, such as Argo CD, need this value.
   existingSecret: ""
-  # A Secret whose key users.acl is an ACL file of Redis. Each installation and upgrade loads these users.
+  # A Secret whose key users.acl is an ACL file of Redis. Each installation and upgrade loads these users, and deletes all others but default.
   usersSecret: ""
 
 backup:
