@@ -276,7 +276,7 @@ func (r *Router) clients() []*conn {
 // begins with Redis's words, which clients know, and ends with Millrace's own way out.
 const textProtected = "DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. " +
 	"In this mode connections are only accepted from the loopback interface. " +
-	"If you want to connect from external computers, set a password for Millrace: millrace server --requirepass."
+	"If you want to connect from external computers, set a password for Millrace: millrace server --requirepass-file FILE."
 
 // admit starts a connection, or refuses it with a reason.
 func (r *Router) admit(nc net.Conn, sentinelOnly bool) {

@@ -51,7 +51,7 @@ func badValue(err *pflag.InvalidValueError) string {
 
 // redisNames maps settings of redis.conf to the flags of a server that do the same.
 var redisNames = map[string]string{
-	"bind": "client-addr", "tls-cluster": "peer-tls", "dir": "data", "maxmemory": "memory", "password": "requirepass",
+	"bind": "client-addr", "tls-cluster": "peer-tls", "dir": "data", "maxmemory": "memory", "password": "requirepass-file",
 	"cluster-announce-ip": "advertise-client", "cluster-announce-hostname": "advertise-client", "cluster-announce-port": "advertise-client",
 }
 

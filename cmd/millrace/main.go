@@ -68,6 +68,7 @@ func usageError(format string, args ...any) error {
 var monitorErr error
 
 func main() {
+	hidePasswords()
 	if slices.Contains(os.Args[1:], "server") {
 		monitorErr = relaxMonitor()
 	}
