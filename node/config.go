@@ -435,15 +435,10 @@ func isLoopback(addr string) bool {
 	return ip != nil && ip.IsLoopback()
 }
 
-// checkHTTPToken refuses a token that can be guessed, and one that protects nothing.
+// checkHTTPToken refuses a token that can be guessed.
 func (c Config) checkHTTPToken() error {
-	switch n := len(c.HTTPToken); {
-	case n == 0:
-		return nil
-	case n < MinSecretBytes:
+	if n := len(c.HTTPToken); n > 0 && n < MinSecretBytes {
 		return badSetting("http-token-file", "the token has %d bytes; at least %d are needed", n, MinSecretBytes)
-	case c.RequirePass == "":
-		return badSetting("http-token-file", "without requirepass, everybody can read the pages without the token")
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ var validateCases = []struct {
 	{"localhost", func(c *Config) { c.PeerAddr = "localhost:7947" }, ""},
 	{"peers with a secret", func(c *Config) { c.PeerAddr, c.GossipAddr, c.Secret = ":7947", ":7946", testSecret }, ""},
 	{"a short token", func(c *Config) { c.HTTPToken, c.RequirePass = "short", "x" }, "http-token-file:"},
-	{"a token without a password", func(c *Config) { c.HTTPToken = "sixteen bytes or more" }, "http-token-file:"},
+	{"a token without a password", func(c *Config) { c.HTTPToken = "sixteen bytes or more" }, ""},
 	{"a token", func(c *Config) { c.HTTPToken, c.RequirePass = "sixteen bytes or more", "x" }, ""},
 	{"short secret", func(c *Config) { c.Secret = testSecret[1:] }, "cluster-secret-file:"},
 }

@@ -28,8 +28,11 @@ func (d consoleDoor) Admit(r *http.Request) (console.Visit, error) {
 	cfg, local := d.cfg, httpserver.SameMachine(r)
 	v := console.Visit{Encrypted: httpserver.Encrypted(r), Local: local, Open: d.router.Open(), ReadOnly: cfg.Console == "read-only"}
 	reaches := func(addr string) bool { return addr != "" && (local || !isLoopback(addr)) }
+	knowsUsers := d.members.maps.Table().Version() > 0
 	switch {
-	case d.members.maps.Table().Version() == 0:
+	case !knowsUsers && !local: // the reason can name other nodes
+		return v, errors.New("this node does not know the users yet")
+	case !knowsUsers:
 		return v, fmt.Errorf("this node does not know the users yet: %w", cmp.Or(d.health.ready(), errNoCluster))
 	case v.Open && !local:
 		return v, errors.New("without a password, the console is for browsers on the node's own machine: start the nodes with --requirepass-file")

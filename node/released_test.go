@@ -69,6 +69,7 @@ func TestMetricAliases(t *testing.T) {
 	}
 	for accept, kind := range map[string]string{"text/plain": "counter", "application/openmetrics-text": "unknown"} {
 		request, w := httptest.NewRequest(http.MethodGet, "/metrics", nil), httptest.NewRecorder()
+		request.RemoteAddr = "127.0.0.1:5"
 		request.Header.Set("Accept", accept)
 		r.http.Pages.ServeHTTP(w, request)
 		values, types := make(map[string]string), make(map[string]string)

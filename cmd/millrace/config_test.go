@@ -142,10 +142,6 @@ func TestUsageErrors(t *testing.T) {
 	if err := os.WriteFile(empty, []byte(" \n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	long := filepath.Join(t.TempDir(), "long")
-	if err := os.WriteFile(long, []byte("sixteen bytes or more"), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	open := filepath.Join(t.TempDir(), "open")
 	if err := os.WriteFile(open, []byte("sixteen bytes or more"), 0o600); err != nil {
 		t.Fatal(err)
@@ -197,7 +193,6 @@ func TestUsageErrors(t *testing.T) {
 		"two passwords":              {args: []string{"--requirepass", "x", "--requirepass-file", secret}, want: []string{"requirepass-file", "requirepass is set too"}},
 		"a token for everybody":      {args: []string{"--http-token-file", open}, want: []string{"http-token-file", "chmod 600"}},
 		"a short token":              {args: []string{"--requirepass", "x", "--http-token-file", secret}, want: []string{"http-token-file", "5 bytes"}},
-		"a token that opens nothing": {args: []string{"--http-token-file", long}, want: []string{"http-token-file", "requirepass"}},
 		"a key for everybody":        {args: []string{"--tls-key-file", open}, want: []string{"tls-key-file", "chmod 600"}},
 		"nodes with only a password": {args: []string{"--requirepass", "x", "--join", "127.0.0.1:7"}, want: []string{"requirepass", "cluster-secret-file"}},
 		"beyond loopback":            {args: []string{"--peer-addr", ":7947"}, want: []string{"peer-addr", "loopback"}},

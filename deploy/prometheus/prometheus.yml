@@ -1,5 +1,5 @@
 # Scrapes the three nodes of `make dev`: prometheus --config.file deploy/prometheus/prometheus.yml
-# Give each cluster a job of its own whose name begins with "millrace". Where clients need a password, add
+# Give each cluster a job of its own whose name begins with "millrace". For nodes on other machines, add
 #   authorization: {credentials_file: token}
 # with the token of --http-token-file.
 global:

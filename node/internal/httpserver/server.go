@@ -62,7 +62,7 @@ func New(cfg Config) *Server {
 			err = cfg.CaughtUp(r.Context())
 		}
 		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			http.Error(w, door.reason(r, err), http.StatusServiceUnavailable)
 			return
 		}
 		writeOK(w)

@@ -59,10 +59,7 @@ func (d access) refusal(r *http.Request, command string) (status int, why string
 	user, password, basic := r.BasicAuth()
 	switch {
 	case !d.users.NeedsPassword(command):
-		if command == adminCommand && !local {
-			return http.StatusForbidden, "profiles are for clients on the same machine while no password is set"
-		}
-		return 0, ""
+		return d.refusalWithoutPassword(r, command)
 	case header == "" && local && !d.strict && command == infoCommand:
 		return 0, "" // so that a local scraper, and millrace status, need no secret
 	case d.opens(header):
@@ -83,6 +80,32 @@ func (d access) refusal(r *http.Request, command string) (status int, why string
 		return 0, ""
 	}
 	return http.StatusUnauthorized, "this page needs the name and password of a user over https://, or for /status and /metrics the token in --http-token-file"
+}
+
+// refusalWithoutPassword is refusal for a cluster whose clients need no password. Its client ports then serve other
+// machines only with a certificate. A log-in is no proof, because the default user accepts any password.
+func (d access) refusalWithoutPassword(r *http.Request, command string) (status int, why string) {
+	local := SameMachine(r)
+	if command == adminCommand {
+		if !local {
+			return http.StatusForbidden, "profiles are for clients on the same machine while no password is set"
+		}
+		return 0, ""
+	}
+	localNeedsToken := d.strict && d.token != ""
+	trustedAsLocal := local && !localNeedsToken
+	if trustedAsLocal || Certified(r) || d.opens(r.Header.Get("Authorization")) {
+		return 0, ""
+	}
+	return http.StatusForbidden, "this page needs the token in --http-token-file, or a certificate if --http-tls-auth-clients asks for one"
+}
+
+// reason returns the text of err if the client may read the status. It can name other nodes and files.
+func (d access) reason(r *http.Request, err error) string {
+	if _, why := d.refusal(r, infoCommand); why != "" && !SameMachine(r) {
+		return "not ready"
+	}
+	return err.Error()
 }
 
 // opens reports whether a header Authorization has the token.

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -59,8 +60,11 @@ func TestPagesKnowUsers(t *testing.T) {
 		"the token":                   {false, header("Bearer " + token), places{200, 200, 200}, places{403, 403, 403}},
 		"a wrong token":               {false, header("Bearer " + token + "s"), places{401, 401, 401}, places{401, 401, 401}},
 		"no token":                    {false, header("Bearer "), places{401, 401, 401}, places{401, 401, 401}},
-		"nothing, none needed":        {true, func(*http.Request) {}, places{200, 200, 200}, places{200, 403, 403}},
-		"wrong password, none needed": {true, login("admin", "wrong"), places{200, 200, 200}, places{200, 403, 403}},
+		"nothing, none needed":        {true, func(*http.Request) {}, places{200, 403, 403}, places{200, 403, 403}},
+		"any password, none needed":   {true, login("admin", "right"), places{200, 403, 403}, places{200, 403, 403}},
+		"wrong password, none needed": {true, login("admin", "wrong"), places{200, 403, 403}, places{200, 403, 403}},
+		"the token, none needed":      {true, header("Bearer " + token), places{200, 200, 200}, places{200, 403, 403}},
+		"a wrong token, none needed":  {true, header("Bearer " + token + "s"), places{200, 403, 403}, places{200, 403, 403}},
 	} {
 		s := New(Config{
 			Users: pageUsers{test.open}, Token: token, Pprof: true, Ready: func() error { return nil },
@@ -112,6 +116,43 @@ func TestSameMachine(t *testing.T) {
 		r.RemoteAddr = test.from
 		if got := SameMachine(r); got != test.want {
 			t.Errorf("a node that listens at %s takes %s for a client on its machine: %t, want %t", test.listen, test.from, got, test.want)
+		}
+	}
+}
+
+// certifiedConn stands for a connection whose client has shown a valid certificate.
+type certifiedConn struct{ encryptedConn }
+
+func (certifiedConn) Certified() bool { return true }
+
+// Without a password, pages have names only for those whom a client port would serve.
+func TestNamesWithoutPassword(t *testing.T) {
+	for _, test := range []struct {
+		from   string
+		conn   any
+		strict bool
+		want   string // the pages that have the name
+	}{
+		{"127.0.0.1:5", nil, false, "/metrics/readyz"},
+		{"127.0.0.1:5", nil, true, "/readyz"},
+		{"192.0.2.1:5", certifiedConn{}, false, "/metrics/readyz"},
+		{"192.0.2.1:5", encryptedConn{}, false, ""},
+	} {
+		s := New(Config{
+			Users: pageUsers{open: true}, Token: "a token of a test", Strict: test.strict, Ready: func() error { return errors.New("a-name") },
+			Metrics: func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("a-name")) },
+		})
+		got := ""
+		for _, page := range []string{"/metrics", "/readyz"} {
+			r := httptest.NewRequestWithContext(context.WithValue(t.Context(), connKey{}, test.conn), http.MethodGet, page, nil)
+			r.Host, r.RemoteAddr = "127.0.0.1", test.from
+			w := httptest.NewRecorder()
+			if s.Handler.ServeHTTP(w, r); strings.Contains(w.Body.String(), "a-name") {
+				got += page
+			}
+		}
+		if got != test.want {
+			t.Errorf("%+v: the name is on %q", test, got)
 		}
 	}
 }
