@@ -93,6 +93,7 @@ var mapSentences = map[string]string{
 	"LEVEL.AUTO 0":   "upgrades are finalized by hand",
 	"TIER.MARKER":    "the bucket of tiered storage is recorded",
 	"TIER.ADOPT":     "the objects of cluster {1} are adopted",
+	"SESSION.END":    "a user has logged out of the console",
 	"SETTINGS.SET":   "the cluster's setting {1} is {2}",
 }
 

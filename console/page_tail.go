@@ -71,7 +71,8 @@ func (s *server) serveTail(v *view) {
 	_ = browser.SetReadDeadline(time.Time{}) // otherwise the limit for reading the request would end it
 	for browser.Flush() == nil {
 		entries, skipped, err := v.following(key, after)
-		if err != nil || v.door.Stamp(v.User) != v.stamp {
+		loggedOut := v.LoggedIn && v.door.Ended(v.beganUS)
+		if err != nil || loggedOut || v.door.Stamp(v.User) != v.stamp {
 			return // the script says that the tail has ended
 		}
 		v.allowWriting()

@@ -34,6 +34,10 @@ type Door interface {
 	Stamp(user string) string
 	// Key returns the key that signs cookies.
 	Key() []byte
+	// End ends a session on all nodes. The time of its log-in names it, in microseconds since the Unix epoch.
+	End(ctx context.Context, beganUS int64) error
+	// Ended reports whether End was called for a session, on any node.
+	Ended(beganUS int64) bool
 }
 
 // Visit is the node's knowledge about a request.
@@ -96,7 +100,7 @@ func New(door Door) http.Handler {
 	mux.Handle("GET /ui/tail/events", s.admitted(s.serveTail))
 	mux.Handle("GET /ui/login", s.admitted(loginPage))
 	mux.Handle("POST /ui/login", s.admitted(s.logIn))
-	mux.Handle("POST /ui/logout", s.admitted(logOut))
+	mux.Handle("POST /ui/logout", s.admitted(s.logOut))
 	mux.HandleFunc("GET /ui/static/{file}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 		http.ServeFileFS(w, r, files, "static/"+r.PathValue("file"))

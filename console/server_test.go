@@ -3,6 +3,7 @@ package console
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -24,6 +25,8 @@ func (fakeNode) Admit(*http.Request) (Visit, error) { return Visit{Local: true, 
 func (fakeNode) MayUseDatabaseZero(string) bool     { return true }
 func (fakeNode) May(string, []string) bool          { return true }
 func (fakeNode) Stamp(string) string                { return "stamp" }
+func (fakeNode) End(context.Context, int64) error   { return nil }
+func (fakeNode) Ended(int64) bool                   { return false }
 func (fakeNode) Key() []byte                        { return []byte("key") }
 
 func (answer fakeNode) Dial(netip.AddrPort, string, string) (net.Conn, error) {

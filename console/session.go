@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,9 +14,9 @@ import (
 	"time"
 )
 
-// A session is a cookie, and nothing on the node:
+// A session is a cookie. The cluster keeps nothing of it until it is logged out.
 //
-//	user in hex . time of the log-in . time of the last page . HMAC-SHA256
+//	user in hex . time of the log-in in µs . time of the last page in s . HMAC-SHA256
 //
 // The HMAC also covers the user's stamp, so that a new password ends all sessions of the user.
 const (
@@ -28,24 +29,36 @@ const (
 
 type session struct {
 	user, stamp string
-	began, seen int64 // seconds since the Unix epoch
+	beganUS     int64 // microseconds since the Unix epoch; it also names the session
+	seen        int64 // seconds since the Unix epoch
 }
 
 func (s session) seal(key []byte) string {
-	text := fmt.Sprintf("%x.%d.%d.", s.user, s.began, s.seen)
+	text := fmt.Sprintf("%x.%d.%d.", s.user, s.beganUS, s.seen)
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(text + s.stamp))
 	return text + hex.EncodeToString(mac.Sum(nil))
 }
 
-// openSession returns the session in a cookie, and whether it is valid now.
-func openSession(cookie string, door Door, now time.Time) (s session, ok bool) {
-	if _, err := fmt.Sscanf(cookie, "%x.%d.%d.", &s.user, &s.began, &s.seen); err != nil {
+// unseal returns the session in a cookie, and whether a node has made the cookie for the user's present passwords.
+func unseal(cookie string, door Door) (s session, ok bool) {
+	if _, err := fmt.Sscanf(cookie, "%x.%d.%d.", &s.user, &s.beganUS, &s.seen); err != nil {
 		return s, false
 	}
 	s.stamp = door.Stamp(s.user)
-	return s, hmac.Equal([]byte(cookie), []byte(s.seal(door.Key()))) && s.stamp != "" &&
-		now.Sub(time.Unix(s.began, 0)) < sessionLife && now.Sub(time.Unix(s.seen, 0)) < sessionIdle
+	return s, s.stamp != "" && hmac.Equal([]byte(cookie), []byte(s.seal(door.Key())))
+}
+
+// over reports whether no cookie of the session is valid any more.
+func (s session) over(door Door, now time.Time) bool {
+	return now.Sub(time.UnixMicro(s.beganUS)) >= sessionLife || door.Ended(s.beganUS)
+}
+
+// openSession returns the session in a cookie, and whether it is valid now.
+func openSession(cookie string, door Door, now time.Time) (s session, ok bool) {
+	s, genuine := unseal(cookie, door)
+	idle := now.Sub(time.Unix(s.seen, 0)) >= sessionIdle
+	return s, genuine && !idle && !s.over(door, now)
 }
 
 func (v *view) setCookie(value string, maxAge int) {
@@ -57,7 +70,7 @@ func (v *view) setCookie(value string, maxAge int) {
 func (v *view) resume() bool {
 	if c, err := v.r.Cookie(cookieName); err == nil {
 		if s, ok := openSession(c.Value, v.door, time.Now()); ok {
-			v.User, v.stamp, v.LoggedIn = s.user, s.stamp, true
+			v.User, v.stamp, v.beganUS, v.LoggedIn = s.user, s.stamp, s.beganUS, true
 			if s.seen = time.Now().Unix(); !v.poll {
 				v.setCookie(s.seal(v.door.Key()), 0)
 			}
@@ -99,8 +112,8 @@ func (s *server) logIn(v *view) {
 	defer s.logins.leave(host)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), pageTimeout) // leaving must not shorten the wait of a guess
 	defer cancel()
-	user, now := v.r.PostForm.Get("user"), time.Now().Unix()
-	fresh := session{user, v.door.Stamp(user), now, now} // before AUTH, so that an old password cannot get a new stamp
+	user, now := v.r.PostForm.Get("user"), time.Now()
+	fresh := session{user, v.door.Stamp(user), now.UnixMicro(), now.Unix()} // before AUTH, so that an old password cannot get a new stamp
 	err := v.connect(ctx)
 	if err == nil {
 		defer v.conn.Close()
@@ -117,9 +130,30 @@ func (s *server) logIn(v *view) {
 // ownPage matches addresses that cannot lead a browser to another site.
 var ownPage = regexp.MustCompile(`^/ui/[a-z/-]*(\?.*)?$`)
 
-func logOut(v *view) {
+// logOut ends the session on all nodes. If that fails, the browser forgets it all the same, because somebody else may use it next.
+func (s *server) logOut(v *view) {
 	v.setCookie("", -1)
+	if err := s.endSession(v); err != nil {
+		v.loginForm()
+		v.fail(http.StatusServiceUnavailable, fmt.Errorf("this browser is logged out, but a copy of its cookie may stay valid until you change the password: %w", err))
+		return
+	}
 	http.Redirect(v.w, v.r, href("login"), http.StatusSeeOther)
+}
+
+// endSession ends the session of the request, if it has one. An idle cookie counts too, because a copy of it may be in use.
+func (s *server) endSession(v *view) error {
+	c, err := v.r.Cookie(cookieName)
+	if errors.Is(err, http.ErrNoCookie) {
+		return nil
+	}
+	ending, genuine := unseal(c.Value, s.door)
+	if !genuine || ending.over(s.door, time.Now()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), changeTimeout) // closing the browser must not keep the session
+	defer cancel()
+	return s.door.End(ctx, ending.beganUS)
 }
 
 func (v *view) readForm(maxBytes int64) error {

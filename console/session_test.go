@@ -12,12 +12,13 @@ type stampDoor struct {
 }
 
 func (d stampDoor) Stamp(string) string { return d.stamp }
+func (stampDoor) Ended(int64) bool      { return false }
 func (stampDoor) Key() []byte           { return []byte("key") }
 
 func TestSession(t *testing.T) {
 	const now = 100_000
 	cookie := func(began, seen int64) string {
-		return session{"a.b", "one", now - began, now - seen}.seal([]byte("key"))
+		return session{"a.b", "one", (now - began) * 1e6, now - seen}.seal([]byte("key"))
 	}
 	for _, c := range []struct {
 		name, cookie, stamp string
@@ -28,8 +29,8 @@ func TestSession(t *testing.T) {
 		{"old", cookie(8*3600, 0), "one", false},
 		{"new password", cookie(0, 0), "two", false},
 		{"other user", "62" + cookie(0, 0)[2:], "one", false},
-		{"other key", session{"a", "one", now, now}.seal(nil), "one", false},
-		{"no such user", session{"a", "", now, now}.seal([]byte("key")), "", false},
+		{"other key", session{"a", "one", now * 1e6, now}.seal(nil), "one", false},
+		{"no such user", session{"a", "", now * 1e6, now}.seal([]byte("key")), "", false},
 		{"empty", "", "one", false},
 	} {
 		if s, ok := openSession(c.cookie, stampDoor{stamp: c.stamp}, time.Unix(now, 0)); ok != c.want || ok && s.user != "a.b" {

@@ -24,13 +24,14 @@ type view struct {
 	Error    string
 	Sections []*section
 
-	w     http.ResponseWriter
-	r     *http.Request
-	query url.Values
-	poll  bool // the script asks, and takes only live sections
-	door  Door
-	stamp string
-	conn  *admin.Conn
+	w       http.ResponseWriter
+	r       *http.Request
+	query   url.Values
+	poll    bool // the script asks, and takes only live sections
+	door    Door
+	stamp   string
+	beganUS int64 // names the session, if LoggedIn
+	conn    *admin.Conn
 
 	confirmed bool // the user has confirmed the change that conn makes now
 }

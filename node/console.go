@@ -2,11 +2,13 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
+	"strconv"
 
 	"millrace/console"
 	"millrace/internal/base/secure"
@@ -21,6 +23,7 @@ type consoleDoor struct {
 	members     *members
 	health      *health
 	credentials *credentials
+	shards      *shardClient
 }
 
 // Admit lets a browser in only if a Redis client at its place could connect, so that the console is no way around TLS.
@@ -60,6 +63,14 @@ func (d consoleDoor) May(user string, command []string) bool {
 }
 
 func (d consoleDoor) MayUseDatabaseZero(user string) bool { return d.router.MayUseDatabaseZero(user) }
+
+func (d consoleDoor) End(ctx context.Context, beganUS int64) error {
+	return d.shards.changeMap(ctx, "SESSION.END", strconv.FormatInt(beganUS, 10))
+}
+
+func (d consoleDoor) Ended(beganUS int64) bool {
+	return d.members.maps.Table().Map().EndedSessions.Has(uint64(beganUS))
+}
 
 func (d consoleDoor) Stamp(user string) string { return d.router.Stamp(user) }
 func (d consoleDoor) Key() []byte              { return *d.credentials.session.Load() }

@@ -96,7 +96,7 @@ func (n *Node) newHTTP() *httpserver.Server {
 		Ready: s.health.ready, CaughtUp: s.health.caughtUp, Status: s.health.statusInTime, Metrics: metricsPage(s.exporter.registry()), Pprof: cfg.Pprof,
 	}
 	if cfg.Console != "off" {
-		c.Console = console.New(consoleDoor{cfg, n.router, n.members, s.health, s.credentials})
+		c.Console = console.New(consoleDoor{cfg, n.router, n.members, s.health, s.credentials, n.shards})
 	}
 	return httpserver.New(c)
 }

@@ -28,8 +28,10 @@ import (
 //	+------------------------------+---------------------------------------+
 //	| from level 3 on, only if Map.HasTier or more follows: see appendTier |
 //	+----------------------------------------------------------------------+
-//	| from level 4 on, only if it is set: leader-locality text |
-//	+----------------------------------------------------------+
+//	| from level 4 on, only if it is set or more follows: leader-locality text |
+//	+--------------------------------------------------------------------------+
+//	| from level 7 on, only if there are any: see EndedSessions.append |
+//	+------------------------------------------------------------------+
 //
 //	node:  | id text | peer text | client text | gossip text | http text | client-tls text | joined | state |
 //	       | min level | max level | release text | drained 0/1 | from level 2 on: locality text | drained until ms |
@@ -116,11 +118,15 @@ func (m *Map) Append(dst []byte) []byte {
 		dst = wire.AppendBool(dst, m.Settings.FlushDB)
 	}
 	home := m.Settings.home()
-	if m.HasTier() || home != "" {
+	hasLogOuts := len(m.EndedSessions) > 0
+	if m.HasTier() || home != "" || hasLogOuts {
 		dst = m.appendTier(dst)
 	}
-	if home != "" {
+	if home != "" || hasLogOuts {
 		dst = wire.AppendBytes(dst, home)
+	}
+	if hasLogOuts {
+		dst = m.EndedSessions.append(dst)
 	}
 	return dst
 }
@@ -271,7 +277,14 @@ func (d *decoder) optionalParts(m *Map) {
 	empty := !m.HasTier()
 	if len(d.Rest) > 0 && m.Level >= level.Four {
 		home := d.text("leader-locality")
-		m.Settings.leaderLocality, empty = locality.ForLeaders(home), home == ""
+		empty = home == ""
+		if !empty {
+			m.Settings.leaderLocality = locality.ForLeaders(home)
+		}
+	}
+	if len(d.Rest) > 0 && m.Level >= level.LogOutsEndSessions {
+		m.EndedSessions = d.endedSessions()
+		empty = len(m.EndedSessions) == 0
 	}
 	if empty {
 		d.fail("bytes follow the end of the map")
@@ -368,6 +381,9 @@ func (m *Map) String() string {
 	}
 	if m.Settings.home() != "" {
 		fmt.Fprintf(&b, "leader-locality %s\n", m.Settings.home())
+	}
+	if n := len(m.EndedSessions); n > 0 {
+		fmt.Fprintf(&b, "ended sessions of the console: %d\n", n)
 	}
 	for _, u := range m.Users {
 		fmt.Fprintf(&b, "user %q\n", u.Name) // the rules have sums of passwords

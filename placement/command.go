@@ -84,6 +84,8 @@ func lookup(argv [][]byte) (*command, error) {
 		return &command{name, "TIER.MARKER marker", 2, withMap(tierMarker)}, nil
 	case "TIER.ADOPT":
 		return &command{name, "TIER.ADOPT cluster", 2, withMap(tierAdopt)}, nil
+	case "SESSION.END":
+		return &command{name, "SESSION.END began-us", 2, withMap(sessionEnd)}, nil
 	case "USERS.SET":
 		return &command{name, "USERS.SET users-version name rules [name rules ...]", -4, withMap(usersSet)}, nil
 	}
@@ -98,6 +100,8 @@ func (c *command) leastLevel() uint8 {
 		return level.Operations
 	case "TIER.MARKER", "TIER.ADOPT":
 		return level.Three
+	case "SESSION.END":
+		return level.LogOutsEndSessions
 	}
 	return 0
 }

@@ -213,6 +213,8 @@ type Map struct {
 	// UsersVersion is the version of the map in which the users last changed; 0 if never.
 	UsersVersion uint64
 	Tier         Tier
+
+	EndedSessions EndedSessions
 }
 
 // Clone returns a deep copy of m.
@@ -221,6 +223,7 @@ func (m *Map) Clone() *Map {
 	c.Nodes = slices.Clone(m.Nodes)
 	c.Shards = slices.Clone(m.Shards)
 	c.Users = slices.Clone(m.Users)
+	c.EndedSessions = slices.Clone(m.EndedSessions)
 	c.Tier.Adopted = slices.Clone(m.Tier.Adopted)
 	c.Ended = slices.Clone(m.Ended) // nothing changes their replicas
 	for i := range c.Shards {
@@ -368,6 +371,9 @@ func (m *Map) Check() error {
 		return err
 	}
 	if err := m.checkLeaderLocality(); err != nil {
+		return err
+	}
+	if err := m.checkSessions(); err != nil {
 		return err
 	}
 	return m.checkUsers()

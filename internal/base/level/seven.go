@@ -46,6 +46,9 @@ const MinIDsSpareHeldBack = Seven
 // author, and the system record keeps the steps.
 const AgesOutlastSteps = Seven
 
+// LogOutsEndSessions brings SESSION.END, by which the cluster map keeps the sessions of the console that were logged out.
+const LogOutsEndSessions = Seven
+
 // LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
 const LagHasAge = Seven
 
