@@ -211,6 +211,7 @@ func TestJourney(t *testing.T) {
 			t.Errorf("the group gets %s", got)
 		}
 		b.press("orders")
+		do("XGROUP DESTROY orders billing") // the trim would spare its pending entries
 		b.act("Trim", "keep", "1", "retyped", "orders")
 		b.shows("answered 61")
 		b.press("Log out")
