@@ -47,7 +47,8 @@ func dashboardQueries(t *testing.T) (queries []string) {
 // alertSelectors returns the series that alerts choose by a label. A wrong value would silence an alert for ever.
 func alertSelectors(t *testing.T) []string {
 	b, err := os.ReadFile("../../deploy/prometheus/millrace.alerts.yml")
-	rules := strings.ReplaceAll(string(b), `{state="standby"}`, "") // this cluster is no mirror, and the value only excuses groups
+	// These two values only excuse groups from alerts, and the cluster has neither a mirror nor a RATE.
+	rules := strings.NewReplacer(`{state="standby"}`, "", `{limit="rate"}`, "").Replace(string(b))
 	selectors := regexp.MustCompile(`[\w:]+\{\w+=[^}]*\}`).FindAllString(rules, -1)
 	if len(selectors) < 4 {
 		t.Fatal(selectors, err)
