@@ -10,6 +10,26 @@ import (
 	"millrace/resp"
 )
 
+// PlanCreate plans to create a group, and its stream if there is none. from is "end" or a [Place].
+// It does not look at the stream, as [Conn.PlanCreate] does.
+func PlanCreate(key, group, from string, now time.Time) (Plan, error) {
+	if from == "end" {
+		return planCreateAt(key, group, "$"), nil
+	}
+	id, err := Place(from, now)
+	return planCreateAt(key, group, id), err
+}
+
+func planCreateAt(key, group, id string) Plan {
+	p := Plan{[]string{"XGROUP", "CREATE", key, group, id, "MKSTREAM"}, "Creates a group that gets the entries after " + id + "."}
+	if id == "$" {
+		p.Effect = getsNewEntries
+	}
+	return p
+}
+
+const getsNewEntries = "Creates a group that gets new entries."
+
 // PlanCreate plans to create a group, and its stream if there is none. from is "end" or a place for [Conn.PlaceIn].
 //
 // Under TRIM-REFS ACKED, entries wait for the first group, and the stream may delete those that this group skips. So an empty from
@@ -24,20 +44,23 @@ func (c *Conn) PlanCreate(key, group, from string, now time.Time) (p Plan, skips
 		return p, false, err
 	}
 	awaitsGroup := s.Retention.Refs == acked && s.Groups == 0
-	id, effect := "$", "Creates a group that gets new entries."
+	id := "$"
+	fromStart := from == "" && (awaitsGroup || missing) // entries may come before the group does
 	switch {
-	case from == "" && (awaitsGroup || missing): // entries may come before the group does
+	case fromStart:
 		id = "0-0"
-		if s.Entries > 0 {
-			effect = "Creates a group that gets the waiting entries, at this moment " + Number(s.Entries) + ", and new ones."
-		}
 	case from != "" && from != "end":
 		if id, err = c.PlaceIn(key, from, now); err != nil {
 			return p, false, err
 		}
-		effect = "Creates a group that gets the entries after " + id + "."
 	}
-	p = Plan{[]string{"XGROUP", "CREATE", key, group, id, "MKSTREAM"}, effect}
+	p = planCreateAt(key, group, id)
+	if fromStart {
+		p.Effect = getsNewEntries
+		if s.Entries > 0 {
+			p.Effect = "Creates a group that gets the waiting entries, at this moment " + Number(s.Entries) + ", and new ones."
+		}
+	}
 	upTo := id
 	if id == "$" {
 		upTo = s.LastID
