@@ -57,6 +57,9 @@ type conn struct {
 	hasLeft     bool // left is closed
 	otherLeaves bool // the other node has sent a leave frame: it gets no further calls
 
+	shownKey []byte // the latest key that this node has proved on the connection
+	proof    []byte // the payload of the other node's latest frame of typeProof
+
 	heard     bool   // a witness.Message has come
 	pings     uint64 // sent so far; also the number of the last one
 	pingOpen  uint64 // the ping whose round trip is being measured; 0 for none
@@ -91,6 +94,7 @@ func (p *Peers) run(nc net.Conn, who identity, attached func()) {
 	c := &conn{p: p, l: p.link(who.node), nc: nc, peer: who, done: make(chan struct{}), left: make(chan struct{}),
 		outWrites: map[uint32]int{}, outBlocked: map[*call.Call]uint64{}, inBlocked: map[uint64]*call.Call{}, since: time.Now()}
 	c.socket = socketOf(nc)
+	c.shownKey = who.key
 	c.queues[raftQueue].wide = raftBurst
 	c.wake = sync.NewCond(&c.mu)
 	c.idle = time.AfterFunc(time.Hour, c.flushLazy)
@@ -259,6 +263,8 @@ func (c *conn) act(f frame) error {
 		return c.onQuestion(f)
 	case typeWitness:
 		return c.onWitness(f)
+	case typeProof:
+		c.onProof(f)
 	case typeProbe:
 		return c.onProbe(f)
 	case typeProbe | answer:
@@ -287,8 +293,8 @@ func (c *conn) act(f frame) error {
 	return nil
 }
 
-// lookAfter runs once per PingEvery: it ends a connection that is dead or leads to
-// another cluster, and sends a ping. It sends one even while an earlier one is open,
+// lookAfter runs once per PingEvery: it ends a connection that is dead, leads to
+// another cluster or rests on a replaced secret, and sends a ping. It sends one even while an earlier one is open,
 // because the other node may hear nothing else from us while its own pings wait
 // behind a large frame. It counts ticks rather than time, so that a process that was
 // stopped for a minute does not blame its peers for the silence.
@@ -299,6 +305,11 @@ func (c *conn) lookAfter(cluster string) {
 	}
 	if c.peer.holds != nil && !c.peer.holds() {
 		c.fail(errMapChanged)
+		return
+	}
+	c.proveKey()
+	if !c.hasCurrentKey() {
+		c.fail(ErrOldSecret)
 		return
 	}
 	in := c.bytesIn.Load()

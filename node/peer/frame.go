@@ -63,6 +63,7 @@ const (
 	typeWitness     frameType = 0x17 // a witness.Message; no answer. This and the next two only between nodes that serve level 4
 	typeLogView     frameType = 0x18 // empty; its answer is a witness.View
 	typeReport      frameType = 0x19 // empty; its answer is a witness.Report
+	typeProof       frameType = 0x1a // see rekey.go; no answer. Only between nodes that serve level 7
 )
 
 // The largest payloads. They guard against a faulty peer, not against load: above
@@ -83,6 +84,8 @@ func maxPayload(t frameType) (int, bool) {
 	switch t {
 	case typePing | answer:
 		return 8, true
+	case typeProof:
+		return macSize, true
 	case typeWitness:
 		return witness.MessageLen, true
 	case typePing, typeLogView, typeReport, typeCancel, typeLeave, typeLeave | answer, typeInstallGo, typeInstallWork, typeStreamEnd:

@@ -134,6 +134,10 @@ type identity struct {
 	levels        level.Range // that it speaks
 	meets         bool        // it offers a meeting
 
+	// The proof sets these two.
+	key     []byte // that both sides have proved
+	channel []byte // see channelOf
+
 	// A meeting sets these two.
 	claimed string      // the address that the node advertises
 	holds   func() bool // see Gate.Met
@@ -280,15 +284,15 @@ func (s *shaker) setSecrets(first, second []byte) {
 // key returns the key with which this node proves itself when it dials.
 func (s *shaker) key() []byte { return (*s.keys.Load())[0] }
 
-// answer returns the accepter's proof with the key of the dialler's proof, or nil if the
+// answer returns the key of the dialler's proof, and the accepter's proof with it. That is nil if the
 // dialler's proof has none of this node's keys.
-func (s *shaker) answer(dialler, hello, challenge, channel []byte) []byte {
+func (s *shaker) answer(dialler, hello, challenge, channel []byte) (key, accepter []byte) {
 	for _, key := range *s.keys.Load() {
 		if hmac.Equal(dialler, proof(key, labelDialler, hello, challenge, channel)) {
-			return proof(key, labelAccepter, hello, challenge, channel)
+			return key, proof(key, labelAccepter, hello, challenge, channel)
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // self returns this node's greeting, with a new nonce.
@@ -365,6 +369,7 @@ func (s *shaker) dial(nc net.Conn, p purpose, target string) (identity, error) {
 	if a.node == s.node {
 		return a.identity, ErrSameNode
 	}
+	a.key, a.channel = key, channel
 	return a.identity, nc.SetDeadline(time.Time{})
 }
 
@@ -415,7 +420,7 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 	if err != nil {
 		return p, d.identity, err
 	}
-	last := s.answer(got, hello, challenge, channel)
+	key, last := s.answer(got, hello, challenge, channel)
 	if last == nil {
 		err = ErrBadProof
 	} else if d.node != s.node {
@@ -430,5 +435,6 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 	if d.node == s.node {
 		return p, d.identity, ErrSameNode
 	}
+	d.key, d.channel = key, channel
 	return p, d.identity, nc.SetDeadline(time.Time{})
 }

@@ -76,12 +76,8 @@ func TestChangeOfSecret(t *testing.T) {
 			t.Run(fmt.Sprint(here, there), func(t *testing.T) {
 				n := newNet(t, 2, func(_ int, c *Config) { c.Secret = []byte("before all steps") })
 				a, b := n.nodes[0], n.nodes[1]
-				connect(t, a, b)
 				a.SetSecrets([]byte(here[0]), []byte(here[1]))
 				b.SetSecrets([]byte(there[0]), []byte(there[1]))
-				if !a.Connected(b.id) || !b.Connected(a.id) {
-					t.Error("an open connection has ended")
-				}
 				want := error(nil)
 				if here[0] != there[0] && here[0] != there[1] {
 					want = ErrBadProof
@@ -102,7 +98,7 @@ func TestNoEmptyKey(t *testing.T) {
 	s := &shaker{}
 	for _, second := range [][]byte{nil, {}, []byte("second")} {
 		s.setSecrets([]byte("first"), second)
-		if s.answer(proof(nil, labelDialler, nil, nil, nil), nil, nil, nil) != nil {
+		if _, answer := s.answer(proof(nil, labelDialler, nil, nil, nil), nil, nil, nil); answer != nil {
 			t.Errorf("an empty key is accepted beside the second secret %q", second)
 		}
 	}

@@ -86,11 +86,6 @@ func (p *Peers) Addr() net.Addr { return p.ln.Addr() }
 // TLSRefused returns how many accepted connections have ended because their TLS handshake failed.
 func (p *Peers) TLSRefused() uint64 { return p.tlsRefused.Load() }
 
-// SetSecrets sets the secret with which this node proves itself to others, and a second one that
-// it accepts from them too, or nil. Open connections go on. The node must have been started with
-// a secret, because that decides about TLS.
-func (p *Peers) SetSecrets(first, second []byte) { p.shaker.setSecrets(first, second) }
-
 // advertise returns the address that is sent to other nodes.
 func (p *Peers) advertise() string {
 	if p.cfg.AdvertiseAddr != "" {

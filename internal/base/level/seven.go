@@ -49,6 +49,9 @@ const AgesOutlastSteps = Seven
 // LogOutsEndSessions brings SESSION.END, by which the cluster map keeps the sessions of the console that were logged out.
 const LogOutsEndSessions = Seven
 
+// ConnectionsRekey is the level that a node must serve to get the proof of a new cluster secret on an open connection.
+const ConnectionsRekey = Seven
+
 // LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
 const LagHasAge = Seven
 
