@@ -33,12 +33,12 @@ func (d consoleDoor) Admit(r *http.Request) (console.Visit, error) {
 	reaches := func(addr string) bool { return addr != "" && (local || !isLoopback(addr)) }
 	knowsUsers := d.members.maps.Table().Version() > 0
 	switch {
-	case !knowsUsers && !local: // the reason can name other nodes
+	case !knowsUsers && !httpserver.LocalClient(r): // the reason can name other nodes
 		return v, errors.New("this node does not know the users yet")
 	case !knowsUsers:
 		return v, fmt.Errorf("this node does not know the users yet: %w", cmp.Or(d.health.ready(), errNoCluster))
-	case v.Open && !local:
-		return v, errors.New("without a password, the console is for browsers on the node's own machine: start the nodes with --requirepass-file")
+	case v.Open && !httpserver.LocalClient(r):
+		return v, errors.New("without a password, the console is for browsers on the node's own machine, without a proxy: start the nodes with --requirepass-file")
 	case reaches(cfg.ClientAddr):
 	case !reaches(cfg.ClientTLSAddr):
 		return v, errors.New("this node serves clients on its own machine only, and so does its console: see --client-addr")

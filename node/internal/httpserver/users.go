@@ -54,7 +54,7 @@ func (d access) guard(command string, page http.HandlerFunc) http.HandlerFunc {
 
 // refusal returns why a client may not see a page for command, or "".
 func (d access) refusal(r *http.Request, command string) (status int, why string) {
-	local := SameMachine(r)
+	local := LocalClient(r)
 	header := r.Header.Get("Authorization")
 	user, password, basic := r.BasicAuth()
 	switch {
@@ -85,7 +85,7 @@ func (d access) refusal(r *http.Request, command string) (status int, why string
 // refusalWithoutPassword is refusal for a cluster whose clients need no password. Its client ports then serve other
 // machines only with a certificate. A log-in is no proof, because the default user accepts any password.
 func (d access) refusalWithoutPassword(r *http.Request, command string) (status int, why string) {
-	local := SameMachine(r)
+	local := LocalClient(r)
 	if command == adminCommand {
 		if !local {
 			return http.StatusForbidden, "profiles are for clients on the same machine while no password is set"
@@ -102,7 +102,7 @@ func (d access) refusalWithoutPassword(r *http.Request, command string) (status 
 
 // reason returns the text of err if the client may read the status. It can name other nodes and files.
 func (d access) reason(r *http.Request, err error) string {
-	if _, why := d.refusal(r, infoCommand); why != "" && !SameMachine(r) {
+	if _, why := d.refusal(r, infoCommand); why != "" && !LocalClient(r) {
 		return "not ready"
 	}
 	return err.Error()
@@ -134,7 +134,17 @@ func Certified(r *http.Request) bool {
 // mayCarryPassword reports whether nobody can read a request on its way.
 func mayCarryPassword(r *http.Request) bool { return Encrypted(r) || SameMachine(r) }
 
-// SameMachine reports whether a client runs on this machine. It comes from loopback, or from the
+// LocalClient reports whether a request comes from this machine, and no proxy has passed it on for somebody else.
+func LocalClient(r *http.Request) bool {
+	for name := range r.Header {
+		if name == "Forwarded" || name == "Via" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
+			return false
+		}
+	}
+	return SameMachine(r)
+}
+
+// SameMachine reports whether a client, or its proxy, runs on this machine. It comes from loopback, or from the
 // address that it asks if the node listens at that address only. A node in a container listens at
 // all, and there the clients of a published port can seem to have the container's own address.
 func SameMachine(r *http.Request) bool {

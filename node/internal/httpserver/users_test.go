@@ -70,12 +70,15 @@ func TestPagesKnowUsers(t *testing.T) {
 			Users: pageUsers{test.open}, Token: token, Pprof: true, Ready: func() error { return nil },
 			Status: func(context.Context) admin.Status { return admin.Status{} }, Metrics: func(http.ResponseWriter, *http.Request) {},
 		})
-		ask := func(page, from string, conn any) int {
+		ask := func(page, from string, conn any, headers ...string) int {
 			ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP("2001:db8::2"), Port: 9646})
 			ctx = context.WithValue(ctx, http.ServerContextKey, &http.Server{Addr: "[2001:db8::2]:9646"})
 			r := httptest.NewRequestWithContext(context.WithValue(ctx, connKey{}, conn), http.MethodGet, page, nil)
 			r.Host, r.RemoteAddr = "127.0.0.1", from
 			test.with(r)
+			for _, h := range headers {
+				r.Header.Set(h, "a value")
+			}
 			w := httptest.NewRecorder()
 			s.Handler.ServeHTTP(w, r)
 			if asks := w.Header().Get("WWW-Authenticate"); strings.HasPrefix(asks, "Basic") && from == there && conn == nil {
@@ -93,6 +96,11 @@ func TestPagesKnowUsers(t *testing.T) {
 			}
 			if got := ask(page, "[2001:db8::2]:5", nil); got != want.local {
 				t.Errorf("%s with %s from the node's own address: %d, want %d", page, name, got, want.local)
+			}
+			for _, proxied := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Proto", "X-Real-IP", "Via"} {
+				if got := ask(page, here, nil, proxied); got != want.secure {
+					t.Errorf("%s with %s through a local proxy that sends %s: %d, want %d", page, name, proxied, got, want.secure)
+				}
 			}
 		}
 	}
