@@ -45,12 +45,13 @@ type lazyState struct {
 	view    coldView
 	// replaying is true while the records of an archive are applied.
 	replaying bool
+	level     uint8 // the active feature level at the point
 }
 
 // withState calls use with the state at p, in which no transaction and no change of a partitioned stream is under way.
 func (r *Repository) withState(ctx context.Context, p *Point, use func(*lazyState) error) error {
 	return r.inScratch(ctx, p, func(m *placement.Map, dir string, db *pebble.DB) error {
-		s := &lazyState{shards: m.Shards, db: db}
+		s := &lazyState{shards: m.Shards, db: db, level: m.Level}
 		s.sources = r.sourcesOf(p, m, dir, &s.replaying)
 		s.cache = paged.NewCache(func(r paged.Request) ([]*paged.Page, error) { return s.fetch(ctx, r) }, cacheBytes)
 		s.view = r.newColdView(ctx, paged.Overlay{Cache: s.cache, Local: pebblekv.Reader{R: db}})
@@ -168,17 +169,21 @@ func (sel *Selection) ranges() (all []keyRange) {
 }
 
 // VisitKeys calls visit once for each wanted key at p, with the shard that has it. It first finishes the transactions and the changes of
-// partitioned streams that are under way. The view can read the keys of all shards, and fetches only those that are read.
+// partitioned streams that are under way, and puts leased elements back. The view can read the keys of all shards, and fetches only those that are read.
 // The keys of a slot come in the order in which they were created, which is that of their records.
 func (r *Repository) VisitKeys(ctx context.Context, p *Point, sel Selection, visit func(view kv.Reader, shard *state.State, name []byte) error) error {
 	ranges := sel.ranges()
 	return r.withState(ctx, p, func(s *lazyState) error {
 		for i, shard := range s.shards {
 			machine := state.New(shard.First, shard.Last)
+			machine.SetLevel(s.level)
 			for _, wanted := range ranges {
 				lo, hi, ok := within(shard, wanted.lo, wanted.hi)
 				if !ok {
 					continue
+				}
+				if err := s.returnLeases(shard, keyRange{lo, hi}, sel.Wanted, p); err != nil {
+					return err
 				}
 				slots, err := s.slotsWith(ctx, i, keyRange{lo, hi}, &sel)
 				for j := 0; err == nil && j < len(slots); j++ {
@@ -199,6 +204,14 @@ func (r *Repository) VisitKeys(ctx context.Context, p *Point, sel Selection, vis
 			}
 		}
 		return nil
+	})
+}
+
+// returnLeases puts back the leased elements of the wanted keys in a range of a shard. Nobody knows whether their workers have got them.
+func (s *lazyState) returnLeases(shard placement.Shard, in keyRange, wanted func([]byte) bool, p *Point) error {
+	first, last := binary.BigEndian.Uint16(in.lo), min(binary.BigEndian.Uint16(in.hi), shard.Last)
+	return s.write(func(b kv.Batch) error {
+		return state.ReturnLeases(state.New(shard.First, shard.Last), b, p.ByClocks().UnixMilli(), first, last, wanted)
 	})
 }
 

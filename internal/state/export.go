@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"millrace/internal/state/keyspace"
+	"millrace/internal/state/pop"
 	"millrace/internal/state/str"
 	"millrace/internal/state/streams"
 	"millrace/kv"
@@ -48,6 +49,18 @@ func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition boo
 		err = visit(out, parts)
 	}
 	return keyspace.FirstError(err, walkErr)
+}
+
+// ReturnLeases puts the leased elements of the wanted keys in the slots first to last back, so that an export has them.
+func ReturnLeases(s *State, b kv.Batch, nowMS int64, first, last uint16, wanted func(name []byte) bool) error {
+	tx, err := s.writing(b, nowMS)
+	if err != nil {
+		return err
+	}
+	if err := pop.ReturnLeases(tx.base(), first, last, wanted); err != nil {
+		return fmt.Errorf("stream: return leased elements: %w", err)
+	}
+	return keyspace.FirstError(tx.EndCommand(), tx.Close(), s.streams.EndCall(b), s.Flush(b))
 }
 
 // ValueNumber returns the number under which the records of a key are stored. metadata is the stored form of the key.
