@@ -22,6 +22,7 @@ func (im *Import) Lines(path string) error {
 	}
 	im.warnOfPolicies()
 	l := &linesLoader{Import: im}
+	l.policies, l.knowsPolicies = im.targetPolicies()
 	l.restoring.SetLimit(connections)
 	im.onSent = l.noteSent
 	err := im.eachExported(path, l, l.key)
@@ -119,6 +120,9 @@ type linesLoader struct {
 	plan      loadPlan
 	held      []*drafts // of the partitioned streams that wait for others of their slot
 	renewedAt time.Time // when the life of held was prolonged
+
+	policies      string // the stream-policies of the target
+	knowsPolicies bool   // false if the user may not ask for them
 }
 
 func (l *linesLoader) key(k *fileKey) error {
@@ -126,13 +130,13 @@ func (l *linesLoader) key(k *fileKey) error {
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return l.load(&l.Tally, k.Key) // which counts it as expired
 	}
+	if err := k.typ.beforeLoad(l, k); err != nil {
+		return err
+	}
 	if k.partitioning != nil {
 		return l.loadPartitioned(k)
 	}
 	if err := l.renewDrafts(); err != nil {
-		return err
-	}
-	if err := k.typ.beforeLoad(l, k); err != nil {
 		return err
 	}
 	if k.large {

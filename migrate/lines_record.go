@@ -47,6 +47,7 @@ type record struct {
 	Tickets      uint64          `json:"tickets"`
 	Partitions   uint16          `json:"partitions"`
 	Options      map[string]text `json:"options"`
+	Inherited    map[string]text `json:"inherited"`
 	ID           *lineID         `json:"id"`
 	Fields       [][]text        `json:"fields"`
 	ExpiresMS    uint64          `json:"expires_ms"`

@@ -38,7 +38,7 @@ const queueLines = `{"added":2,"fence":7,"key":"q","last_id":"2-0","max_deleted_
 {"consumer":"(released)","delivered_ms":0,"deliveries":1,"group":"g","id":"1-0","key":"q","last_consumer":"c","release_order":2,"turn":"retry","turn_ms":9,"type":"pending"}
 {"consumer":"(released)","delivered_ms":0,"deliveries":3,"group":"g","id":"2-0","key":"q","release_order":1,"turn":"failed","turn_ms":8,"type":"pending"}
 {"group":"g","key":"q","options":{"backoff":"1000,5000","dead-letter":"{q}:dead","max-deliveries":"3","paused":"YES"},"redeliveries":2,"type":"retry"}
-{"key":"q","options":{"compact":"a","full-bytes":"OFF","trim-maxlen":"0","trim-refs":"KEEPREF"},"type":"retention"}
+{"inherited":{"trim-maxage":"60000"},"key":"q","options":{"compact":"a","full-bytes":"OFF","trim-maxlen":"0","trim-refs":"KEEPREF"},"type":"retention"}
 {"fields":[["a","2"]],"key":"q","ticket":"9781870400000-1","ttl_ms":5,"type":"scheduled"}
 {"every_ms":1000,"fields":[["a","3"]],"key":"q","name":"beat","ticket":"9781870400000-2","type":"scheduled"}
 {"added":1,"key":"q","max_size":100,"seconds":60,"type":"idempotency"}

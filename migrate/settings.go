@@ -12,8 +12,11 @@ import (
 	"millrace/stream/rdb"
 )
 
-// limitOptions are the options of XCFGSET by which a stream deletes or refuses entries, as XINFO names them.
-var limitOptions = []string{"trim-maxlen", "trim-maxbytes", "trim-maxage", "full-bytes"}
+// trimOptions are the options of XCFGSET by which a stream deletes entries, as XINFO names them.
+var trimOptions = []string{"trim-maxlen", "trim-maxbytes", "trim-maxage"}
+
+// limitOptions are those, and the one by which it refuses entries.
+var limitOptions = slices.Concat(trimOptions, []string{"full-bytes"})
 
 // groupOptions are the options of XGROUP CFGSET, as XINFO names them.
 var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-letter", "dead-pause", "filter", "paused", "max-pending", "rate", "key-pending"}
@@ -204,12 +207,11 @@ func (im *Import) recountAges() error {
 
 // warnOfPolicies logs once that the target may delete imported entries. A user who may not ask gets no warning.
 func (im *Import) warnOfPolicies() {
-	const name = "stream-policies"
-	if _, before := im.warned.LoadOrStore(name, true); before {
+	if _, before := im.warned.LoadOrStore(policiesSetting, true); before {
 		return
 	}
-	if v, _ := im.target.do("CONFIG", "GET", name); field(v, name) != "" {
-		im.Log.Warn("the cluster has stream-policies, which apply to imported streams too", "rules", admin.Text(field(v, name)))
+	if rules, _ := im.targetPolicies(); rules != "" {
+		im.Log.Warn("the cluster has stream-policies, which apply to imported streams too", "rules", admin.Text(rules))
 	}
 }
 

@@ -143,7 +143,7 @@ func (t *Tally) losses(k *rdb.Key) {
 		"idempotent IDs":             s.IDMP != nil && len(s.IDMP.Producers) > 0,
 		"limits for idempotent IDs":  s.IDMP != nil && (s.IDMP.Seconds != defaultIDMP || s.IDMP.MaxSize != defaultIDMP),
 		"fence":                      s.Fence != 0,
-		"retention":                  s.Policy != nil || s.Ends != nil || len(s.Compact) > 0,
+		"retention":                  s.Policy != nil || s.Inherited != nil || s.Ends != nil || len(s.Compact) > 0,
 		"retry policies and filters": slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil }),
 		"order of groups":            slices.ContainsFunc(s.Groups, isOrdered),
 	} {
@@ -161,13 +161,20 @@ func (streamType) warnOfEnd(log *slog.Logger, k *fileKey) {
 }
 
 func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
-	if k.Stream.Partitions > 0 {
+	if k.Stream.Partitions > 0 && k.partitioning == nil {
 		if err := l.leaveOut(&l.Tally, lostPartitions, string(k.Name)); err != nil {
 			return err
 		}
 		l.noteMergedGroups(k.Key)
 	}
-	return nil
+	if k.Stream.Inherited == nil {
+		return nil
+	}
+	lacks, err := inherit(k.Stream, streams.RuleFor(l.policies, k.Name))
+	if lacks && l.knowsPolicies {
+		return l.leaveOut(&l.Tally, lostRule, string(k.Name))
+	}
+	return keyError(string(k.Name), err)
 }
 
 func (streamType) beforeBuild(l *linesLoader, k *fileKey) (settings, error) {

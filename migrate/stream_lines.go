@@ -44,7 +44,7 @@ func (streamType) checkLine(r *record) (needs string, has bool) {
 	case "retry":
 		return "a group and options", r.Group != nil && len(r.Options) > 0
 	case "retention":
-		return "options", len(r.Options) > 0
+		return "options or inherited", len(r.Options)+len(r.Inherited) > 0
 	case "scheduled":
 		return "a ticket, and fields as pairs of a name and a value", r.Ticket != nil && r.hasPairs()
 	case "idempotency":
@@ -94,8 +94,8 @@ func (k *fileKey) readStream(r *record) error {
 		return k.group(r)
 	case r.Type == "consumer", r.Type == "pending", r.Type == "parked", r.Type == "retry":
 		return k.addToGroup(r)
-	case r.Type == "retention" && k.Stream.Policy == nil && k.Stream.Compact == nil:
-		return streams.SetRetention(k.Stream, optionsOf(r))
+	case r.Type == "retention" && k.Stream.Policy == nil && k.Stream.Compact == nil && k.Stream.Inherited == nil:
+		return cmp.Or(streams.SetRetention(k.Stream, optionsOf(r.Options)), streams.SetInherited(k.Stream, optionsOf(r.Inherited)))
 	case r.Type == "scheduled":
 		return k.scheduled(r)
 	case r.Type == "idempotency" && k.Stream.IDMP == nil:
@@ -116,9 +116,9 @@ func (k *fileKey) chargeStream(overspent error) {
 	k.charge(overspent)
 }
 
-func optionsOf(r *record) streams.Options {
-	o := make(streams.Options, len(r.Options))
-	for name, value := range r.Options {
+func optionsOf(options map[string]text) streams.Options {
+	o := make(streams.Options, len(options))
+	for name, value := range options {
 		o[strings.ToLower(name)] = string(value)
 	}
 	return o
@@ -191,7 +191,7 @@ func (k *fileKey) addToGroup(r *record) error {
 	case r.Type == "retry" && b.retryLine != 0:
 		return fmt.Errorf("the group has a retry policy in line %d already", b.retryLine)
 	case r.Type == "retry":
-		b.retry.Options, b.retryLine = optionsOf(r), k.last
+		b.retry.Options, b.retryLine = optionsOf(r.Options), k.last
 		b.retry.Redeliveries, b.retry.DeadLetters, b.retry.DeadRun = r.Redeliveries, r.DeadLetters, r.DeadRun
 	case r.Type == "parked":
 		k.chargeStream(k.budget.Pending())
@@ -324,18 +324,27 @@ func (j *lineWriter) streamParts(k *rdb.Key, waiting []string) {
 		j.groupHead(&s.Groups[i], slices.Contains(waiting, string(s.Groups[i].Name)))
 		j.group(&s.Groups[i])
 	}
-	retention := streams.RetentionOf(s)
-	if retention["compact"] != "" && retention["trim-refs"] == "ACKED" { // no stream can have both as its own
-		delete(retention, "compact")
-		j.losses.Add(LeftOut+"a stream's compaction, which a rule of stream-policies suspends", string(k.Name))
-	}
-	if len(retention) > 0 {
-		j.line("retention", object{"options": textOptions(retention)})
-	}
+	j.retention(k)
 	for _, e := range s.Scheduled {
 		j.scheduled(e)
 	}
 	j.producers(s.IDMP)
+}
+
+// retention writes the options of a stream, if it has any.
+func (j *lineWriter) retention(k *rdb.Key) {
+	own, inherited := streams.RetentionOf(k.Stream), streams.InheritedBy(k.Stream)
+	if own["compact"] != "" && cmp.Or(own["trim-refs"], inherited["trim-refs"]) == "ACKED" { // no stream can be created with both
+		delete(own, "compact")
+		j.losses.Add(LeftOut+"a stream's compaction, which a rule of stream-policies suspends", string(k.Name))
+	}
+	o := object{"options": textOptions(own)}
+	if len(inherited) > 0 {
+		o["inherited"] = textOptions(inherited)
+	}
+	if len(own)+len(inherited) > 0 {
+		j.line("retention", o)
+	}
 }
 
 func pairsOf(words [][]byte) (pairs [][2]admin.Text) {

@@ -23,7 +23,7 @@ var ErrDiffers = errors.New("the source and the cluster differ")
 const (
 	equal       = "equal"
 	retained    = "equal but for entries that XCFGSET or stream-policies has deleted"
-	lacksRule   = LeftOut + "a stream's retention from the stream-policies of the source"
+	lacksRule   = LeftOut + lostRule
 	different   = "different"
 	missing     = "missing"
 	extra       = "only in the cluster"

@@ -76,6 +76,8 @@ type Stream struct {
 	Partitions int
 	// Tiered says that an export has left out a local limit of the stream. No payload has it.
 	Tiered bool
+	// Inherited has the rules that an exported stream follows beside its Policy, in the same encoding; nil: none. No payload has it.
+	Inherited []byte
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.

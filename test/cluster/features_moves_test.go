@@ -277,6 +277,7 @@ func byExport(t *testing.T, source *Cluster) (*Node, string) {
 
 func byLines(t *testing.T, source *Cluster) (*Node, string) {
 	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
+	mustDo(t, adminConn(t, target.Nodes[0]), "CONFIG", "SET", "stream-policies", featurePolicies)
 	said := mustExec(t, 0, withTier(source, "export", file, addrFlag(source))...)
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
 }

@@ -66,3 +66,6 @@ const LastDeliveriesAreAlone = Seven
 
 // StoredNamesNeedSelect refuses a script the stored names of a database that its user may not select.
 const StoredNamesNeedSelect = Seven
+
+// ExportsKeepInheritance lets an export tell the options that a stream has from stream-policies from its own. Release 1.2 refuses such a file.
+const ExportsKeepInheritance = Seven

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
 	"millrace/stream/rdb"
 )
@@ -21,18 +22,64 @@ func (tx *Tx) exportStream(h *Head) (*rdb.Stream, []holder, error) {
 		return tx.exportPartitioned(h)
 	}
 	d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
-	d.out.Policy, d.out.Tiered = h.exportedPolicy(), h.policy.localRules(h).tiers()
+	if err := tx.exportPolicy(h, d.out); err != nil {
+		return nil, nil, err
+	}
 	s, err := d.rest()
 	return s, []holder{{tx, h}}, err
 }
 
-// exportedPolicy returns the rules of h. No file has stream-policies, so its rules count as the stream's own.
-// The local limits stay behind, because they suit only the disks of this cluster.
-func (h *Head) exportedPolicy() []byte {
-	if p := h.policy; p != nil && (p.own.withoutLocal() != ruleSet{} || p.given.withoutLocal() != ruleSet{}) {
-		return new(p.withoutLocal()).append(nil)
+// exportPolicy gives s the rules of h. The local limits stay behind, because they suit only the disks of this cluster.
+func (tx *Tx) exportPolicy(h *Head, s *rdb.Stream) error {
+	p, err := tx.shownPolicy(h)
+	if err != nil {
+		return err
 	}
-	return h.policy.rules()
+	own, inherited := p.own.withoutLocal(), p.inherited().withoutLocal()
+	if tx.Level < level.ExportsKeepInheritance {
+		own, inherited = p.withoutLocal(), ruleSet{}
+	}
+	s.Policy, s.Inherited, s.Tiered = own.encoded(), inherited.encoded(), h.policy.localRules(h).tiers()
+	return nil
+}
+
+// inherited returns the rules that are in force only because of stream-policies.
+func (p *policy) inherited() ruleSet {
+	rules := p.given
+	for _, o := range limitOptions {
+		if *o.field(&p.own) != 0 {
+			*o.field(&rules) = 0
+		}
+	}
+	if p.own.refs != 0 {
+		rules.refs = 0
+	}
+	return rules
+}
+
+// encoded returns s for an rdb.Stream, or nil if s is empty.
+func (s *ruleSet) encoded() []byte {
+	if *s == (ruleSet{}) {
+		return nil
+	}
+	return s.append(nil)
+}
+
+// InheritedBy returns the options that the exported stream s has from stream-policies.
+func InheritedBy(s *rdb.Stream) Options { return RetentionOf(&rdb.Stream{Policy: s.Inherited}) }
+
+// SetInherited is the reverse of InheritedBy. It refuses the values that XCFGSET refuses.
+func SetInherited(s *rdb.Stream, o Options) error {
+	var rules rdb.Stream
+	err := SetRetention(&rules, o)
+	s.Inherited = rules.Policy
+	return err
+}
+
+// RuleFor returns the options that a value of stream-policies gives to the stream name, without the local limits.
+func RuleFor(policies string, name []byte) Options {
+	rules, _ := parsePolicies([]byte(policies)) // a server has accepted them
+	return RetentionOf(&rdb.Stream{Policy: new(ruleFor(rules, name)).encoded()})
 }
 
 // exportChunks yields the entries of holders in chunks of Redis's usual size. It notes one deadline of an entry in s, if there is any.

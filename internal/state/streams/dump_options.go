@@ -67,6 +67,9 @@ func RetentionOf(s *rdb.Stream) Options {
 
 // SetRetention is the reverse of RetentionOf. It refuses the values that XCFGSET refuses.
 func SetRetention(s *rdb.Stream, o Options) error {
+	if len(o) == 0 {
+		return nil
+	}
 	seconds, size, change, refusal := parseCfg(o.argv())
 	if refusal != nil {
 		return refusalError(refusal)

@@ -50,7 +50,8 @@ func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error)
 		}
 		own := part.Stream
 		s.Added, s.Last, s.MaxDeleted = s.Added+own.Added, rdb.ID(maxID(ID(s.Last), from.h.Last)), rdb.ID(maxID(ID(s.MaxDeleted), from.h.MaxDeleted))
-		s.Policy, s.Tiered, own.Policy, own.Compact = own.Policy, own.Tiered, nil, nil // all have the same
+		s.Policy, s.Inherited, s.Tiered = own.Policy, own.Inherited, own.Tiered // all have the same
+		own.Policy, own.Inherited, own.Compact = nil, nil, nil
 		p.Watermark, p.Partitions = rdb.ID(maxID(ID(p.Watermark), from.h.closedUpTo())), append(p.Partitions, part)
 	}
 	s.Partitions, out.Stream, out.Chunks = l.Len(), s, func(func(*rdb.Chunk) bool) {}
@@ -89,7 +90,9 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {
 		s.Length, s.Added, s.Tickets = s.Length+h.Length, s.Added+h.Added, max(s.Tickets, d.out.Tickets)
 		s.Last, s.MaxDeleted = rdb.ID(maxID(ID(s.Last), h.Last)), rdb.ID(maxID(ID(s.MaxDeleted), h.MaxDeleted))
 		s.Scheduled, s.IDMP = append(s.Scheduled, d.out.Scheduled...), mergeProducers(s.IDMP, d.out.IDMP)
-		s.Policy, s.Tiered = h.exportedPolicy(), h.policy.localRules(h).tiers() // all have the same
+		if err := p.tx.exportPolicy(h, s); err != nil { // all have the same
+			return nil, nil, err
+		}
 	}
 	slices.SortFunc(s.Scheduled, func(a, b rdb.Scheduled) int { return a.Ticket.Compare(b.Ticket) })
 	groups, err := tx.listGroups(root)
