@@ -37,7 +37,12 @@ func xpartLines() []line {
 		"Turns an ordinary stream into a partitioned one, with its groups and while it is in use.", runXPartConvert).
 		costs("O(P*G) for P partitions and G groups, whatever the length of the stream is.")
 	convert.cmd.Level = level.Four
+	adopt := forImport(sub("adopt draft:key key pieces:int unix-time-milliseconds:int options [REPLACE]", -7, command.Write, "RW update",
+		"Turns a draft into an ordinary stream, for millrace import.", runXPartAdopt)).costs("O(1)").since("1.3.0")
+	adopt.cmd.Level = level.StreamsLoadInPieces
+	adopt.cmd.Keys.Last = 3
 	return []line{container("xpart", "stream", since, "Creates, enlarges and describes partitioned streams.",
+		adopt,
 		convert.since("1.0.0"),
 		sub("create key partitions:int BY field", 6, command.Write|command.DenyOOM, "RW insert",
 			"Creates a stream whose entries are spread over partitions by the value of a field.", runXPartCreate),
@@ -69,6 +74,8 @@ var xpartHelp = []string{
 	"    Show the field and the partitions, each with its shard and length.",
 	"LOAD <key> <piece> <serialized-value>",
 	"    Add a piece to the draft of a partition. millrace import sends it.",
+	"ADOPT <draft> <key> <pieces> <unix-time-milliseconds> <options> [REPLACE]",
+	"    Turn a draft into an ordinary stream. millrace import sends it.",
 	"RESTORE <key> <definition> [REPLACE]",
 	"    Create a stream from the drafts of its partitions. millrace import sends it.",
 	"HELP",
@@ -136,6 +143,16 @@ func runXPartScale(c *conn, q *request, argv [][]byte) {
 		words := [][]byte{[]byte("SCALE"), strconv.AppendInt(nil, int64(n), 10), strconv.AppendUint(nil, l.Version, 10)}
 		return q.runChange(l.Name, c.r.appendSalts(words, l.Name, l.Salts, n))
 	})
+}
+
+// XPART ADOPT draft key pieces unix-time-milliseconds options [REPLACE]
+func runXPartAdopt(c *conn, q *request, argv [][]byte) {
+	shard, err := c.r.locate(argv[2])
+	if err != nil {
+		c.fail(q, err)
+		return
+	}
+	c.single(q, shard, call.Write, op.XAdopt(argv[2:]))
 }
 
 // XPART LOAD key piece serialized-value

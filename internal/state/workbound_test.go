@@ -62,6 +62,7 @@ var workLines = map[string][]string{
 	},
 	"_xclose":  {"_XCLOSE 5-0 {p0.0}parts {p1.0}parts"},
 	"_xload":   {"_XLOAD millrace-import:draft:{p0.0}new 1 {payload}"},
+	"_xadopt":  {"_XADOPT {s}draft {s}new 1 0 {payload}"},
 	"_cleanup": {"_CLEANUP"},
 	"_due":     {"_DUE"},
 }

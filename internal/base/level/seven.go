@@ -69,3 +69,9 @@ const StoredNamesNeedSelect = Seven
 
 // ExportsKeepInheritance lets an export tell the options that a stream has from stream-policies from its own. Release 1.2 refuses such a file.
 const ExportsKeepInheritance = Seven
+
+// StreamsLoadInPieces brings XPART ADOPT, and the drafts of ordinary streams.
+const StreamsLoadInPieces = Seven
+
+// MirrorsCarryState brings _STATE and _SETSTATE, by which a mirror copies all the state of a stream, and stops the deadlines of its copies.
+const MirrorsCarryState = Seven

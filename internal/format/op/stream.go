@@ -12,6 +12,7 @@ const (
 	NameXKnown      = "_XKNOWN"
 	NameXLastID     = "_XLASTID"
 	NameXLayout     = "_XLAYOUT"
+	NameXAdopt      = "_XADOPT"
 	NameXLoad       = "_XLOAD"
 	NameXPage       = "_XPAGE"
 	NameXPositions  = "_XPOSITIONS"
@@ -95,3 +96,6 @@ func (c *Claim) Retake(partition []byte) Command {
 func XLoad(draft, number, payload []byte) Command {
 	return Command{[]byte(NameXLoad), draft, number, payload}
 }
+
+// XAdopt turns a draft into an ordinary stream. args are those of XPART ADOPT.
+func XAdopt(args [][]byte) Command { return append(Command{[]byte(NameXAdopt)}, args...) }

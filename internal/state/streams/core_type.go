@@ -42,7 +42,7 @@ var commands = []*keyspace.Command{
 	&xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
 	&xrecall, &xreviewed, &xweigh, &xsched, &cleanupCmd,
 	// partitions
-	&xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions, &xready, &xretake,
+	&xadopt, &xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions, &xready, &xretake,
 	&xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold,
 	// the limits of a partitioned stream's groups
 	&xallow, &xallowed, &xsettled, &xwant,

@@ -36,8 +36,11 @@ func DraftName(token string, partitionName []byte) []byte {
 	return append([]byte(draftPrefix+token), partitionName...)
 }
 
-// parseDraftName returns the number of the partition that a draft is to become.
+// parseDraftName returns the number of the partition that a draft is to become, or wholeStream.
 func parseDraftName(name []byte) (p int, ok bool) {
+	if isStreamDraftName(name) {
+		return wholeStream, true
+	}
 	tag := bytes.IndexByte(name, '{')
 	if tag < 0 || !bytes.HasPrefix(name, []byte(draftPrefix)) {
 		return 0, false
@@ -81,6 +84,9 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	name := argv[1]
 	p, named := parseDraftName(name)
+	if p == wholeStream && tx.Level < level.StreamsLoadInPieces {
+		named = false
+	}
 	number, ok := keyspace.ParseUnsigned(argv[2])
 	h, refusal, err := tx.stream(name)
 	if refusal != nil || err != nil {
@@ -134,6 +140,9 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 // ofPartition reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
 // only its definition has the cut, so the import checks them.
 func ofPartition(s *rdb.Stream, p int) bool {
+	if p == wholeStream {
+		return len(s.Compact) == 0
+	}
 	if p == partition.OriginNumber {
 		repeats := func(e rdb.Scheduled) bool {
 			one, _ := decodeScheduled(e.Record) // checkRestoredStream has decoded it
@@ -193,7 +202,7 @@ func (tx *Tx) continuesDraft(h *Head, s *rdb.Stream) (fits bool, err error) {
 func (tx *Tx) continuesGroup(h *Head, from *rdb.Group) (bool, error) {
 	g, err := tx.group(h, from.Name)
 	if g == nil || err != nil {
-		return h.GroupCount < maxPartitionedGroups, err
+		return h.GroupCount < maxPartitionedGroups || isStreamDraftName(h.Name) && h.GroupCount < maxGroups, err
 	}
 	if g.delivered != ID(from.Delivered) || g.ordered() != (from.Order != nil) || g.fair() != (limitsOf(from).keyPending != 0) {
 		return false, nil
@@ -207,7 +216,11 @@ func (tx *Tx) continuesGroup(h *Head, from *rdb.Group) (bool, error) {
 		if err != nil || b.parked > 0 && (len(ids) > 0 || len(o.Parked) > 0 && !b.last.Less(ID(o.Parked[0]))) {
 			return false, err
 		}
-		for hash := range slices.Chunk(o.Keys, idBytes) {
+		exclusive := o.Keys // the keys that no other pending entry may have
+		if g.fair() && tx.Level >= level.StreamsLoadInPieces {
+			exclusive = nil
+		}
+		for hash := range slices.Chunk(exclusive, idBytes) {
 			if k, err := b.find(keyHash(hash)); k != nil || err != nil {
 				return false, err
 			}
