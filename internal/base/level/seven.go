@@ -52,6 +52,9 @@ const LogOutsEndSessions = Seven
 // ConnectionsRekey is the level that a node must serve to get the proof of a new cluster secret on an open connection.
 const ConnectionsRekey = Seven
 
+// BucketsAreClaimed brings TIER.CLAIM, by which a cluster tells itself from its copies before it deletes objects in its bucket.
+const BucketsAreClaimed = Seven
+
 // LagHasAge adds lag-ms to XINFO GROUPS key POLICY.
 const LagHasAge = Seven
 
