@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
+	"millrace/internal/format/cold"
 )
 
 // Archive says how records are archived.
@@ -50,7 +51,10 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 			tick.Sleep(ctx, a.Every)
 			continue
 		}
-		a.Log.Info("the archive goes on from a new backup", "id", m.ID, "bytes", m.Bytes, "new_bytes", m.NewBytes)
+		a.Log.Info("the archive goes on from a new backup", "id", m.ID, "bytes", m.Size(), "new_bytes", m.NewBytes)
+		if m.Cold != nil && m.Cold.Lacks != "" {
+			warnOfLack(a.Log, m.Cold)
+		}
 		base := newest
 		followers.Go(func() { base.tellNodes(following, a.Every) }) // not earlier, because segments are useless without their backup
 		tick.Sleep(ctx, 2*a.Every)                                  // so that the earlier archive reaches this backup
@@ -69,15 +73,33 @@ func (b *run) tellNodes(ctx context.Context, every time.Duration) {
 	}
 }
 
+// maxUnpublished bounds the segments that wait for their cold entries. Beyond it, no records are read, so the archive gets a gap.
+const maxUnpublished = 1024
+
+func warnOfRetry(log *slog.Logger, err error) {
+	log.Warn("a segment of the archive failed, and is tried again", "error", err)
+}
+
+func warnOfLack(log *slog.Logger, c *Cold) {
+	log.Warn("the repository lacks cold entries of the archive", "error", c.Lacks)
+}
+
 // errOtherCluster ends an archive.
 var errOtherCluster = errors.New("another cluster answers at this address")
 
 // follow writes segments until the cluster refuses its records. A segment that fails for another reason is tried
 // again, because the logs keep their records for a while.
 func (b *run) follow(ctx context.Context, a Archive) error {
+	unpublished, published := make(chan Segment, maxUnpublished), make(chan struct{})
+	go func() { // beside this loop, because cold entries may take longer than logs keep their records
+		defer close(published)
+		b.publishSegments(ctx, a, unpublished)
+	}()
+	defer func() { close(unpublished); <-published }()
 	untilMS, failed, leapt := b.m.Time.UnixMilli(), false, false
 	b.slips = b.slips.with(&b.m.Segment)
-	for n := 1; tick.Sleep(ctx, a.Every); {
+	for tick.Sleep(ctx, a.Every) {
+		var s Segment
 		read := maps.Clone(b.read)
 		cluster, err := b.clusterTime(ctx)
 		if err == nil {
@@ -85,16 +107,19 @@ func (b *run) follow(ctx context.Context, a Archive) error {
 				untilMS = max(untilMS, cluster.nowMS)
 				leapt = b.noteTime(cluster)
 			}
-			err = b.addSegment(ctx, cluster, n, untilMS, leapt)
+			s, err = b.nextSegment(ctx, cluster, untilMS, leapt)
 			failed = err != nil
 		}
 		switch {
 		case err == nil:
-			n++
+			select {
+			case unpublished <- s:
+			case <-ctx.Done():
+			}
 		case errors.Is(err, errOtherCluster) || admin.Refused(err, "ERR") || ctx.Err() != nil:
 			return err
 		default:
-			a.Log.Warn("a segment of the archive failed, and is tried again", "error", err)
+			warnOfRetry(a.Log, err)
 			b.read = read
 		}
 	}
@@ -115,24 +140,76 @@ func (b *run) clusterTime(ctx context.Context) (overview, error) {
 	return cluster, err
 }
 
-// addSegment writes the next records up to a time, as the segment with the number n.
-func (b *run) addSegment(ctx context.Context, cluster overview, n int, untilMS int64, leapt bool) error {
+// nextSegment writes the next records up to a time, and returns their segment.
+func (b *run) nextSegment(ctx context.Context, cluster overview, untilMS int64, leapt bool) (Segment, error) {
 	dir := logsDir + "/" + b.m.ID
 	s, err := b.copySegment(ctx, dir, untilMS)
 	if err != nil {
-		return err
+		return s, err
 	}
 	if s.Config, err = b.copyConfig(ctx, dir, cluster, s.Time); err != nil {
-		return err
+		return s, err
 	}
 	s.Taken, s.Leapt = cluster.taken(s.Time), leapt
 	b.noteSlip(cluster, &s)
-	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
-		return err
-	}
 	if s.Config != nil {
 		b.config = cluster.Map
 	}
-	b.archivedMS.Store(untilMS)
-	return nil
+	return s, nil
+}
+
+// publishSegments publishes segments in their order, until the channel is closed or ctx ends. Each waits for the copy of its
+// cold entries, so that a moment which is listed can be restored. But none waits for a bucket that is away: its
+// objects are copied afterwards, whenever no segment waits.
+func (b *run) publishSegments(ctx context.Context, a Archive, segments <-chan Segment) {
+	var left []cold.Segment // the objects to copy afterwards
+	var unread error        // why the last try has failed; nil if none is left
+	n := 0
+	for s := range segments {
+		n++
+		c, err := b.publishSegment(ctx, n, &s, unread)
+		for ; err != nil; c, err = b.publishSegment(ctx, n, &s, unread) {
+			if ctx.Err() != nil {
+				return
+			}
+			warnOfRetry(a.Log, err)
+			tick.Sleep(ctx, a.Every)
+		}
+		if s.Cold != nil && s.Cold.Lacks != "" {
+			warnOfLack(a.Log, s.Cold)
+		}
+		if unread = c.unread; unread != nil && b.copiesCold {
+			left = append(left, s.commits...)
+		}
+		for len(left) > 0 && len(segments) == 0 {
+			next, again := left[0], b.newColdCopier(nil, true)
+			left = left[1:]
+			if again.copyCommits(ctx, []cold.Segment{next}) != nil || again.unread != nil {
+				left = append(left, next) // so that it holds no other one up
+				break
+			}
+		}
+		if len(left) == 0 {
+			unread = nil
+		}
+	}
+}
+
+// publishSegment copies the objects of s, and publishes s with the number n. With a reason in unread, it only lists the objects.
+func (b *run) publishSegment(ctx context.Context, n int, s *Segment, unread error) (c *coldCopier, err error) {
+	c = b.newColdCopier(nil, false)
+	c.unread = unread
+	if b.copiesCold && len(s.commits) > 0 {
+		if err := c.copyCommits(ctx, s.commits); err != nil {
+			return c, err
+		}
+		if s.Cold, err = c.list(ctx); err != nil {
+			return c, err
+		}
+	}
+	if err := b.publish(ctx, segmentFile(b.m.ID, n), s); err != nil {
+		return c, err
+	}
+	b.archivedMS.Store(s.Time.UnixMilli())
+	return c, nil
 }

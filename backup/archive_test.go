@@ -184,7 +184,8 @@ func TestGap(t *testing.T) {
 	var hang, hung atomic.Bool
 	goOn := make(chan struct{})
 	store := hooked{directory(t.TempDir()), func(op, name string, do func() error) error {
-		if op == "put" && strings.HasSuffix(name, ".json") && hang.Load() {
+		hasRecords := strings.HasPrefix(name, logsDir) && strings.Count(name, "/") == 3
+		if op == "put" && hasRecords && hang.Load() {
 			hung.Store(true)
 			select {
 			case <-goOn:

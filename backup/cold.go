@@ -1,42 +1,85 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
+	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-	"golang.org/x/sync/errgroup"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
 	"millrace/internal/state"
 	"millrace/kv"
-	"millrace/kv/pebblekv"
 	"millrace/placement"
 	"millrace/resp"
 )
 
-// ErrNoTier is wrapped by the error of work that needs cold entries, in a repository without Tier.
-var ErrNoTier = errors.New("a backup does not contain cold entries: name the bucket of the cluster with --tier")
+// ErrNoTier is wrapped by the error of work that needs cold entries which the repository lacks, if it has no Tier.
+var ErrNoTier = errors.New("cold entries that were not copied are only in the bucket of the cluster: name it with --tier")
+
+// recentColdFiles is the number of files that a coldReader keeps in memory. It drops the least recently used one.
+const recentColdFiles = 32
+
+// coldReader reads blocks from their copies in the repository, and the others from Tier. It is safe for concurrent use.
+type coldReader struct {
+	repository *Repository
+	files      func() (coldFiles, error)
+	recent     *lru.Cache[string, func() ([]byte, error)] // the contents of files, by name
+}
+
+// newColdReader returns a reader that calls list when it first needs the files.
+func (r *Repository) newColdReader(list func() (coldFiles, error)) coldReader {
+	recent, _ := lru.New[string, func() ([]byte, error)](recentColdFiles) // fails only for another size
+	return coldReader{r, sync.OnceValues(list), recent}
+}
+
+// block returns the stored bytes of a block, which it has verified.
+func (c coldReader) block(ctx context.Context, ref cold.Ref) ([]byte, error) {
+	files, err := c.files()
+	if err != nil {
+		return nil, err
+	}
+	f, ok := files.at(ref.Object, int64(ref.Offset))
+	if !ok {
+		return c.repository.tierBlock(ctx, ref)
+	}
+	read, ok := c.recent.Get(f.File)
+	if !ok {
+		read = sync.OnceValues(func() ([]byte, error) { return c.repository.getPiece(ctx, f.Piece) })
+		if f.Bytes > int64(ref.Size) { // otherwise the file may be large, and has nothing for a further read
+			if other, raced, _ := c.recent.PeekOrAdd(f.File, read); raced {
+				read = other
+			}
+		}
+	}
+	content, err := read()
+	if err != nil {
+		return nil, err
+	}
+	stored := content[min(int64(ref.Offset)-f.offset, int64(len(content))):]
+	stored = bytes.Clone(stored[:min(int(ref.Size), len(stored))]) // so that a cached block does not keep its file in memory
+	if err := ref.Verify(stored); err != nil {
+		return nil, damaged(f.File, err)
+	}
+	return stored, nil
+}
 
 // coldView is a rebuilt state. Its reads fetch cold blocks, if there is a source.
 type coldView struct {
 	kv.Reader
 	done   <-chan struct{} // ends its iterators
-	bucket *tier.Bucket
-	source *tier.Source
+	stored func(cold.Ref) ([]byte, error)
+	source *tier.Source // decodes the blocks of stored
 }
 
 func (r *Repository) newColdView(ctx context.Context, state kv.Reader) coldView {
-	v := coldView{Reader: state, done: ctx.Done(), bucket: r.Tier}
-	if r.Tier != nil {
-		v.source = r.Tier.Source(ctx)
-	}
-	return v
+	blocks := r.newColdReader(func() (coldFiles, error) { return r.listCold(ctx) })
+	stored := func(ref cold.Ref) ([]byte, error) { return blocks.block(ctx, ref) }
+	return coldView{Reader: state, done: ctx.Done(), stored: stored, source: tier.NewSource(stored)}
 }
 
 // Iter implements kv.Reader.
@@ -81,10 +124,11 @@ func (v coldView) explain(err error) error {
 	if _, missed := errors.AsType[*cold.Miss](err); !missed {
 		return err
 	}
-	if v.source == nil {
-		return fmt.Errorf("%w: %w", err, ErrNoTier)
+	cause := v.source.Err()
+	if errors.Is(cause, ErrNoTier) {
+		return fmt.Errorf("%w: %w", err, cause)
 	}
-	return asDamage(v.bucket, cmp.Or(v.source.Err(), err))
+	return cmp.Or(cause, err)
 }
 
 // bucketDamage is an ErrDamaged whose text blames the bucket of tiered storage, because the repository is sound.
@@ -100,8 +144,8 @@ func asDamage(b *tier.Bucket, err error) error {
 	return err
 }
 
-// storedBlock returns a block as Tier has it.
-func (r *Repository) storedBlock(ctx context.Context, ref cold.Ref) ([]byte, error) {
+// tierBlock returns a block as Tier has it.
+func (r *Repository) tierBlock(ctx context.Context, ref cold.Ref) ([]byte, error) {
 	if r.Tier == nil {
 		return nil, ErrNoTier
 	}
@@ -109,40 +153,24 @@ func (r *Repository) storedBlock(ctx context.Context, ref cold.Ref) ([]byte, err
 	return stored, asDamage(r.Tier, err)
 }
 
+// expectMarker makes Tier refuse to work unless it is the bucket of the cluster with the map m. An archive may reach from
+// before the first marker, and then any marker passes.
+func (r *Repository) expectMarker(m *placement.Map) {
+	if r.Tier != nil {
+		r.Tier.Expect(m.Tier.Marker)
+	}
+}
+
 // checkTier returns an error unless Tier is the bucket of the cluster with the map m. It does nothing without Tier.
 func (r *Repository) checkTier(ctx context.Context, m *placement.Map) error {
 	if r.Tier == nil {
 		return nil
 	}
-	if m.Tier.Marker != "" { // an archive may reach from before the first marker
-		r.Tier.Expect(m.Tier.Marker)
-	}
+	r.expectMarker(m)
 	if err := r.Tier.Check(ctx); err != nil {
 		return fmt.Errorf("--tier: %w", err)
 	}
 	return nil
-}
-
-// HadTier reports whether the cluster had a bucket at the time of the backup that p begins with.
-func (r *Repository) HadTier(ctx context.Context, p *Point) (bool, error) {
-	m, err := r.Map(ctx, p)
-	return err == nil && m.Tier.Marker != "", err
-}
-
-// IsHeld reports whether a hold in Tier protects the cold entries of p. If the repository is readable, it also checks that Tier is the right bucket.
-func (r *Repository) IsHeld(ctx context.Context, p *Point) (bool, error) {
-	if r.Readable() {
-		m, err := r.Map(ctx, p)
-		if err == nil {
-			err = r.checkTier(ctx, m)
-		}
-		if err != nil {
-			return false, err
-		}
-	}
-	holds, err := r.Tier.Holds(ctx)
-	atMS := uint64(p.Time.UnixMilli())
-	return slices.ContainsFunc(holds, func(h tier.Hold) bool { return h.Covers(atMS, atMS) }), err
 }
 
 // eachPage reads a list of a rebuilt shard, page by page. take returns the cursor of the next page, which is empty after the last.
@@ -185,88 +213,5 @@ func eachUsedSegment(view kv.Reader, first, last uint16, nowMS int64, visit func
 			}
 		}
 		return page.Next, err
-	})
-}
-
-// ColdObjects counts the objects with cold entries that a state needs.
-type ColdObjects struct {
-	Needed, Missing int
-	FirstMissing    string
-}
-
-// count adds a segment. have lists the bucket, and is nil without one.
-func (n *ColdObjects) count(s *cold.UsedSegment, have map[string]tier.Object) {
-	n.Needed++
-	if _, ok := have[s.Object]; !ok && have != nil {
-		n.Missing, n.FirstMissing = n.Missing+1, cmp.Or(n.FirstMissing, s.Object)
-	}
-}
-
-// VerifyObjects checks that Tier has each object that p needs, and returns an ErrDamaged otherwise. It reads no object,
-// but rebuilds p as Visit does, because only the state names them.
-func (r *Repository) VerifyObjects(ctx context.Context, p *Point) error {
-	if r.Tier == nil {
-		return ErrNoTier
-	}
-	var n ColdObjects
-	var have map[string]tier.Object
-	err := r.Visit(ctx, p, func(view kv.Reader, first, last uint16) (err error) {
-		if have == nil { // only now, because Visit has checked that the bucket is the right one
-			if have, err = r.Tier.List(ctx); err != nil {
-				return err
-			}
-		}
-		return eachUsedSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.UsedSegment) error {
-			n.count(s, have)
-			return ctx.Err()
-		})
-	})
-	if err == nil && n.Missing > 0 {
-		return bucketDamage{fmt.Errorf("the bucket %s lacks %d of %d objects that backup %s needs, such as %s", r.Tier.Address(), n.Missing, n.Needed, p.Backup.ID, n.FirstMissing)}
-	}
-	return err
-}
-
-// countCold counts the objects that the state of p in db needs. With Tier, it also counts those that the bucket lacks.
-// inherited has the other clusters that have uploaded some of them, each with the time at which its last such upload began.
-func (r *Repository) countCold(ctx context.Context, p *Point, m *placement.Map, db *pebble.DB) (n ColdObjects, inherited map[string]int64, err error) {
-	inherited = make(map[string]int64)
-	var have map[string]tier.Object
-	if r.Tier != nil {
-		have, err = r.Tier.List(ctx)
-	}
-	for i := 0; err == nil && i < len(m.Shards); i++ {
-		view, first, last := pebblekv.Reader{R: db}, m.Shards[i].First, m.Shards[i].Last
-		err = eachSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.Segment) {
-			if uploader, _, _ := strings.Cut(s.Object, "/"); uploader != m.ClusterID {
-				inherited[uploader] = max(inherited[uploader], s.BornMS)
-			}
-		})
-		if err == nil {
-			err = eachUsedSegment(view, first, last, p.Time.UnixMilli(), func(s *cold.UsedSegment) error {
-				n.count(s, have)
-				return ctx.Err()
-			})
-		}
-	}
-	return n, inherited, err
-}
-
-// verifyCold reads each live cold block of a rebuilt shard from Tier, and checks its sum.
-func (r *Repository) verifyCold(ctx context.Context, state kv.Reader, first, last uint16, nowMS int64) error {
-	read := int64(0)
-	return eachUsedSegment(state, first, last, nowMS, func(s *cold.UsedSegment) error {
-		reading, ctx := errgroup.WithContext(ctx)
-		reading.SetLimit(transfers)
-		for _, ref := range s.LiveRefs() {
-			reading.Go(func() error {
-				_, err := r.storedBlock(ctx, ref)
-				return err
-			})
-		}
-		err := reading.Wait()
-		read += s.Size()
-		r.report(read, 0)
-		return err
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -38,7 +39,8 @@ const (
 //  1. It opens a view of each shard. The latest of their clocks is the moment of the backup.
 //  2. It copies the records that lead from each view to that moment.
 //  3. It copies the parts of the views that the repository lacks.
-//  4. It writes the manifest.
+//  4. It copies the objects of tiered storage that the repository lacks.
+//  5. It writes the manifest.
 type run struct {
 	*Repository
 	cluster        *client
@@ -48,6 +50,10 @@ type run struct {
 	views          []view
 	nodes          []placement.Node
 	layered        bool                       // the state is stored as spans
+	withoutCold    bool                       // Source.WithoutCold
+	coldUnserved   func()                     // Source.ColdUnserved
+	copiesCold     bool                       // the backup and its archive copy cold entries
+	coldPatience   time.Duration              // for which a read of cold entries is repeated
 	tookFile       *atomic.Pointer[time.Time] // when the store last took a file
 	silent         atomic.Bool                // the store has been silent for maxSilence
 	held           atomic.Bool                // the nodes have written the hold
@@ -67,6 +73,7 @@ func (r *Repository) newRun(source Source) *run {
 	store.took.Store(new(time.Now()))
 	b := &run{
 		Repository: &watched, tookFile: &store.took, bytesPerSecond: source.BytesPerSecond, unheld: source.Unheld, onDamage: source.Damaged,
+		coldPatience: patience, withoutCold: source.WithoutCold, coldUnserved: source.ColdUnserved,
 		read:    make(map[uint32]int64),
 		cluster: &client{nodes: source.Nodes, token: rand.Text(), idle: make(chan *link, transfers+1)},
 	}
@@ -98,6 +105,9 @@ func (r *Repository) create(ctx context.Context, source Source, begun func(*run)
 	err := b.withViews(ctx, func(ctx context.Context) error {
 		begun(b)
 		if err := b.copyState(ctx); err != nil {
+			return err
+		}
+		if err := b.copyCold(ctx); err != nil {
 			return err
 		}
 		if err := b.present(ctx, b.m.pieces(), piecesDir, layersDir); err != nil {
@@ -161,6 +171,10 @@ func (b *run) begin(ctx context.Context) error {
 		return fmt.Errorf("the repository has backups of cluster %.8s, and this is %.8s: give each cluster its own", earlier[0].Cluster, cluster.ClusterID)
 	}
 	b.earlier, b.nodes, b.layered = earlier, cluster.Nodes, cluster.Level >= level.LayeredBackups
+	b.copiesCold = !b.withoutCold && b.allServe(level.BackupRanges)
+	if unserved := !b.withoutCold && !b.copiesCold && cluster.Tier.Marker != ""; unserved && b.coldUnserved != nil {
+		b.coldUnserved()
+	}
 	b.config = cluster.Map
 	b.noteTime(cluster)
 	if err := b.holdBefore(ctx, cluster.Map); err != nil { // before the views, so that no object of theirs is deleted meanwhile
@@ -185,43 +199,48 @@ func (b *run) begin(ctx context.Context) error {
 	return err
 }
 
+// allServe reports whether all nodes serve a feature level, which need not be active.
+func (b *run) allServe(wanted uint8) bool {
+	return !slices.ContainsFunc(b.nodes, func(n placement.Node) bool { return n.Levels.Max < wanted })
+}
+
 // copySegment writes the next records of all shards into dir, up to a time.
 func (b *run) copySegment(ctx context.Context, dir string, untilMS int64) (Segment, error) {
 	s := Segment{Time: time.UnixMilli(untilMS).UTC(), Records: make(map[uint32][]Piece)}
 	for _, v := range b.views {
-		pieces, err := b.copyRecords(ctx, dir, v.shard, untilMS)
-		if err != nil {
+		if err := b.copyRecords(ctx, dir, v.shard, &s); err != nil {
 			return s, err
-		}
-		if len(pieces) > 0 {
-			s.Records[v.shard] = pieces
 		}
 	}
 	return s, nil
 }
 
-// copyRecords writes the next records of one shard, up to the first one that is stamped later than untilMS.
-func (b *run) copyRecords(ctx context.Context, dir string, shard uint32, untilMS int64) (pieces []Piece, err error) {
+// copyRecords adds the next records of one shard to s, up to the first one that is stamped later than s.
+func (b *run) copyRecords(ctx context.Context, dir string, shard uint32, s *Segment) error {
 	wait := time.Millisecond
 	for {
-		r, err := b.cluster.records(ctx, shard, b.read[shard], untilMS)
+		r, err := b.cluster.records(ctx, shard, b.read[shard], s.Time.UnixMilli())
 		if err != nil {
-			return nil, err
+			return err
 		}
 		b.read[shard] = r.last
 		if len(r.piece) > 0 {
 			p, err := b.putPiece(ctx, dir, r.piece)
 			if err != nil {
-				return nil, err
+				return err
 			}
-			pieces = append(pieces, p)
+			commits, err := commitsIn(r.piece)
+			if err != nil {
+				return err
+			}
+			s.Records[shard], s.commits = append(s.Records[shard], p), append(s.commits, commits...)
 		}
 		if r.complete {
-			return pieces, nil
+			return nil
 		}
 		if len(r.piece) < fullPiece { // all is read, and the shard's clock has yet to reach the time
 			if wait *= 2; wait > maxClockWait {
-				return nil, fmt.Errorf("the clock of shard %d is more than a minute behind another one: see millrace doctor", shard)
+				return fmt.Errorf("the clock of shard %d is more than a minute behind another one: see millrace doctor", shard)
 			}
 			tick.Sleep(ctx, wait)
 		}
@@ -287,8 +306,16 @@ func (b *run) eachViewPiece(ctx context.Context, v view, use func(viewPiece)) er
 
 // noteRead counts bytes that a node has read since began, and waits for as long as the rate demands.
 func (b *run) noteRead(ctx context.Context, bytes int64, began time.Time) {
+	b.countRead(bytes)
+	b.keepRate(ctx, bytes, began)
+}
+
+func (b *run) countRead(bytes int64) {
 	b.m.Bytes += bytes
 	b.report(b.m.Bytes, 0)
+}
+
+func (b *run) keepRate(ctx context.Context, bytes int64, began time.Time) {
 	if b.bytesPerSecond > 0 {
 		tick.Sleep(ctx, time.Duration(bytes*int64(time.Second)/b.bytesPerSecond)-time.Since(began))
 	}

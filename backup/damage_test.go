@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,15 @@ import (
 	"millrace/node/offline"
 	"millrace/placement"
 )
+
+// addSegment does one round of follow.
+func (b *run) addSegment(ctx context.Context, cluster overview, n int, untilMS int64, leapt bool) error {
+	s, err := b.nextSegment(ctx, cluster, untilMS, leapt)
+	if err == nil {
+		_, err = b.publishSegment(ctx, n, &s, nil)
+	}
+	return err
+}
 
 // smallArchive fills a store with a backup and a few segments. The stream "b" has one entry in the backup,
 // and gets another one at the time that is returned. That is in the last segment.

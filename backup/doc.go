@@ -11,6 +11,7 @@
 //	logs/ID/00000001.json    a segment: the pieces with the records of the next seconds after that backup
 //	….done                   a receipt: it shows that the manifest or segment of this name was written
 //	logs/ID/ab/abcd…         these pieces, and the cluster map after a change of users or settings (config.go)
+//	cold/ID/…                copies of the objects of tiered storage, and the lists of those that a backup needs (cold_files.go)
 //	locks/…                  a backup or a prune that is under way
 //
 // Each manifest is complete, and manifests share files. Pieces and layers are compressed with zstd, and then encrypted with age.

@@ -14,8 +14,8 @@ import (
 	"millrace/placement"
 )
 
-// A backup has the manifests of cold entries, and none of their objects. So the nodes keep a hold for each repository in the bucket
-// of tiered storage. It begins at the oldest backup and has no end, which also protects archives and the backup under way.
+// The nodes keep a hold for each repository in the bucket of tiered storage. It protects the objects that a backup or an archive
+// has yet to copy, and those of backups that have left them out. So it begins at the oldest backup, and has no end.
 
 // holdFile has the name of the repository's hold. An address would not do, because two machines may have the same path.
 const holdFile = "hold.json"
@@ -130,7 +130,7 @@ func (b *run) holdAfterwards(ctx context.Context) {
 	if cluster, err := b.cluster.overview(ctx); err == nil {
 		_ = b.hold(ctx, cluster.Map) // the backup is complete, and the next one writes the hold again
 	}
-	if b.holdErr != nil && !b.held.Load() {
+	if b.holdErr != nil && !b.held.Load() && !b.m.point().HasCold() {
 		b.unheld(b.holdErr)
 	}
 }

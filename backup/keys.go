@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/backup/internal/paged"
-	"millrace/internal/format/cold"
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
 	"millrace/kv"
@@ -98,7 +97,6 @@ func (r *Repository) advance(ctx context.Context, p *Point, m *placement.Map, s 
 	}
 	s.replaying = false
 	c := newScratchCluster(s.view, s.write, m, p.Time.UnixMilli())
-	c.stored = func(ref cold.Ref) ([]byte, error) { return r.storedBlock(ctx, ref) }
 	return c.settle(ctx)
 }
 

@@ -3,13 +3,11 @@ package backup
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"millrace/backup/internal/paged"
 	"millrace/internal/base/level"
 	"millrace/internal/state/keyspace"
-	"millrace/placement"
 )
 
 // Present calls use with the present moment of a cluster, which only VisitKeys can read. The state stays on the nodes,
@@ -20,7 +18,7 @@ func (r *Repository) Present(ctx context.Context, source Source, use func(contex
 	b := r.newRun(source)
 	return b.withViews(ctx, func(ctx context.Context) error {
 		p := b.m.point()
-		if !slices.ContainsFunc(b.nodes, func(n placement.Node) bool { return n.Levels.Max < level.BackupRanges }) {
+		if b.allServe(level.BackupRanges) {
 			p.live = b
 		} else if err := b.copyState(ctx); err != nil {
 			return err

@@ -39,5 +39,5 @@ func (r *Repository) HarmfulRules(ctx context.Context) []string {
 	if r.bucket == nil {
 		return nil
 	}
-	return r.bucket.HarmfulRules(ctx, settingsFile, piecesDir+"/", layersDir+"/", backupsDir+"/", logsDir+"/")
+	return r.bucket.HarmfulRules(ctx, settingsFile, piecesDir+"/", layersDir+"/", coldDir+"/", backupsDir+"/", logsDir+"/")
 }

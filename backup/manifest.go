@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/internal/base/input"
+	"millrace/internal/format/cold"
 )
 
 // Manifest is one backup.
@@ -27,9 +28,17 @@ type Manifest struct {
 	HashKeys map[string][]byte  `json:"hash_keys,omitempty"` // see hashKey
 	// Segment leads from these states to the moment of the backup.
 	Segment
-	// Bytes is the size of the state, and NewBytes of the part that the repository did not have.
+	// Bytes is the size of the state, and NewBytes of the part that the repository did not have, with the new cold entries.
 	Bytes    int64 `json:"bytes"`
 	NewBytes int64 `json:"new_bytes"`
+}
+
+// Size returns the bytes of the state and of the cold entries that m has.
+func (m *Manifest) Size() int64 {
+	if m.Cold == nil {
+		return m.Bytes
+	}
+	return m.Bytes + m.Cold.Bytes
 }
 
 // Segment has the records of all shards up to one moment, from the end of the segment before.
@@ -44,6 +53,10 @@ type Segment struct {
 	Slips slips `json:"slips,omitempty"`
 	// Config is set if users or settings have changed since the segment before; see config.go.
 	Config *Config `json:"config,omitempty"`
+	// Cold is nil in a segment that commits no objects of tiered storage. In a backup, nil means that it has left them out.
+	Cold *Cold `json:"cold,omitempty"`
+
+	commits []cold.Segment // that the records try; only in a segment that is being written
 }
 
 func manifestFile(id string) string       { return backupsDir + "/" + id + ".json" }
@@ -149,6 +162,21 @@ type Point struct {
 	Time     time.Time
 	segments []Segment
 	live     *run // if set, the state is in its views, and not in the repository
+}
+
+// HasCold reports whether the backup and the archive of p have copied all its cold entries, if there are any.
+func (p *Point) HasCold() bool {
+	return p.Backup.Cold != nil && p.coldLack() == ""
+}
+
+// coldLack returns the first reason why cold entries of p could not be copied, or "".
+func (p *Point) coldLack() string {
+	for _, s := range p.segments {
+		if s.Cold != nil && s.Cold.Lacks != "" {
+			return s.Cold.Lacks
+		}
+	}
+	return ""
 }
 
 // PointOf returns the point at a time between that of m and the end of its archive.

@@ -97,8 +97,8 @@ func Expired(all []*Manifest, last, days int) (ids []string) {
 	return ids
 }
 
-// Prune deletes some backups with their archives, and all pieces that no other backup has. It returns the number of files. It
-// deletes nothing if a manifest cannot be read.
+// Prune deletes some backups with their archives, and all pieces and cold entries that no other backup has. It returns the number
+// of files. It deletes nothing if a manifest cannot be read.
 func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err error) {
 	err = r.locked(ctx, lockPrune, lockBackup, func(ctx context.Context) error {
 		all, err := r.Backups(ctx)
@@ -114,6 +114,11 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 			return err
 		}
 		maps.Copy(pieces, layers)
+		unneeded, err := r.unneededCold(ctx, slices.DeleteFunc(slices.Clone(all), func(m *Manifest) bool { return slices.Contains(ids, m.ID) }))
+		if err != nil {
+			return err
+		}
+		maps.Copy(pieces, unneeded)
 		logs, err := r.store.List(ctx, logsDir)
 		if err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 func (c *client) reportBackups(ctx context.Context, address string, all []*Manifest) {
 	args := []any{"REPORT", address, len(all)}
 	for _, m := range all[max(len(all)-admin.MaxReportedBackups, 0):] {
-		args = append(args, m.ID, m.Time.UnixMilli(), m.Bytes, m.NewBytes)
+		args = append(args, m.ID, m.Time.UnixMilli(), m.Size(), m.NewBytes)
 	}
 	ctx, cancel := context.WithTimeout(ctx, keepEvery)
 	defer cancel()

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"strings"
 
 	"filippo.io/age"
@@ -22,7 +21,7 @@ import (
 const (
 	settingsFile                             = "repository.json"
 	piecesDir, backupsDir, logsDir, locksDir = "pieces", "backups", "logs", "locks"
-	layersDir                                = "layers"
+	layersDir, coldDir                       = "layers", "cold"
 
 	// format is the newest one. A repository has wholePieces until its first backup with layers.
 	format      = 2
@@ -49,7 +48,8 @@ type Repository struct {
 	Fatal func(error)
 	// Temporary says that the repository is removed after use. Its backups are not reported to the nodes, and get no hold.
 	Temporary bool
-	// Tier is the bucket with the cold entries of the backups, or nil. Only a restore, an export and a check need it.
+	// Tier is a bucket of tiered storage, or nil. A restore fills it. An export and a check need it only for the cold
+	// entries that a backup lacks.
 	Tier *tier.Bucket
 
 	store      Store
@@ -216,7 +216,7 @@ func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
 		}
 	}
 	content, err := r.decoder.DecodeAll(file, nil)
-	if err != nil || sumOf(content) != path.Base(p.File) {
+	if err != nil || !strings.HasSuffix(p.File, sumOf(content)) {
 		return nil, damaged(p.File, "its checksum is wrong")
 	}
 	return content, nil

@@ -68,8 +68,13 @@ func (r *Repository) checkSizes(ctx context.Context, pieces []Piece, listed map[
 }
 
 // Verify checks that all files of p are there, have their sizes, and are not in cold storage. It reads no piece of the right size.
+// If the repository lacks cold entries of p, it rebuilds p as Visit does, and looks for their objects in Tier. The error wraps
+// ErrColdUnsure if it cannot.
 func (r *Repository) Verify(ctx context.Context, p *Point) error {
-	return r.hasFiles(ctx, p, p.pieces())
+	if err := r.hasFiles(ctx, p, p.pieces()); err != nil {
+		return err
+	}
+	return r.verifyColdFiles(ctx, p)
 }
 
 func (r *Repository) hasFiles(ctx context.Context, p *Point, files []Piece) error {
@@ -206,7 +211,7 @@ func (r *Repository) eachPiece(ctx context.Context, pieces []Piece, use func(Pie
 	return nil
 }
 
-// Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard. The state reads cold entries from Tier.
+// Visit rebuilds p in a temporary directory, and calls visit with the state and the slots of each shard. The state reads the cold entries that the repository lacks from Tier.
 func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Reader, first, last uint16) error) error {
 	return r.inScratch(ctx, p, func(m *placement.Map, _ string, db *pebble.DB) error {
 		view := r.newColdView(ctx, pebblekv.Reader{R: db})
@@ -221,12 +226,10 @@ func (r *Repository) Visit(ctx context.Context, p *Point, visit func(state kv.Re
 // inScratch calls use with the map of p, and an empty database in a temporary directory.
 func (r *Repository) inScratch(ctx context.Context, p *Point, use func(m *placement.Map, dir string, db *pebble.DB) error) (err error) {
 	m, err := r.Map(ctx, p)
-	if err == nil {
-		err = r.checkTier(ctx, m)
-	}
 	if err != nil {
 		return err
 	}
+	r.expectMarker(m) // but the bucket may be lost, as long as nothing is read from it
 	dir, err := os.MkdirTemp("", "millrace-state-")
 	if err != nil {
 		return err
@@ -255,18 +258,24 @@ func (r *Repository) abandon(dir string) func(disk.Class, error) {
 	}
 }
 
-// VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree. With Tier, it also reads all cold blocks.
+// VerifyDeep rebuilds p, and checks that the counts and indexes of all values agree. It reads all cold blocks, from Tier if the
+// repository lacks them. Without Tier, the error then wraps ErrColdUnsure.
 func (r *Repository) VerifyDeep(ctx context.Context, p *Point) error {
 	if err := r.eachContent(ctx, p.Backup.aids(), func([]byte) error { return nil }); err != nil {
 		return err
 	}
-	return r.Visit(ctx, p, func(view kv.Reader, first, last uint16) error {
+	check, err := r.newColdCheck(ctx, p)
+	if err != nil {
+		return err
+	}
+	err = r.Visit(ctx, p, func(view kv.Reader, first, last uint16) error {
 		if err := state.Check(view, first, last); err != nil {
 			return cmp.Or(ctx.Err(), damaged(manifestFile(p.Backup.ID), err))
 		}
-		if r.Tier == nil {
-			return nil
-		}
-		return r.verifyCold(ctx, view, first, last, p.Time.UnixMilli())
+		return check.readBlocks(ctx, view, first, last)
 	})
+	if err != nil {
+		return err
+	}
+	return check.verdict(ctx)
 }

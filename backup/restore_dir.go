@@ -30,28 +30,32 @@ type Restored struct {
 	// EarlierClusters are the IDs of further clusters with objects that the state needs, because OldCluster was restored too.
 	EarlierClusters []string
 	Objects         ColdObjects
+	// NewBucket says that Tier is not the bucket of the old cluster.
+	NewBucket bool
 	// Hold protects Objects from the garbage collection of the old cluster. It is empty without Tier, and without objects.
 	Hold string
-	// RepositoryHold protects the backups of the old cluster. It is empty if Hold is, or if its name is lost.
+	// RepositoryHold protects the backups of the old cluster. It is empty if Hold is, in a new bucket, or if its name is lost.
 	RepositoryHold string
 	// PausedMirrors are the sorted names of the mirrors that wait for a person to resume or promote them.
 	PausedMirrors []string
 }
 
-// Restore fills a data directory with p, for the first node of a new cluster. If the state has cold entries, it leaves a hold
-// in Tier. Without Tier, the error wraps ErrNoTier for a cluster that had a bucket, unless o.WithoutTier is set.
+// Restore fills a data directory with p, for the first node of a new cluster. If the state has cold entries, it writes
+// those that Tier lacks into that bucket, and leaves a hold there. Without Tier, the error wraps ErrNoTier for a cluster that had a bucket,
+// unless o.WithoutTier is set.
 func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (done Restored, err error) {
 	m, err := r.Map(ctx, p)
 	if err == nil {
 		err = r.hasFiles(ctx, p, p.needs()) // so that a missing file is found before the directory is made
 	}
+	var objects *coldRestore
 	if err == nil {
-		err = r.checkTier(ctx, m)
+		objects, err = r.newColdRestore(ctx, p, m)
 	}
 	if err != nil {
 		return done, err
 	}
-	done.OldCluster = m.ClusterID
+	done.OldCluster, done.NewBucket = m.ClusterID, objects.newBucket
 	unprotected := r.Tier == nil && !o.WithoutTier
 	if unprotected && m.Tier.Marker != "" {
 		return done, ErrNoTier
@@ -65,12 +69,15 @@ func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (d
 	err = offline.Restore(o.Dir, m, o.Log, func(db *pebble.DB) (err error) {
 		var inherited map[string]int64
 		if err = r.Rebuild(ctx, p, db); err == nil {
-			done.Objects, inherited, err = r.countCold(ctx, p, m, db)
+			inherited, err = inheritedObjects(p, m, db)
 		}
 		if done.EarlierClusters = slices.Sorted(maps.Keys(inherited)); err == nil && len(inherited) > 0 && r.Tier != nil {
 			// An earlier cluster may still run, and have given its objects up before p, but not before it uploaded the last of them.
 			fromMS := min(slices.Min(slices.Collect(maps.Values(inherited))), p.Time.UnixMilli())
 			err = r.Tier.PutHold(ctx, tier.Hold{Name: done.Hold, Note: note, FromMS: uint64(fromMS), ToMS: uint64(p.Time.UnixMilli())})
+		}
+		if err == nil { // after the hold, so that no cluster deletes an object which the bucket is found to have
+			done.Objects, err = objects.fillTier(ctx, p, m, db)
 		}
 		if err == nil && unprotected && done.Objects.Needed > 0 { // the bucket is newer than the backup that the archive begins with
 			err = ErrNoTier
@@ -83,7 +90,9 @@ func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (d
 	switch {
 	case done.Hold == "":
 	case err == nil && done.Objects.Needed > 0:
-		_ = r.getJSON(ctx, holdFile, &done.RepositoryHold) // only for advice
+		if !done.NewBucket {
+			_ = r.getJSON(ctx, holdFile, &done.RepositoryHold) // only for advice
+		}
 	default:
 		if left := ReleaseHold(ctx, r.Tier, done.Hold); left != nil {
 			o.Log.Warn("the restore could not release its hold", "error", left)

@@ -29,8 +29,7 @@ const (
 // scratchCluster is a fanout.Cluster of the rebuilt states of all shards, without Raft. Its shards are numbered from 0, and share one clock.
 type scratchCluster struct {
 	write  writer
-	view   coldView                       // shows the writes
-	stored func(cold.Ref) ([]byte, error) // fetches a block that a write needs
+	view   coldView // shows the writes
 	shards []placement.Shard
 	states []*state.State
 	nowMS  int64
@@ -39,7 +38,6 @@ type scratchCluster struct {
 
 func newScratchCluster(view coldView, write writer, m *placement.Map, nowMS int64) *scratchCluster {
 	c := &scratchCluster{view: view, write: write, shards: m.Shards, nowMS: nowMS}
-	c.stored = func(cold.Ref) ([]byte, error) { return nil, ErrNoTier }
 	for _, s := range m.Shards {
 		c.states = append(c.states, state.New(s.First, s.Last))
 	}
@@ -107,7 +105,7 @@ func (c *scratchCluster) run(one fanout.Call) ([]byte, error) {
 			return reply, err
 		}
 		for _, ref := range miss.Need {
-			stored, err := c.stored(ref)
+			stored, err := c.view.stored(ref)
 			if err == nil {
 				_, _, err = c.apply(s, fanout.Call{Proto: one.Proto, Cmds: [][][]byte{cold.LoadCommand(ref, stored)}})
 			}

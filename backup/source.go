@@ -30,10 +30,14 @@ type Dialer func(ctx context.Context) (*admin.Conn, error)
 type Source struct {
 	// Nodes holds at least one node. A backup asks the first one, and turns to the next whenever that fails.
 	Nodes []Dialer
-	// BytesPerSecond bounds how fast the state is read; 0: no bound.
+	// BytesPerSecond bounds how fast the state and the cold entries are read; 0: no bound.
 	BytesPerSecond int64
+	// WithoutCold leaves the cold entries out, so that a restore needs the bucket of tiered storage.
+	WithoutCold bool
+	// ColdUnserved is called if a backup leaves the cold entries out because a node is too old to read them for it. It may be nil.
+	ColdUnserved func()
 	// Unheld lets a backup go on while the nodes cannot write its hold into the bucket of tiered storage. It is called with
-	// the reason, if the backup is complete and the hold is still not written. With nil, such a backup fails.
+	// the reason, if the backup lacks cold entries and the hold is still not written. With nil, such a backup fails.
 	Unheld func(reason error)
 	// Damaged hears of the damaged files that a backup has met, in the order of their names. The new backup does not
 	// depend on them, but earlier ones may. It may be nil.

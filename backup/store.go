@@ -72,7 +72,7 @@ func (d directory) Delete(_ context.Context, name string) error {
 	if err == nil && path.Dir(name) == backupsDir { // otherwise a power cut could bring back a manifest without its pieces
 		return durable.SyncDir(d.path(backupsDir))
 	}
-	for dir := path.Dir(name); strings.HasPrefix(dir, logsDir+"/"); dir = path.Dir(dir) {
+	for dir := path.Dir(name); strings.HasPrefix(dir, logsDir+"/") || strings.HasPrefix(dir, coldDir+"/"); dir = path.Dir(dir) {
 		_ = os.Remove(d.path(dir)) // only if it is empty
 	}
 	return err

@@ -25,6 +25,7 @@ import (
 //	MAP                              the cluster map, the present moment, this node's time if that is earlier or else the moment, configChanges
 //	SECRETS                          see backup_secret.go
 //	HOLD name from repository        see backupHolds
+//	COLD blocks                      see backupCold
 //	OPEN token shard                 opens a view on the leader: its node, index, clock
 //	SUM|READ token shard node key    the SHA-256 or the bytes of a piece of that view, its size, the next key
 //	RANGE token shard node lo hi n   about n bytes from the start of [lo, hi), or with -n from its end, their size, the key where the rest begins

@@ -102,6 +102,7 @@ func (s *services) backupOperations() subcommands {
 		"backup map":      {usage: "BACKUP MAP", summary: "For millrace backup: the cluster map.", run: s.backups.clusterMap},
 		"backup secrets":  {usage: "BACKUP SECRETS", summary: "The secrets that key the hashes in a repository.", run: s.backups.secrets},
 		"backup hold":     {usage: "BACKUP HOLD name from repository", summary: "Keep all cold entries that are in use from a time on, in ms.", min: 3, max: 3, run: s.holds.put},
+		"backup cold":     {usage: "BACKUP COLD blocks", summary: "Some blocks of a segment in the bucket.", min: 1, max: 1, run: s.cold.read},
 		"backup open":     {usage: "BACKUP OPEN token shard", summary: "Open a view of a shard.", min: 2, max: 2, run: s.backups.open},
 		"backup sum":      {usage: "BACKUP SUM token shard node key", summary: "The checksum of a piece of that view.", min: 4, max: 4, run: s.backups.piece("sum")},
 		"backup read":     {usage: "BACKUP READ token shard node key", summary: "The piece itself.", min: 4, max: 4, run: s.backups.piece("read")},

@@ -18,6 +18,7 @@ type services struct {
 	backups     *backups
 	catalog     *backupCatalog
 	holds       backupHolds
+	cold        backupCold
 	mirrors     *mirrors
 	tier        *tierOperator
 	couriers    *couriers
@@ -50,6 +51,7 @@ func (n *Node) newServices() *services {
 	s.backups.configs.clock = &n.clock
 	n.meta.machine.OnChange(s.backups.configs.note)
 	s.holds = backupHolds{tier: n.tier, shards: shards}
+	s.cold = backupCold{tier: n.tier, reading: make(chan struct{}, maxColdReads)}
 	s.catalog = &backupCatalog{gatherer: g, clock: &n.clock, archive: s.backups.archiveStatus}
 	s.mirrors = &mirrors{log: n.log, members: ms, replicas: replicas, shards: shards, gatherer: g, certs: &n.certs, passwordFile: cfg.MirrorPasswordFile}
 	s.mirrors.puller = s.mirrors.newPuller()

@@ -212,6 +212,20 @@ func (s *Shard) Records(after uint64, untilMS int64) (piece []byte, last uint64,
 	return piece, last, complete, nil
 }
 
+// EachCommand calls visit with each command in a piece of records, whether or not it has had an effect.
+func EachCommand(piece []byte, visit func(argv [][]byte)) error {
+	var decoder format.Decoder
+	return eachPair(piece, func(_, data []byte) error {
+		record, err := decoder.Decode(data)
+		for _, c := range record.Calls {
+			for _, argv := range c.Commands {
+				visit(argv)
+			}
+		}
+		return err
+	})
+}
+
 // Rebuilder writes the state of a shard from the pieces of a backup: first all of the state, then records in order.
 type Rebuilder struct {
 	replica *stillReplica

@@ -18,6 +18,7 @@ import (
 	"millrace/admin"
 	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/service/tier"
 )
 
 func backupCommand() *cobra.Command {
@@ -128,7 +129,7 @@ type backupRow struct {
 }
 
 func rowOf(m *backup.Manifest, until time.Time) backupRow {
-	return backupRow{m.ID, cmp.Or(m.Taken, m.Time), until, m.Bytes, m.NewBytes}
+	return backupRow{m.ID, cmp.Or(m.Taken, m.Time), until, m.Size(), m.NewBytes}
 }
 
 func (o *operator) printBackups(w io.Writer, rows ...backupRow) error {
@@ -180,19 +181,20 @@ func warnOfDamage(cmd *cobra.Command) func([]error) {
 
 func backupCreateCommand() *cobra.Command {
 	var o operator
-	return rateFlag(o.repositoryVerb("create REPOSITORY", "Back up all shards at one moment, while clients work", func(in *invocation, r *backup.Repository) error {
+	return withoutColdFlag(rateFlag(o.repositoryVerb("create REPOSITORY", "Back up all shards at one moment, while clients work; exit code 10 if cold entries could not be copied", func(in *invocation, r *backup.Repository) error {
 		source, err := o.source(in.ctx, in.cmd)
 		if err != nil {
 			return err
 		}
 		warnOfLifecycle(in.ctx, in.cmd, r)
 		source.Unheld, source.Damaged = warnOfNoHold(in.cmd), warnOfDamage(in.cmd)
+		chooseCold(in.cmd, &source)
 		m, err := r.Create(in.ctx, source)
 		if err != nil {
 			return err
 		}
-		return o.printBackups(in.out, rowOf(m, cmp.Or(m.Taken, m.Time)))
-	}))
+		return cmp.Or(o.printBackups(in.out, rowOf(m, cmp.Or(m.Taken, m.Time))), lackOfCold(m))
+	})))
 }
 
 func backupArchiveCommand() *cobra.Command {
@@ -209,11 +211,12 @@ func backupArchiveCommand() *cobra.Command {
 		warnOfLifecycle(in.ctx, in.cmd, r)
 		a.Log, _, _ = newLogger("info", "auto") // fails only for other words
 		r.Progress, source.Unheld, source.Damaged = nil, warnOfNoHold(in.cmd), warnOfDamage(in.cmd)
+		chooseCold(in.cmd, &source)
 		return r.Archive(in.ctx, source, a)
 	}))
 	cmd.Flags().DurationVar(&a.Every, "every", 10*time.Second, "`time` after which new writes are saved")
 	cmd.Flags().DurationVar(&a.BackupEvery, "backup-every", 24*time.Hour, "`time` between two backups")
-	return cmd
+	return withoutColdFlag(cmd)
 }
 
 func backupListCommand() *cobra.Command {
@@ -242,7 +245,7 @@ func atFlag(cmd *cobra.Command, at *string) {
 func backupVerifyCommand() *cobra.Command {
 	o := operator{offline: always}
 	at, deep := "", false
-	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not", func(in *invocation, r *backup.Repository) error {
+	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not, or 10 if cold entries were not checked", func(in *invocation, r *backup.Repository) error {
 		warnOfLifecycle(in.ctx, in.cmd, r)
 		check, verdict := r.Verify, "all its files are there. --deep checks their contents too"
 		if deep {
@@ -252,14 +255,12 @@ func backupVerifyCommand() *cobra.Command {
 		if err == nil {
 			err = check(in.ctx, p)
 		}
-		var ofCold string
-		if err == nil {
-			ofCold, err = tierVerdict(in.ctx, r, p, deep)
-		}
-		if err != nil {
+		if errors.Is(err, backup.ErrColdUnsure) {
+			return incomplete(err.Error())
+		} else if err != nil {
 			return err
 		}
-		defer in.cmd.PrintErrf("Verified backup %s: %s.%s\n", p.Backup.ID, verdict, ofCold)
+		defer in.cmd.PrintErrf("Verified backup %s: %s.%s\n", p.Backup.ID, verdict, tierVerdict(r, p))
 		return o.printBackups(in.out, rowOf(p.Backup, p.Time))
 	})
 	atFlag(cmd, &at)
@@ -305,6 +306,11 @@ func backupRestoreCommand() *cobra.Command {
 		if r.Tier != nil && withoutTier {
 			return usageError("give --tier or --without-tier, not both")
 		}
+		if r.Tier != nil {
+			if err := tier.CheckAddress(in.cmd.Flag("tier").Value.String(), in.args[1]); err != nil {
+				return usageError("--tier: %v", err)
+			}
+		}
 		p, err := findMoment(in.ctx, in.cmd, r, at)
 		if err != nil {
 			return err
@@ -313,7 +319,7 @@ func backupRestoreCommand() *cobra.Command {
 		log, _, _ := newLogger("warn", "auto") // fails only for other words
 		restored, err := r.Restore(in.ctx, p, backup.RestoreOptions{Dir: in.args[1], WithoutTier: withoutTier, Log: log})
 		if errors.Is(err, backup.ErrNoTier) {
-			return errRestoreNeedsTier
+			return restoreNeedsTier(p)
 		} else if err != nil {
 			return err
 		}
@@ -325,6 +331,6 @@ func backupRestoreCommand() *cobra.Command {
 		return cmp.Or(o.printBackups(in.out, rowOf(p.Backup, p.Time)), adviseOnCold(in.cmd, restored))
 	})
 	atFlag(cmd, &at)
-	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no hold protects its cold entries")
+	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no bucket gets its cold entries and no hold protects them")
 	return tierFlags(cmd)
 }

@@ -17,10 +17,10 @@ import (
 // exportHoldSlack is how far the hold of an export reaches to each side of its start, because only the cluster knows the exact moment.
 const exportHoldSlack = time.Hour
 
-// tierFlags adds the flags by which a tool reads the cold entries of a backup.
+// tierFlags adds the flags by which a tool reaches the bucket of tiered storage.
 func tierFlags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().String("tier", "", "`bucket` with the cold entries, as the nodes have it in --tier")
-	cmd.Flags().String("tier-identity-file", "", "`file` with the age identities that decrypt cold entries")
+	cmd.Flags().String("tier", "", "`bucket` of tiered storage, as the nodes have it in --tier")
+	cmd.Flags().String("tier-identity-file", "", "`file` with the age identities of that bucket")
 	return cmd
 }
 
@@ -69,36 +69,41 @@ func holdForExport(ctx context.Context, cmd *cobra.Command) (release func(), err
 // warnOfNoHold returns a backup.Source.Unheld.
 func warnOfNoHold(cmd *cobra.Command) func(error) {
 	return func(reason error) {
-		cmd.PrintErrf("warning: %v\nThe backup has all local data. Its cold entries are protected only if an earlier backup has written the hold of this repository, "+
+		cmd.PrintErrf("warning: %v\nThe backup has all local data. The cold entries that it lacks are protected only if an earlier backup has written the hold of this repository, "+
 			"so take another backup once the bucket is back.\n", reason)
 	}
 }
 
-// tierVerdict checks that the bucket has and protects the cold entries of p, and returns what backup verify says about them.
-func tierVerdict(ctx context.Context, r *backup.Repository, p *backup.Point, deep bool) (string, error) {
-	if r.Tier == nil {
-		if !deep { // the map of an encrypted repository needs a key, which this check does not
-			return "", nil
-		}
-		if had, err := r.HadTier(ctx, p); !had {
-			return "", err
-		}
-		return " Cold entries were not read: --tier checks them too.", nil
+func withoutColdFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Bool("without-cold", false, "leave the cold entries out, so that they are lost with the bucket of tiered storage")
+	return cmd
+}
+
+// chooseCold applies withoutColdFlag to source.
+func chooseCold(cmd *cobra.Command, source *backup.Source) {
+	source.WithoutCold, _ = cmd.Flags().GetBool("without-cold") // withoutColdFlag has added it
+	source.ColdUnserved = func() {
+		cmd.PrintErrln("warning: the backup has no cold entries, because a node runs release 1.2. Take another one when all nodes are upgraded.")
 	}
-	if !deep && r.Readable() { // a deep check has read the objects
-		if err := r.VerifyObjects(ctx, p); err != nil {
-			return "", err
-		}
+}
+
+// lackOfCold returns an error if m was meant to have cold entries that it lacks.
+func lackOfCold(m *backup.Manifest) error {
+	if m.Cold == nil || m.Cold.Lacks == "" {
+		return nil
 	}
-	switch held, err := r.IsHeld(ctx, p); {
-	case err != nil:
-		return "", err
-	case !held:
-		return "", incomplete("no hold in the bucket protects the cold entries of this moment: the next backup writes one")
-	case !r.Readable(): // no failure, because the machine that takes backups has no identity
-		return " A hold protects its cold entries. Their objects were not checked: the repository is encrypted, so that needs --identity.", nil
+	return incomplete("the backup has all local data, but lacks cold entries, because " + m.Cold.Lacks)
+}
+
+// tierVerdict returns what backup verify says about the cold entries of p, which have passed its check.
+func tierVerdict(r *backup.Repository, p *backup.Point) string {
+	switch {
+	case !p.HasCold() && r.Tier != nil:
+		return " The bucket has the cold entries that the repository lacks, and a hold protects them."
+	case p.HasCold() && p.Backup.Cold.Bytes > 0:
+		return " The repository has its cold entries."
 	}
-	return " The bucket has its cold entries, and a hold protects them.", nil
+	return ""
 }
 
 // adviseOnLostSegment adds the way to get the other entries to the error of an export that has met a lost segment.
@@ -113,8 +118,14 @@ func adviseOnLostSegment(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("%w\nPut the object back if you can. To get the other entries without it, %s. See docs/how-to/tiering.md", err, way)
 }
 
-// errRestoreNeedsTier ends a restore that could not protect its cold entries.
-var errRestoreNeedsTier = usageError("the cluster had tiered storage, and %v. --without-tier restores without protecting them, also if the bucket is lost", backup.ErrNoTier)
+// restoreNeedsTier returns the error of a restore of p that has no bucket for its cold entries.
+func restoreNeedsTier(p *backup.Point) error {
+	if p.HasCold() {
+		return usageError("the cluster had tiered storage, and its cold entries need a bucket: name the old one with --tier, or an empty bucket or directory, " +
+			"which the restore fills. --without-tier restores only the rest")
+	}
+	return usageError("the cluster had tiered storage, and %v. --without-tier restores without protecting them, also if the bucket is lost", backup.ErrNoTier)
+}
 
 // adviseOnCold tells the operator what a restored cluster needs from the bucket. It returns an error if objects are missing.
 func adviseOnCold(cmd *cobra.Command, r backup.Restored) error {
@@ -122,10 +133,17 @@ func adviseOnCold(cmd *cobra.Command, r backup.Restored) error {
 	switch objects := admin.Counted(int64(n.Needed), "object"); {
 	case n.Needed == 0:
 	case r.Hold == "":
-		cmd.PrintErrf("warning: the cold entries are in %s of the bucket, which no hold of this restore protects. Nodes read them only with --tier.\n", objects)
+		cmd.PrintErrf("warning: the cold entries were not restored. Nodes read them only if --tier names the old bucket, where no hold of this restore protects their %s.\n", objects)
 	default:
-		cmd.PrintErrf("Give each node the same --tier: the cold entries stay in %s there, protected by the hold %s.\n", objects, r.Hold)
-		cmd.PrintErrf("Once the old cluster is gone for good, run millrace tier adopt %s, and then millrace tier release %s.\n", r.OldCluster, r.Hold)
+		if n.Written > 0 {
+			cmd.PrintErrf("The restore has written %s into the bucket.\n", admin.Counted(int64(n.Written), "object"))
+		}
+		cmd.PrintErrf("Give each node the same --tier: the cold entries are in %s there, protected by the hold %s.\n", objects, r.Hold)
+		when := "Once the old cluster is gone for good"
+		if r.NewBucket {
+			when = "The old cluster does not use this bucket. So once the new one is up"
+		}
+		cmd.PrintErrf("%s, run millrace tier adopt %s, and then millrace tier release %s.\n", when, r.OldCluster, r.Hold)
 		for _, id := range r.EarlierClusters {
 			cmd.PrintErrf("Some objects are of the earlier cluster %s. Keep the hold until that one is gone and adopted too.\n", admin.Text(id))
 		}
@@ -135,7 +153,7 @@ func adviseOnCold(cmd *cobra.Command, r backup.Restored) error {
 		cmd.PrintErrf("Once you need this repository no more, run millrace tier release %s. Until then, the bucket keeps all that the new cluster deletes.\n", admin.Text(r.RepositoryHold))
 	}
 	if n.Missing > 0 {
-		return incomplete(fmt.Sprintf("restored, but the bucket lacks %d of %d objects, such as %s: their entries answer TIERLOST", n.Missing, n.Needed, n.FirstMissing))
+		return incomplete(fmt.Sprintf("restored, but the repository and the bucket lack %d of %d objects, such as %s: their entries answer TIERLOST", n.Missing, n.Needed, n.FirstMissing))
 	}
 	return nil
 }

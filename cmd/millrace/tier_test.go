@@ -153,9 +153,12 @@ func TestBackupWithLostSegment(t *testing.T) {
 		}
 	}
 	local("backup init "+repo+" --recipient "+identity.Recipient().String(), exitOK, ``)
-	n.want("backup create "+repo, exitOK)
-	local("backup verify "+repo+withTier+withKey, exitOK, `The bucket has its cold entries`)
-	local("backup verify "+repo+withTier, exitOK, `not checked: .* --identity`)
+	n.want("backup create --without-cold "+repo, exitOK)
+	local("backup verify "+repo+withTier+withKey, exitOK, `The bucket has the cold entries`)
+	local("backup verify "+repo+withTier, exitUnhealthy, `needs --identity`)
+	local("backup verify "+repo, exitUnhealthy, `--without-cold.* --tier checks them`)
+	local("backup verify --deep "+repo+withKey, exitUnhealthy, `--tier checks them`)
+	local("backup restore "+repo+" "+t.TempDir()+withKey+" --tier "+t.TempDir(), exitError, `no cold entries to fill another one with`)
 
 	segment := n.segment()
 	must(t, os.Remove(segment))
@@ -165,10 +168,13 @@ func TestBackupWithLostSegment(t *testing.T) {
 	local("export "+file+" --from-backup "+repo+withTier+withKey, exitDiffers, names+`.*\n.*backup restore .* tier drop`)
 	n.want("export "+file+withTier, exitDiffers, names, `without it, run millrace tier drop`)
 
+	n.want("backup create "+repo, exitUnhealthy, `has all local data, .* has lost \S+`+filepath.Base(segment))
+	local("backup verify "+repo, exitUnhealthy, `has lost`)
+
 	n.want("tier drop s --yes", exitOK)
 	n.want("export "+file+withTier, exitOK)
 	n.want("backup create "+repo, exitOK)
-	local("backup verify "+repo+withTier+withKey, exitOK, ``)
+	local("backup verify "+repo, exitOK, ``)
 }
 
 func TestTierDrop(t *testing.T) {
@@ -285,8 +291,8 @@ func TestCommandsWithoutBucket(t *testing.T) {
 		}
 	}
 	local(exitOK, "backup", "init", repo)
-	n.want("backup create "+repo, exitOK, `warning: .* is not mounted`, `has all local data`)
-	local(exitOK, "backup", "verify", repo, "--deep")
+	n.want("backup create "+repo, exitUnhealthy, `warning: .* is not mounted`, `has all local data`)
+	local(exitUnhealthy, "backup", "verify", repo, "--deep")
 	must(t, os.Rename(n.bucket+".away", n.bucket))
 	local(exitUnhealthy, "backup", "verify", repo, "--tier", n.bucket) // no hold protects it yet
 	n.want("backup create "+repo, exitOK)

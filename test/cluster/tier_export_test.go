@@ -70,9 +70,11 @@ func TestTierExport(t *testing.T) {
 	addSpread(t, n, "two", 2)
 	makeCold(t, n, "two")
 	mustPlay(t, n, "hot", "XADD KEY 1-0 v 1")
-	repo := filepath.Join(t.TempDir(), "repo")
+	repo, whole := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "whole")
 	mustExec(t, 0, "backup", "init", repo)
-	mustExec(t, 0, "backup", "create", repo, addrFlag(source))
+	mustExec(t, 0, "backup", "create", repo, "--without-cold", addrFlag(source))
+	mustExec(t, 0, "backup", "init", whole)
+	mustExec(t, 0, "backup", "create", whole, addrFlag(source))
 
 	// eachExport calls check with the arguments of each kind of export, and the name of its file.
 	eachExport := func(check func(file string, args ...string)) {
@@ -117,4 +119,9 @@ func TestTierExport(t *testing.T) {
 		wantFailure(12, object, file, "export", file, "--from-backup="+repo, b.flag)
 		b.Write(object, content)
 	}
+
+	file := filepath.Join(t.TempDir(), "all.jsonl")
+	mustExec(t, 0, "export", file, "--from-backup="+whole) // it needs no bucket
+	mustExec(t, 0, "import", "--from", file, "--replace", addrFlag(target))
+	wantSameEntries(t, n, target.Nodes[0], keys...)
 }

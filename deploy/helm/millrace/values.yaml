@@ -55,6 +55,8 @@ backup:
   recipients: []
   # The MiB that a backup reads in a second.
   rate: 64
+  # Leave the cold entries of tiered storage out, so that they are lost with its bucket.
+  withoutCold: false
   # After each backup, all are deleted but the newest keepLast, and the last one of each of keepDaily days.
   keepLast: 3
   keepDaily: 7

@@ -171,7 +171,19 @@ func ParsePage(v resp.Value) (Page, error) {
 // need be none, and the upload ends without a segment. The command may be repeated.
 func CommitCommand(name []byte, object string, rows []Row) [][]byte {
 	s := Segment{Object: object, Rows: rows}
-	return words("_tiercommit", name, s.Append(nil))
+	return words(CommitName, name, s.Append(nil))
+}
+
+// CommitName is the first word of [CommitCommand].
+const CommitName = "_tiercommit"
+
+// Committed returns the segment of a [CommitCommand] that has rows. ok is false for any other command.
+func Committed(argv [][]byte) (s Segment, ok bool) {
+	if len(argv) != 3 || string(argv[0]) != CommitName {
+		return Segment{}, false
+	}
+	s, err := DecodeSegment(argv[2])
+	return s, err == nil && len(s.Rows) > 0
 }
 
 // ParseCommit reads the reply of [CommitCommand]: whether this command has put the segment into the manifest. False

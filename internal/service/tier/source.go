@@ -10,8 +10,7 @@ import (
 // Source is a cold.Source that waits for the bucket, for tools that work on a stopped node or on a backup. It keeps the last
 // 16 MiB of blocks in memory, and nothing on disk. It is safe for concurrent use.
 type Source struct {
-	ctx    context.Context
-	bucket *Bucket
+	get    func(cold.Ref) ([]byte, error)
 	blocks *sizedLRU[*cold.Block]
 
 	mu  sync.Mutex
@@ -20,7 +19,12 @@ type Source struct {
 
 // Source returns a source whose requests end with ctx.
 func (b *Bucket) Source(ctx context.Context) *Source {
-	return &Source{ctx: ctx, bucket: b, blocks: newSizedLRU[*cold.Block](decodedBytes)}
+	return NewSource(func(ref cold.Ref) ([]byte, error) { return b.Get(ctx, ref) })
+}
+
+// NewSource returns a source that calls get for the stored bytes of a block.
+func NewSource(get func(cold.Ref) ([]byte, error)) *Source {
+	return &Source{get: get, blocks: newSizedLRU[*cold.Block](decodedBytes)}
 }
 
 // ColdBlock fetches a block. If it cannot, it returns nil, so that the read ends with a *cold.Miss, and Err says why.
@@ -29,7 +33,7 @@ func (s *Source) ColdBlock(ref cold.Ref) *cold.Block {
 	if ok {
 		return block
 	}
-	stored, err := s.bucket.Get(s.ctx, ref)
+	stored, err := s.get(ref)
 	if err == nil {
 		if block, err = ref.Decode(stored); err == nil {
 			s.blocks.add(ref, block, int64(block.Memory()))

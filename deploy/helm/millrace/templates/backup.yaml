@@ -41,7 +41,7 @@ spec:
               env: {{- $env | nindent 16 }}
               {{- include "millrace.repositoryContainer" . | nindent 14 }}
             - name: create
-              args: [backup, create, {{ quote $backup.repository }}, --rate={{ int $backup.rate }}]
+              args: [backup, create, {{ quote $backup.repository }}, --rate={{ int $backup.rate }}{{ if $backup.withoutCold }}, --without-cold{{ end }}]
               env: {{- include "millrace.backupEnv" (dict "root" . "own" $login) | nindent 16 }}
               {{- include "millrace.repositoryContainer" . | nindent 14 }}
                 {{- include "millrace.secretMounts" . | nindent 16 }}
