@@ -230,6 +230,8 @@ log:
     "systemd may take the node for one that has not started, or that hangs."
   "a segment of the archive failed, and is tried again":
     "From `millrace backup archive`: mend the cause in `error`. No moment is lost while the logs of the shards still have their records."
+  "the repository lacks cold entries of the archive":
+    "From `millrace backup archive`: mend the cause in `error`. Until the [cold entries](../how-to/backup.md#cold-entries) are copied, a restore of these moments needs the bucket."
   "the archive has a gap until the next backup":
     "From `millrace backup archive`: [some moments](../how-to/backup.md#any-moment) cannot be restored."
   "the cluster secrets in the file cannot be used, so those before stay in use":
