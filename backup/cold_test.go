@@ -108,6 +108,13 @@ func TestColdEntriesOutliveBucket(t *testing.T) {
 	must(0, r.Verify(ctx, p))
 	r.Identities = []age.Identity{key}
 	must(0, r.VerifyDeep(ctx, p))
+	kept := copiesIn(t, store)[0]
+	sound := must(store.Get(ctx, kept))
+	must(0, os.WriteFile(store.path(kept), damages(sound)["flipped"], 0o600))
+	if err := r.Verify(ctx, p); !errors.Is(err, ErrDamaged) {
+		t.Errorf("with a flipped bit in a copy: %v", err)
+	}
+	must(0, os.WriteFile(store.path(kept), sound, 0o600))
 	if _, _, err := restoreInto(t, *r, p, t.TempDir(), ""); !errors.Is(err, errWouldDecrypt) {
 		t.Errorf("a restore into a bucket without an identity: %v", err)
 	}

@@ -25,6 +25,7 @@ type coldCheck struct {
 	point      *Point
 	files      coldFiles
 	blocks     coldReader
+	listed     []Piece // those of the files that the backup and its archive have listed
 	// copied says that the files have all that the backup and its archive have listed.
 	copied bool
 	// uncopied says that the state has live blocks which the files lack.
@@ -61,6 +62,7 @@ func (r *Repository) newColdCheck(ctx context.Context, p *Point) (*coldCheck, er
 			missing = append(missing, e.Object)
 		}
 		for _, f := range c.files[e.Object] {
+			c.listed = append(c.listed, f.Piece)
 			if _, ok := frozen[f.File]; ok {
 				toThaw = append(toThaw, f.File)
 			}
@@ -82,10 +84,13 @@ func (r *Repository) newColdCheck(ctx context.Context, p *Point) (*coldCheck, er
 	return c, nil
 }
 
-// verifyColdFiles is the part of Verify for cold entries. It reads no block.
+// verifyColdFiles is the part of Verify for cold entries. It reads no block from Tier.
 func (r *Repository) verifyColdFiles(ctx context.Context, p *Point) error {
 	c, err := r.newColdCheck(ctx, p)
-	if err != nil || c.copied {
+	if err != nil {
+		return err
+	}
+	if err := r.checkSums(ctx, distinct(c.listed)); err != nil || c.copied {
 		return err
 	}
 	switch tiered, err := r.mayHaveTier(ctx, p); {

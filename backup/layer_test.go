@@ -267,3 +267,22 @@ func TestDamagedTableOfAnUnchangedSpan(t *testing.T) {
 		t.Errorf("the backup warns of %v, and the table has %v", warnings, err)
 	}
 }
+
+// A flipped bit leaves the size of a file as it is.
+func TestVerifyChecksSums(t *testing.T) {
+	t.Parallel()
+	source, c := startNode(t)
+	times(c, 20, 20, 1000, "XADD b * f @")
+	ctx, store := t.Context(), directory(t.TempDir())
+	r := must(Init(ctx, store, nil))
+	p := createNext(t, r, source).point()
+	for _, piece := range p.pieces() {
+		sound := must(store.Get(ctx, piece.File))
+		must(0, os.WriteFile(store.path(piece.File), damages(sound)["flipped"], 0o600))
+		if err := r.Verify(ctx, p); !errors.Is(err, ErrDamaged) {
+			t.Errorf("with a flipped bit in %s, Verify returns %v", piece.File, err)
+		}
+		must(0, os.WriteFile(store.path(piece.File), sound, 0o600))
+	}
+	must(0, r.Verify(ctx, p))
+}

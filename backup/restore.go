@@ -67,14 +67,30 @@ func (r *Repository) checkSizes(ctx context.Context, pieces []Piece, listed map[
 	return nil
 }
 
-// Verify checks that all files of p are there, have their sizes, and are not in cold storage. It reads no piece of the right size.
+// Verify checks that all files of p are there, have their sizes, and are not in cold storage. If r is Readable, it checks their sums too.
 // If the repository lacks cold entries of p, it rebuilds p as Visit does, and looks for their objects in Tier. The error wraps
 // ErrColdUnsure if it cannot.
 func (r *Repository) Verify(ctx context.Context, p *Point) error {
 	if err := r.hasFiles(ctx, p, p.pieces()); err != nil {
 		return err
 	}
+	if err := r.checkSums(ctx, p.pieces()); err != nil {
+		return err
+	}
 	return r.verifyColdFiles(ctx, p)
+}
+
+// checkSums reads files, unless r lacks the identity for them.
+func (r *Repository) checkSums(ctx context.Context, files []Piece) error {
+	if !r.Readable() {
+		return nil
+	}
+	done := int64(0)
+	return r.eachContent(ctx, files, func(content []byte) error {
+		done += int64(len(content))
+		r.report(done, 0)
+		return nil
+	})
 }
 
 func (r *Repository) hasFiles(ctx context.Context, p *Point, files []Piece) error {

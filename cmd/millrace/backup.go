@@ -65,10 +65,12 @@ func openRepository(ctx context.Context, cmd *cobra.Command, address string) (*b
 	return r, err
 }
 
-func warnOfLifecycle(ctx context.Context, cmd *cobra.Command, r *backup.Repository) {
-	for _, harm := range r.HarmfulRules(ctx) {
+func warnOfLifecycle(ctx context.Context, cmd *cobra.Command, r *backup.Repository) (warned bool) {
+	harms := r.HarmfulRules(ctx)
+	for _, harm := range harms {
 		cmd.PrintErrf("warning: %s. New backups share old files, so exempt the repository, and delete with millrace backup prune.\n", harm)
 	}
+	return len(harms) > 0
 }
 
 // byteProgress returns a function that shows how many bytes are done, now and then.
@@ -245,9 +247,12 @@ func atFlag(cmd *cobra.Command, at *string) {
 func backupVerifyCommand() *cobra.Command {
 	o := operator{offline: always}
 	at, deep := "", false
-	cmd := o.repositoryVerb("verify REPOSITORY", "Check that the files for a moment are there, or with --deep that it can be restored; exit code 12 if not, or 10 if cold entries were not checked", func(in *invocation, r *backup.Repository) error {
-		warnOfLifecycle(in.ctx, in.cmd, r)
-		check, verdict := r.Verify, "all its files are there. --deep checks their contents too"
+	cmd := o.repositoryVerb("verify REPOSITORY", "Check the files of a moment and their sums, or with --deep that it can be restored; exit code 12 if not, or 10 if cold entries were not checked or a lifecycle rule threatens it", func(in *invocation, r *backup.Repository) error {
+		doomed := warnOfLifecycle(in.ctx, in.cmd, r)
+		check, verdict := r.Verify, "all its files are there, and their sums are right"
+		if !r.Readable() {
+			verdict = "all its files are there. Their sums were not checked, because that needs --identity"
+		}
 		if deep {
 			check, verdict = r.VerifyDeep, "all data was rebuilt, and every sum and count is right"
 		}
@@ -259,6 +264,9 @@ func backupVerifyCommand() *cobra.Command {
 			return incomplete(err.Error())
 		} else if err != nil {
 			return err
+		}
+		if doomed {
+			return incomplete("backup " + p.Backup.ID + " is sound today, but a lifecycle rule of the bucket will take its files")
 		}
 		defer in.cmd.PrintErrf("Verified backup %s: %s.%s\n", p.Backup.ID, verdict, tierVerdict(r, p))
 		return o.printBackups(in.out, rowOf(p.Backup, p.Time))

@@ -11,7 +11,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// A harmful lifecycle rule is a warning beside the result, and changes no exit code.
+// A harmful lifecycle rule is a warning, and only verify fails for it.
 func TestLifecycleWarning(t *testing.T) {
 	memory := s3mem.New()
 	memory.CreateBucket("bucket")
@@ -26,12 +26,13 @@ func TestLifecycleWarning(t *testing.T) {
 	defer server.Close()
 	t.Setenv("AWS_ACCESS_KEY_ID", "id")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	addr := startTieredNode(t).addr
 	for _, c := range []struct {
 		verb string
 		code int
-	}{{"init", exitOK}, {"verify", exitError}} { // the repository has no backup
-		code, out, stderr := execute(t, "backup", c.verb, "s3://bucket/prod?region=r&endpoint="+server.URL)
-		if code != c.code || out != "" || !strings.Contains(stderr, `warning: the lifecycle rule "old" of s3://bucket/prod/ deletes`) {
+	}{{"init", exitOK}, {"create --addr " + addr, exitOK}, {"verify", exitUnhealthy}} {
+		code, out, stderr := execute(t, append(strings.Fields("backup "+c.verb), "s3://bucket/prod?region=r&endpoint="+server.URL)...)
+		if code != c.code || !strings.Contains(stderr, `warning: the lifecycle rule "old" of s3://bucket/prod/ deletes`) {
 			t.Errorf("%s: exit code %d: %s%s", c.verb, code, out, stderr)
 		}
 	}
