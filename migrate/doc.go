@@ -17,7 +17,8 @@
 //
 // Generic code asks the table in types.go about a value, and never tests for a particular type. The functions of the types
 // are in string.go, list.go, collection.go (hashes, sets and sorted sets) and stream*.go. Streams also have settings.go,
-// ordered.go and partitioned.go.
+// inherited.go, ordered.go and partitioned.go. A large stream of Millrace is loaded in pieces (stream_load.go), and
+// scan_moment.go reads it from a cluster.
 //
 // A new type is one entry in dataTypes, and one file with its handler. list.go is the model; a type whose elements have
 // unique names only fills in a collection. Package rdb must be able to read and encode the value. If its lines in an

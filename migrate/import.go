@@ -75,6 +75,9 @@ type Import struct {
 	// onSent, unless nil, gets each key whose RESTORE was not refused. So the key has its new value, unless the reply was lost.
 	onSent func(key string)
 
+	piecesAsked   sync.Once
+	piecesRefusal error // the answer that takesPieces has got
+
 	building chan struct{} // has an element for each builder that is at work; all parts share it
 }
 

@@ -1,8 +1,10 @@
 package migrate
 
 import (
+	"cmp"
 	"slices"
 
+	"millrace/internal/format/database"
 	"millrace/internal/state/streams"
 	"millrace/stream/rdb"
 )
@@ -20,22 +22,30 @@ func (im *Import) targetPolicies() (text string, known bool) {
 	return field(v, policiesSetting), err == nil
 }
 
-// inherit prepares the stream s for a cluster that gives it the options of rule, and reports whether that lacks an option that s has inherited.
-// An inherited TRIM-REFS ACKED becomes the stream's own if a limit would otherwise delete the entries that its groups still need.
+// storedName returns the name that stream-policies see for a key of the target.
+func (im *Import) storedName(key []byte) []byte { return database.Number(im.Into).Key(key) }
+
+// needsAcked reports whether an inherited TRIM-REFS ACKED must become the own option of a stream that gets the options of rule.
+// Otherwise a limit would delete the entries that its groups still need.
+func needsAcked(own, rule streams.Options) bool {
+	return rule["trim-refs"] != "ACKED" && slices.ContainsFunc(trimOptions, func(option string) bool {
+		return cmp.Or(own[option], rule[option], "OFF") != "OFF"
+	})
+}
+
+// ownAcked adds TRIM-REFS ACKED to the options of s.
+func ownAcked(s *rdb.Stream) error {
+	own := streams.RetentionOf(s)
+	own["trim-refs"] = "ACKED"
+	return streams.SetRetention(s, own)
+}
+
+// inherit prepares the stream s for a cluster that gives it the options of rule, and reports whether these lack one that s has inherited.
 func inherit(s *rdb.Stream, rule streams.Options) (lacks bool, err error) {
-	own, inherited := streams.RetentionOf(s), streams.InheritedBy(s)
-	trims := func(option string) bool {
-		value, isOwn := own[option]
-		if !isOwn {
-			value = rule[option]
-		}
-		return value != "" && value != "OFF"
-	}
-	losesGuard := inherited["trim-refs"] == "ACKED" && rule["trim-refs"] != "ACKED"
-	if losesGuard && slices.ContainsFunc(trimOptions, trims) {
-		own["trim-refs"] = "ACKED"
+	inherited := streams.InheritedBy(s)
+	if inherited["trim-refs"] == "ACKED" && needsAcked(streams.RetentionOf(s), rule) {
 		delete(inherited, "trim-refs")
-		if err := streams.SetRetention(s, own); err != nil {
+		if err := ownAcked(s); err != nil {
 			return false, err
 		}
 	}
@@ -44,4 +54,21 @@ func inherit(s *rdb.Stream, rule streams.Options) (lacks bool, err error) {
 		lacks = lacks || !isDefault && rule[option] == ""
 	}
 	return lacks, nil
+}
+
+// inheritsAcked reports whether stream-policies give the stream TRIM-REFS ACKED.
+func (s settings) inheritsAcked() bool {
+	return field(s.policy, "trim-refs") == "ACKED" && s.own("trim-refs") == "DEFAULT"
+}
+
+// keepingAcked is inherit for the settings of a stream that inheritsAcked.
+func (s settings) keepingAcked(rule streams.Options) settings {
+	own := streams.Options{}
+	for _, option := range trimOptions {
+		if value := s.own(option); value != "DEFAULT" {
+			own[option] = value
+		}
+	}
+	s.keepsAcked = needsAcked(own, rule)
+	return s
 }

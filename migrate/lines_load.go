@@ -21,11 +21,20 @@ func (im *Import) Lines(path string) error {
 		return err
 	}
 	im.warnOfPolicies()
+	l := newLinesLoader(im)
+	return l.finish(im.eachExported(path, l, l.key))
+}
+
+func newLinesLoader(im *Import) *linesLoader {
 	l := &linesLoader{Import: im}
 	l.policies, l.knowsPolicies = im.targetPolicies()
 	l.restoring.SetLimit(connections)
 	im.onSent = l.noteSent
-	err := im.eachExported(path, l, l.key)
+	return l
+}
+
+// finish completes a load whose keys have ended with err.
+func (l *linesLoader) finish(err error) error {
 	if err == nil {
 		err = l.flush()
 	}
@@ -173,22 +182,26 @@ func (l *linesLoader) flush() error {
 	return nil
 }
 
-// loadLarge builds a value with ordinary commands while it reads its lines again.
+// loadLarge loads a value that one RESTORE does not make, while it reads its lines again.
 func (l *linesLoader) loadLarge(k *fileKey) error {
 	key := string(k.Name)
-	rules, err := k.typ.beforeBuild(l, k)
-	if err != nil {
-		return err
-	}
 	l.Progress("loading %v", admin.Text(key))
 	k.progress = func(done int64) { l.Progress("loading %v: %s lines are done", admin.Text(key), admin.Number(done)) }
-	err = l.build(k.Key, rules, func(b *builder) {
-		k.typ.build(b, k)
-		b.wait()
-		b.err = cmp.Or(b.err, k.readErr)
-	})
+	err := k.typ.loadLarge(l, k)
+	if k.readErr != nil { // it is no refusal of the target
+		return keyError(key, k.readErr)
+	}
 	if err == nil {
 		l.noteSent(key)
 	}
 	return keyError(key, l.settle(&l.Tally, key, err))
+}
+
+// buildLarge makes such a value with ordinary commands. A stream gets the settings s.
+func (l *linesLoader) buildLarge(k *fileKey, s settings) error {
+	return l.build(k.Key, s, func(b *builder) {
+		k.typ.build(b, k)
+		b.wait()
+		b.err = cmp.Or(b.err, k.readErr)
+	})
 }

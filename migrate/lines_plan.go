@@ -30,6 +30,7 @@ type loadPlan struct {
 	partitioned map[string]*plannedStream
 	unloaded    map[uint16]int // the number of partitioned streams in each slot that have no drafts yet
 	links       map[string]*streamLinks
+	inPieces    string // a large stream that needs pieces; empty: there is none
 }
 
 // plannedStream is a partitioned stream of a file.
@@ -48,12 +49,15 @@ type streamLinks struct {
 // add notes the stream k, unless it has expired.
 func (p *loadPlan) add(k *fileKey) {
 	if p.links == nil {
-		*p = loadPlan{map[string]*plannedStream{}, map[uint16]int{}, map[string]*streamLinks{}}
+		*p = loadPlan{map[string]*plannedStream{}, map[uint16]int{}, map[string]*streamLinks{}, ""}
 	}
 	if k.ExpireAtMS != 0 && k.ExpireAtMS < time.Now().UnixMilli() {
 		return
 	}
 	key := string(k.Name)
+	if k.large && k.partitioning == nil && needsPieces(k.Stream) {
+		p.inPieces = key
+	}
 	if k.partitioning != nil {
 		p.partitioned[key] = &plannedStream{layout: k.partitioning.Layout, probe: k.partitioning.Definition(k.Stream, "", make([]uint64, len(k.partitions)))}
 		p.unloaded[kv.Slot(k.Name)]++
@@ -68,6 +72,11 @@ func (p *loadPlan) add(k *fileKey) {
 
 // checkPlan returns the refusal that the target would have for a partitioned stream or a link. It changes nothing.
 func (l *linesLoader) checkPlan() error {
+	if l.plan.inPieces != "" {
+		if err := l.checkTakesPieces(l.plan.inPieces); err != nil {
+			return err
+		}
+	}
 	replacedSource := make(map[string]bool) // the streams of letters whose source in the target is about to be replaced
 	names := slices.Sorted(maps.Keys(l.plan.partitioned))
 	for _, key := range names {

@@ -11,7 +11,7 @@ import (
 	"millrace/stream/rdb"
 )
 
-// Only RESTORE can give an ordered group its pending and parked entries. Anywhere else, the group goes back before the oldest of them.
+// An RDB file cannot hold the parked entries of an ordered group, so there the group goes back before the oldest of them.
 // A fair group counts as ordered here.
 
 // rewound is the kind of the Count of streams with a group that has gone back.
@@ -64,14 +64,6 @@ func rewind(g *rdb.Group) bool {
 	}
 	g.Pending, g.Order = nil, &rdb.Order{Field: g.Order.Field}
 	return true
-}
-
-// rewindOrdered prepares the ordered groups of s for a builder, and reports whether one has gone back.
-func rewindOrdered(s *rdb.Stream) (some bool) {
-	for i := range s.Groups {
-		some = isOrdered(s.Groups[i]) && rewind(&s.Groups[i]) || some
-	}
-	return some
 }
 
 // rewindParked prepares the groups of a stream for an RDB file, which has pending entries but no parked ones.

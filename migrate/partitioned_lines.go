@@ -113,11 +113,8 @@ func (k *fileKey) finishPartitioned() error {
 		if err := k.typ.finish(part); err != nil {
 			return err
 		}
-		// An export states the limits of idempotent IDs where there are any IDs. All partitions have the same.
-		if m := part.Stream.IDMP; m != nil && k.Stream.IDMP == nil {
-			k.Stream.IDMP = &rdb.IDMP{Seconds: m.Seconds, MaxSize: m.MaxSize}
-		}
 	}
+	k.shareIDMPLimits()
 	err := k.partitioning.Check(k.Stream)
 	if k.ExpireAtMS != 0 || k.Stream.Fence != 0 {
 		err = errors.New("it cannot have a deadline or a fence")
@@ -126,6 +123,15 @@ func (k *fileKey) finishPartitioned() error {
 		return fmt.Errorf("line %d: the partitioned stream %v: %w", k.first, admin.Text(k.Name), err)
 	}
 	return nil
+}
+
+// shareIDMPLimits gives the root the limits of idempotent IDs, which an export states where there are any IDs. All partitions have the same.
+func (k *fileKey) shareIDMPLimits() {
+	for _, part := range k.partitions {
+		if m := part.Stream.IDMP; m != nil && k.Stream.IDMP == nil {
+			k.Stream.IDMP = &rdb.IDMP{Seconds: m.Seconds, MaxSize: m.MaxSize}
+		}
+	}
 }
 
 // comparePartitioned returns a mismatch unless the target has the layout of k, and the same stream in each partition.

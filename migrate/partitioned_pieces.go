@@ -9,10 +9,10 @@ import (
 	"millrace/stream/rdb"
 )
 
-// A partition of any size goes to its draft in pieces, each of which is a small stream with the same counters. They come in this order:
+// A stream or a partition of any size goes to its draft in pieces, each of which is a small stream with the same counters. They come in this order:
 // only the counters; the entries; for each group its consumers, pending and parked entries; the scheduled entries; the idempotent IDs.
 
-// eachPiece calls send with the pieces of the partition k, until that fails. limits has the IDMP options of its stream, or is nil.
+// eachPiece calls send with the pieces of k, until that fails. limits has the IDMP options of the stream of a partition, or is nil.
 func eachPiece(k *rdb.Key, limits *rdb.IDMP, send func(*rdb.Stream) error) (err error) {
 	s := k.Stream
 	head := rdb.Stream{Last: s.Last, MaxDeleted: s.MaxDeleted, Added: s.Added, Tickets: s.Tickets}
@@ -27,11 +27,9 @@ func eachPiece(k *rdb.Key, limits *rdb.IDMP, send func(*rdb.Stream) error) (err 
 		return err == nil
 	}
 	piece(func(*rdb.Stream) {})
-	for page := range k.Chunks {
-		for entries := range batches(page.Entries, entryBytes) {
-			if !piece(func(p *rdb.Stream) { addEntries(p, entries) }) {
-				return err
-			}
+	for entries := range batches(entriesOf(k), entryBytes) {
+		if !piece(func(p *rdb.Stream) { addEntries(p, entries) }) {
+			return err
 		}
 	}
 	for i := range s.Groups {
@@ -43,10 +41,10 @@ func eachPiece(k *rdb.Key, limits *rdb.IDMP, send func(*rdb.Stream) error) (err 
 			})
 		}
 	}
-	for some := range batches(s.Scheduled, func(e rdb.Scheduled) int { return len(e.Record) }) {
+	for some := range batches(slices.Values(s.Scheduled), func(e rdb.Scheduled) int { return len(e.Record) }) {
 		piece(func(p *rdb.Stream) { p.Scheduled = some })
 	}
-	for some := range batches(iidsByAge(s.IDMP), func(p rdb.Producer) int { return len(p.Name) + len(p.IIDs[0].Text) }) {
+	for some := range batches(slices.Values(iidsByAge(s.IDMP)), func(p rdb.Producer) int { return len(p.Name) + len(p.IIDs[0].Text) }) {
 		piece(func(p *rdb.Stream) {
 			m := *p.IDMP
 			m.Producers, p.IDMP = joinProducers(some), &m
@@ -56,17 +54,34 @@ func eachPiece(k *rdb.Key, limits *rdb.IDMP, send func(*rdb.Stream) error) (err 
 }
 
 // batches divides items into runs of up to pageRows and pageBytes. A larger item is alone in its run.
-func batches[T any](items []T, size func(T) int) iter.Seq[[]T] {
+func batches[T any](items iter.Seq[T], size func(T) int) iter.Seq[[]T] {
 	return func(yield func([]T) bool) {
-		for len(items) > 0 {
-			n, bytes := 1, size(items[0])
-			for ; n < min(len(items), pageRows) && bytes+size(items[n]) <= pageBytes; n++ {
-				bytes += size(items[n])
+		var run []T
+		bytes := 0
+		for item := range items {
+			n := size(item)
+			if len(run) == pageRows || len(run) > 0 && bytes+n > pageBytes {
+				if !yield(run) {
+					return
+				}
+				run, bytes = nil, 0
 			}
-			if !yield(items[:n]) {
-				return
+			run, bytes = append(run, item), bytes+n
+		}
+		if len(run) > 0 {
+			yield(run)
+		}
+	}
+}
+
+func entriesOf(k *rdb.Key) iter.Seq[rdb.Entry] {
+	return func(yield func(rdb.Entry) bool) {
+		for c := range k.Chunks {
+			for _, e := range c.Entries {
+				if !yield(e) {
+					return
+				}
 			}
-			items = items[n:]
 		}
 	}
 }
@@ -91,6 +106,7 @@ func addEntries(p *rdb.Stream, entries []rdb.Entry) {
 // groupPieces yields parts of a group of the stream key that add up to g. Each has its position and policy.
 func groupPieces(key []byte, g *rdb.Group) iter.Seq2[rdb.Group, error] {
 	retry := streams.RetryOf(g)
+	delete(retry.Options, "dead-letter") // a draft does not keep it, and key may not be in its slot
 	nameBytes := func(consumer int) int {
 		if consumer == rdb.Nobody {
 			return 0
@@ -112,12 +128,12 @@ func groupPieces(key []byte, g *rdb.Group) iter.Seq2[rdb.Group, error] {
 	return func(yield func(rdb.Group, error) bool) {
 		empty, err := withPending(key, g, retry, nil)
 		more := yield(empty, err)
-		for some := range batches(g.Consumers, func(c rdb.Consumer) int { return len(c.Name) }) {
+		for some := range batches(slices.Values(g.Consumers), func(c rdb.Consumer) int { return len(c.Name) }) {
 			piece := empty
 			piece.Consumers = some
 			more = more && yield(piece, nil)
 		}
-		for some := range batches(indexes, pendingBytes) {
+		for some := range batches(slices.Values(indexes), pendingBytes) {
 			more = more && yield(withPending(key, g, retry, some))
 		}
 		if g.Order == nil {

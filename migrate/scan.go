@@ -73,6 +73,9 @@ func (im *Import) scan(fromMillrace bool) error {
 		c.Progress("copying %v", admin.Text(key))
 		return c.copyUnlessEqual(key)
 	}))
+	if err == nil {
+		err = c.copyPostponed()
+	}
 	if err != nil || c.DryRun {
 		return err
 	}
@@ -137,12 +140,17 @@ func (c *comparer) copyUnlessEqual(key string) error {
 }
 
 // copyKey replaces a key of the target with that of the source as it is now. copied is false if the source has
-// no such key any more, or if it was left out.
+// no such key any more, or if it was left out or postponed.
 func (c *comparer) copyKey(key string) (copied bool, err error) {
 	var outcome Tally
 	if err := c.fetch(&outcome, key); err != nil {
 		return false, keyError(key, err)
 	}
+	return c.noteOutcome(key, &outcome), nil
+}
+
+// noteOutcome takes the counts of the copy of a key, and reports whether the key has arrived.
+func (c *comparer) noteOutcome(key string, outcome *Tally) (copied bool) {
 	for _, row := range outcome.Counts() {
 		c.merge(row)
 		copied = copied || row.Kind == loaded
@@ -150,7 +158,7 @@ func (c *comparer) copyKey(key string) (copied bool, err error) {
 			c.leftOut.Store(key, row.Kind)
 		}
 	}
-	return copied, nil
+	return copied
 }
 
 // dumpBytes is the MEMORY USAGE above which a value is read in pages. DUMP stops Redis while it runs, and its reply is in

@@ -31,6 +31,8 @@ type settings struct {
 	// local has the LOCAL options of XCFGSET that the key has in the target. Those of a source are never copied,
 	// because each cluster has its own disks, and may have no bucket.
 	local []string
+	// keepsAcked says that an inherited TRIM-REFS ACKED counts as the stream's own; see needsAcked.
+	keepsAcked bool
 }
 
 // readSettings returns the settings of a stream. There are none if key is no stream, or if the server has no policies.
@@ -95,8 +97,8 @@ func (s settings) others(key string) (commands [][]string) {
 	if by := cmp.Or(field(s.policy, "compact"), field(s.policy, "compact-suspended")); by != "" {
 		commands = append(commands, []string{"XCFGSET", key, "COMPACT", by})
 	}
-	if refs := s.own("trim-refs"); refs != "DEFAULT" {
-		commands = append(commands, []string{"XCFGSET", key, "TRIM-REFS", refs})
+	if s.own("trim-refs") != "DEFAULT" || s.keepsAcked {
+		commands = append(commands, []string{"XCFGSET", key, "TRIM-REFS", field(s.policy, "trim-refs")})
 	}
 	for _, g := range s.groups {
 		var options []string

@@ -25,20 +25,15 @@ func TestImportWritesUnits(t *testing.T) {
 	if err := streams.SetRetry([]byte("file"), &s.Groups[0], streams.Retry{Options: streams.Options{"ack-timeout": "300", "backoff": "1,2"}}); err != nil {
 		t.Fatal(err)
 	}
-	record, err := streams.Schedule{Words: statetest.Argv("f", "v"), Name: []byte("n"), EveryMS: 3600, UntilMS: 1_777_640_400_000_000}.Record()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Scheduled = []rdb.Scheduled{{Record: record}}
 	r.Do("XGROUP CREATE file g 0 MKSTREAM")
 	b := &builder{key: "file"}
 	b.entry(rdb.Entry{ID: rdb.ID{MS: 1}, Words: statetest.Argv("f", "v"), EndMS: 1_777_640_400})
-	b.queue(s, uint64(r.NowMS))
+	commands = append(commands, settingsOf(s).others("file")...)
 	for _, step := range b.steps {
 		commands = append(commands, step.words)
 	}
 
-	if len(commands) != 5 {
+	if len(commands) != 4 {
 		t.Errorf("the commands are %q", commands)
 	}
 	for _, words := range commands {

@@ -3,11 +3,9 @@ package migrate
 import (
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"millrace/admin"
 	"millrace/internal/format/timeunit"
@@ -170,61 +168,46 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 	if k.Stream.Inherited == nil {
 		return nil
 	}
-	lacks, err := inherit(k.Stream, streams.RuleFor(l.policies, k.Name))
+	lacks, err := inherit(k.Stream, streams.RuleFor(l.policies, l.storedName(k.Name)))
 	if lacks && l.knowsPolicies {
 		return l.leaveOut(&l.Tally, lostRule, string(k.Name))
 	}
 	return keyError(string(k.Name), err)
 }
 
-func (streamType) beforeBuild(l *linesLoader, k *fileKey) (settings, error) {
-	key := string(k.Name)
-	if dropTickets(k.Stream) {
-		if err := l.leaveOut(&l.Tally, "the idempotent IDs of the delayed entries of a large stream", key); err != nil {
-			return settings{}, err
+// settingsOf returns the retention, the fence and the options of the groups of s, as XINFO would answer them. It leaves out DEAD-LETTER.
+func settingsOf(s *rdb.Stream) (all settings) {
+	row := func(o streams.Options) (pairs []resp.Value) {
+		for name, value := range o {
+			pairs = append(pairs, resp.BulkString(name), resp.BulkString(value))
 		}
+		return pairs
 	}
-	if len(k.Stream.Scheduled) > 0 {
-		l.Add("large streams whose scheduled entries get new tickets", key)
-	}
-	if rewindOrdered(k.Stream) {
-		l.Add(rewound, key)
-	}
-	return settingsOf(k.Stream), nil
-}
-
-// dropTickets removes the idempotent IDs that stand for delayed entries, and reports whether there were any.
-func dropTickets(s *rdb.Stream) (dropped bool) {
-	for i := 0; s.IDMP != nil && i < len(s.IDMP.Producers); i++ {
-		p := &s.IDMP.Producers[i]
-		before := len(p.IIDs)
-		p.IIDs = slices.DeleteFunc(p.IIDs, func(iid rdb.IID) bool { return streams.IsTicket(s, iid.Entry) })
-		dropped = dropped || len(p.IIDs) < before
-	}
-	return dropped
-}
-
-// settingsOf returns the retention and the fence of s, as XINFO would answer them.
-func settingsOf(s *rdb.Stream) settings {
-	options := streams.RetentionOf(s)
-	var policy, own []resp.Value
-	for _, name := range slices.Sorted(maps.Keys(options)) {
+	policy := streams.RetentionOf(s)
+	var own []resp.Value
+	for name := range policy {
 		own = append(own, resp.BulkString(name))
-		policy = append(policy, resp.BulkString(name), resp.BulkString(options[name]))
 	}
 	if s.Fence != 0 {
-		policy = append(policy, resp.BulkString("fence"), resp.Int(int64(s.Fence)))
+		policy["fence"] = fmt.Sprint(s.Fence)
 	}
-	return settings{policy: resp.Array(append(policy, resp.BulkString("own"), resp.Array(own...))...)}
+	all.policy = resp.Array(append(row(policy), resp.BulkString("own"), resp.Array(own...))...)
+	for i := range s.Groups {
+		options := streams.RetryOf(&s.Groups[i]).Options
+		delete(options, "dead-letter")
+		options["name"] = string(s.Groups[i].Name)
+		all.groups = append(all.groups, resp.Array(row(options)...))
+	}
+	return all
 }
 
-// build gives a stand-in to each ID whose entry was deleted, because XCLAIM and XIDMPRECORD take only IDs that have an
-// entry. The stand-ins go again at the end. The idle times of consumers begin anew.
+// build makes a stream that has the state of Redis. It gives a stand-in to each ID whose entry was deleted, because XCLAIM and
+// XIDMPRECORD take only IDs that have an entry. The stand-ins go again at the end. The idle times of consumers begin anew.
 func (streamType) build(b *builder, k *fileKey) {
 	s := k.Stream
 	for _, g := range s.Groups {
 		create := []string{"XGROUP", "CREATE", b.key, string(g.Name), "0", "MKSTREAM"}
-		if g.Order != nil { // rewindOrdered has taken its pending entries
+		if g.Order != nil { // it has no pending entries; see needsPieces
 			create = append(create, orderOption(&g), string(g.Order.Field))
 		}
 		b.add(create...)
@@ -256,9 +239,6 @@ func (streamType) build(b *builder, k *fileKey) {
 	})
 	for _, g := range s.Groups {
 		b.add("XGROUP", "SETID", b.key, string(g.Name), g.Delivered.String(), "ENTRIESREAD", fmt.Sprint(g.EntriesRead))
-	}
-	if k.large { // it is from an export
-		b.queue(s, uint64(time.Now().UnixMilli()))
 	}
 }
 
@@ -375,35 +355,6 @@ func (b *builder) producers(m *rdb.IDMP) {
 	for _, producer := range m.Producers {
 		for _, iid := range producer.IIDs {
 			b.add("XIDMPRECORD", b.key, string(producer.Name), string(iid.Text), iid.Entry.String())
-		}
-	}
-}
-
-// maxNackDelayMS is the longest DELAY that XNACK takes.
-const maxNackDelayMS = 7 * 86_400_000
-
-// queue adds the retry policies of a stream without DEAD-LETTER, and its scheduled entries. It releases the entries
-// without an owner once more, which gives them their order and the rest of their pause.
-func (b *builder) queue(s *rdb.Stream, nowMS uint64) {
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		retry := streams.RetryOf(g)
-		o := retry.Options
-		if delete(o, "dead-letter"); len(o) > 0 {
-			b.add(append([]string{"XGROUP", "CFGSET", b.key, string(g.Name)}, o.Words()...)...)
-		}
-		for _, p := range releaseOrder(g) {
-			words := []string{"XNACK", b.key, string(g.Name), "FAIL", "IDS", "1", p.ID.String(), "RETRYCOUNT", fmt.Sprint(p.Deliveries)}
-			if o["ack-timeout"]+o["backoff"]+o["max-deliveries"] != "" {
-				words = append(words, "DELAY", fmt.Sprint(min(max(retry.Turns[p.ID].AtMS, nowMS)-nowMS, maxNackDelayMS), "ms"))
-			}
-			b.add(words...)
-		}
-	}
-	for _, e := range s.Scheduled {
-		one, _ := streams.ScheduleOf(e.Record) // readLine has made the record
-		if one.RunsAfter(int64(nowMS)) {       // XSCHED SET refuses any other
-			b.add(one.Command(b.key, e.Ticket.MS)...)
 		}
 	}
 }

@@ -111,6 +111,7 @@ func (c *comparer) compareSettings(key string, here settings) (verdict, error) {
 	if err != nil || !there.known() {
 		return verdict{kind: equal}, err
 	}
+	there.keepsAcked = there.inheritsAcked() && here.own("trim-refs") == "ACKED"
 	if !here.same(there) {
 		return verdict{different, "its retention, its fence or the retry policy of a group differs"}, nil
 	}
@@ -134,11 +135,7 @@ func (streamType) compare(im *Import, k *fileKey) error {
 	if k.partitioning != nil {
 		return im.comparePartitioned(k)
 	}
-	err := im.compareGroups(string(k.Name), k.Stream)
-	if err != nil && rewindOrdered(k.Stream) { // as the import of a large stream does
-		err = im.compareGroups(string(k.Name), k.Stream)
-	}
-	if err != nil {
+	if err := im.compareGroups(string(k.Name), k.Stream); err != nil {
 		return err
 	}
 	return cmp.Or(im.compareEntries(k.Key), im.compareOptions(k))

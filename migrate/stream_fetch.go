@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,25 +33,30 @@ func (streamType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
 	if s.mayTier() {
 		s.local = local
 	}
-	if c.fromMillrace && s.partitioned() {
-		return c.leaveOutStream(t, "partitioned streams, which an export or a mirror can copy", key)
-	}
 	if c.fromMillrace && s.tiers() {
 		t.Add(withoutLocal, key)
 	}
-	if c.fromMillrace && s.number("cold-entries") > 0 { // DUMP refuses them
-		t.Add("streams that count as large, because they have cold entries", key)
+	if c.fromMillrace && s.inheritsAcked() {
+		policies, _ := c.targetPolicies()
+		s = s.keepingAcked(streams.RuleFor(policies, c.storedName(k.Name)))
 	}
 	// Samples would be the oldest entries, which may be far smaller than the others. Millrace refuses to measure a
 	// long stream, and a managed server may refuse any.
 	usage, err := c.source.do("MEMORY", "USAGE", key, "SAMPLES", "0")
-	if usage.Int <= dumpBytes && (err == nil || !c.fromMillrace) {
+	if usage.Int <= dumpBytes && (err == nil || !c.fromMillrace) && !s.partitioned() {
 		if err := c.fetchDump(t, k, s); !errors.Is(err, errNoDump) {
 			return err
 		}
 	}
-	if c.fromMillrace && slices.ContainsFunc(s.groups, isOrderedRow) { // no command lists parked entries
-		return c.leaveOutStream(t, "large streams with an ordered group, which an export or a mirror can copy", key)
+	if c.fromMillrace {
+		switch later, err := c.postpone(key, s); {
+		case later || err != nil:
+			return err
+		case s.partitioned():
+			return c.leaveOutStream(t, "partitioned streams, which an export or a mirror can copy", key)
+		case slices.ContainsFunc(s.groups, isOrderedRow): // no command lists parked entries
+			return c.leaveOutStream(t, "large streams with an ordered group, which an export or a mirror can copy", key)
+		}
 	}
 	if err := c.fetchPages(t, k, s); !vanished(err) {
 		return err
@@ -80,6 +87,7 @@ func (c *comparer) fetchPages(t *Tally, k *rdb.Key, s settings) error {
 		"idempotent IDs":               admin.Field(about, "iids-tracked").Int > 0,
 		"delayed or repeating entries": c.fromMillrace && s.number("scheduled") > 0,
 		"deadlines of the entries":     c.fromMillrace && s.number("expiring") > 0,
+		"times and states of retries":  c.fromMillrace && slices.ContainsFunc(groups, func(g rdb.Group) bool { return len(releaseOrder(&g)) > 0 }),
 	} {
 		if has {
 			err = cmp.Or(err, c.leaveOut(t, "the "+kind+" of a large stream", key))
@@ -90,18 +98,27 @@ func (c *comparer) fetchPages(t *Tally, k *rdb.Key, s settings) error {
 	}
 	k.Stream = streamOf(about, groups)
 	var walkErr error
-	k.Chunks = func(yield func(*rdb.Chunk) bool) {
-		walkErr = c.source.walkEntries(key, k.Stream.Last.String(), func(rows []resp.Value) error {
-			if !yield(chunkOf(rows...)) {
-				return errors.New("the load has stopped")
-			}
-			return nil
-		})
-	}
+	k.Chunks = c.source.chunksOf(key, k.Stream.Last, func(err error) { walkErr = err })
 	return c.buildFromPages(t, "stream", k, s.of(k.Stream), func(b *builder) error {
 		b.value(k)
 		return walkErr
 	})
+}
+
+// chunksOf yields the entries of a stream up to an ID, in pages. It calls done with the result, unless its caller stops it.
+func (p *pool) chunksOf(key string, last rdb.ID, done func(error)) iter.Seq[*rdb.Chunk] {
+	errStopped := errors.New("the load has stopped")
+	return func(yield func(*rdb.Chunk) bool) {
+		err := p.walkEntries(key, last.String(), func(rows []resp.Value) error {
+			if !yield(chunkOf(rows...)) {
+				return errStopped
+			}
+			return nil
+		})
+		if !errors.Is(err, errStopped) {
+			done(err)
+		}
+	}
 }
 
 // streamOf converts the reply of XINFO STREAM.
@@ -183,14 +200,17 @@ func (im *Import) copyGroupDetails() error {
 		if !im.source.slots.has(key) {
 			return nil
 		}
-		var groups resp.Value
+		var groups, copied resp.Value
 		here, err := readSettings(im.target, key)
-		if err == nil {
+		if err == nil && !here.partitioned() { // one position does not describe its groups
 			groups, err = im.source.do("XINFO", "GROUPS", key)
+		}
+		if err == nil && len(groups.Elems) > 0 {
+			copied, err = im.target.do("XINFO", "GROUPS", key)
 		}
 		for i := 0; err == nil && i < len(groups.Elems); i++ {
 			if !here.orders(field(groups.Elems[i], "name")) { // SETID would drop its parked entries, and its payload had the details
-				err = im.copyDetailsOf(key, groups.Elems[i])
+				err = im.copyDetailsOf(key, groups.Elems[i], copied.Elems)
 			}
 		}
 		if vanished(err) { // it is only in the cluster, or has expired
@@ -200,9 +220,15 @@ func (im *Import) copyGroupDetails() error {
 	})
 }
 
-// copyDetailsOf is copyGroupDetails for a row of XINFO GROUPS.
-func (im *Import) copyDetailsOf(key string, group resp.Value) error {
+// copyDetailsOf is copyGroupDetails for a row of XINFO GROUPS. copied has the rows of the target.
+func (im *Import) copyDetailsOf(key string, group resp.Value, copied []resp.Value) error {
 	name := field(group, "name")
+	isSame := func(row resp.Value) bool {
+		return !slices.ContainsFunc([]string{"name", "consumers", "last-delivered-id", "entries-read"}, func(f string) bool { return field(row, f) != field(group, f) })
+	}
+	if slices.ContainsFunc(copied, isSame) {
+		return nil
+	}
 	consumers, err := im.source.do("XINFO", "CONSUMERS", key, name)
 	if err != nil {
 		return err
@@ -278,6 +304,13 @@ func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
 // restoreAsItIs hands the payload of a stream of Millrace to RESTORE, because it has parts that no other command can make.
 func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s settings) error {
 	key := string(k.Name)
+	if s.keepsAcked {
+		v, err := rdb.Decode(payload, rdb.Budget{Left: math.MaxInt})
+		if err != nil || v.Stream == nil || ownAcked(v.Stream) != nil {
+			return errNoDump
+		}
+		payload = rdb.EncodeStream(v.Stream)
+	}
 	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(payload), "REPLACE", "ABSTTL"}
 	if bytesOf(restore) > call.MaxBytes {
 		return errNoDump

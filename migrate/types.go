@@ -66,8 +66,8 @@ type handler interface {
 	warnOfEnd(log *slog.Logger, k *fileKey)
 	// beforeLoad sees each key of an export that is about to be loaded.
 	beforeLoad(l *linesLoader, k *fileKey) error
-	// beforeBuild prepares a large key of an export for build, and returns its settings.
-	beforeBuild(l *linesLoader, k *fileKey) (settings, error)
+	// loadLarge replaces a key of the target with a key of an export that one RESTORE does not make.
+	loadLarge(l *linesLoader, k *fileKey) error
 }
 
 // noHooks has the optional methods of a handler.
@@ -81,7 +81,7 @@ func (noHooks) export(_ *Tally, _ *rdb.Key, _ bool, write func() error) error { 
 func (noHooks) finish(*fileKey) error                                         { return nil }
 func (noHooks) warnOfEnd(*slog.Logger, *fileKey)                              {}
 func (noHooks) beforeLoad(*linesLoader, *fileKey) error                       { return nil }
-func (noHooks) beforeBuild(*linesLoader, *fileKey) (settings, error)          { return settings{}, nil }
+func (noHooks) loadLarge(l *linesLoader, k *fileKey) error                    { return l.buildLarge(k, settings{}) }
 
 // findType returns the first type that matches, or nil.
 func findType(match func(dataType) bool) *dataType {

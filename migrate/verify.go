@@ -65,6 +65,8 @@ type comparer struct {
 	// leftOut has the keys of which copyKey had to leave out all or a part, with the kind of their Count.
 	leftOut sync.Map
 	excuse  bool // such a key is no difference
+
+	postponed postponed
 }
 
 // comparison is the result of one pass over all keys.
@@ -170,6 +172,9 @@ func (c *comparer) mend(compare func() (*comparison, error)) (*comparison, error
 		g.Go(func() error { return c.mendKey(key) })
 	}
 	if err := g.Wait(); err != nil {
+		return result, err
+	}
+	if err := c.copyPostponed(); err != nil {
 		return result, err
 	}
 	return compare()

@@ -94,9 +94,6 @@ func FenceAbove(fence, floor uint64) uint64 { return streams.FenceAbove(fence, f
 func FenceFloor(nowMS int64) uint64 { return streams.FenceFloor(nowMS) }
 
 // Deprecated: it serves only the packages of Millrace.
-func IsTicket(s *rdb.Stream, id rdb.ID) bool { return streams.IsTicket(s, id) }
-
-// Deprecated: it serves only the packages of Millrace.
 func MaySpanSlots(c *command.Command, argv [][]byte) bool { return state.MaySpanSlots(c, argv) }
 
 // Deprecated: it serves only the packages of Millrace.

@@ -21,10 +21,10 @@ type move struct {
 	// move returns the node that has the streams afterwards, and the output of the tools that were used.
 	move  func(t *testing.T, source *Cluster) (target *Node, said string)
 	loses map[string]loss // by the name of a feature
-	// losesIfCold has the further losses of streams whose entries are cold.
-	losesIfCold map[string]loss
-	// leavesOut names the features whose loss is that of the whole stream.
-	leavesOut []string
+	// differs has expressions for the paths of a sight that the move may change in any stream.
+	differs []string
+	// large limits the move to the feature "everything", whose stream is then too large for RESTORE.
+	large bool
 	// refusesCold says that a stream with cold entries stays under its name.
 	refusesCold bool
 }
@@ -34,11 +34,9 @@ const (
 	migrationPage   = "how-to/migration.md"
 	exportPage      = "reference/export.md"
 	becomesOrdinary = "An RDB file has a partitioned stream as one ordinary stream"
-	notScanned      = "`import --scan` leaves out partitioned streams"
 	notMirrored     = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
 	notExported     = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
 	notLocal        = "local limits"
-	coldIsLarge     = "counts as large, whatever its size"
 	goesBack        = "Each group gets all entries from its oldest pending one on"
 )
 
@@ -52,7 +50,6 @@ var (
 		"script":            lostScripts,
 		"pending":           {mirrorsPage, goesBack, goesBack},
 		"policy":            {mirrorsPage, notMirrored, "no policies"},
-		"pattern":           {mirrorsPage, "The `stream-policies` of `b` do not trim", "no policies"},
 		"retries":           {mirrorsPage, notMirrored, "no policies"},
 		"letters":           {mirrorsPage, notMirrored, "no policies"},
 		"delayed":           {mirrorsPage, notMirrored, "delayed or repeating entries"},
@@ -66,12 +63,14 @@ var (
 		"fair":              {mirrorsPage, goesBack, goesBack},
 		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
 		"local-limit":       {mirrorsPage, notMirrored, "no policies"},
+		"everything":        {mirrorsPage, notMirrored, "no policies"},
 		"sets":              {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
 		"lists":             {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
 		"cold":              {mirrorsPage, goesBack, goesBack},
 		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
 	}
 	lostByFailback = map[string]loss{
+		"everything":      {mirrorsPage, goesBack, goesBack},
 		"pending":         {mirrorsPage, goesBack, goesBack},
 		"ordered":         {mirrorsPage, goesBack, goesBack},
 		"fair":            {mirrorsPage, goesBack, goesBack},
@@ -81,7 +80,7 @@ var (
 	lostByExport = map[string]loss{
 		"script":            lostScripts,
 		"policy":            {migrationPage, notExported, "a stream's retention"},
-		"pattern":           {migrationPage, "also the rules from `stream-policies`", "a stream's retention"},
+		"everything":        {migrationPage, notExported, "a stream's retention"},
 		"retries":           {migrationPage, notExported, "retry policies"},
 		"letters":           {migrationPage, notExported, "retry policies"},
 		"delayed":           {migrationPage, notExported, "delayed or repeating entries"},
@@ -100,46 +99,50 @@ var (
 		"local-limit":       {migrationPage, notLocal, notLocal},
 		"cold-partitions":   {exportPage, becomesOrdinary, "become ordinary ones"},
 	}
-	lostByLines = map[string]loss{
+	lostByImport = map[string]loss{
 		"script":          lostScripts,
 		"local-limit":     {migrationPage, notLocal, notLocal},
 		"cold-partitions": {migrationPage, notLocal, notLocal},
 	}
-	lostByScan = map[string]loss{
-		"script":            lostScripts,
-		"pattern":           {migrationPage, "Give the new cluster the same `stream-policies` first", "stream-policies of the source"},
-		"partitions":        {exportPage, notScanned, "left out: partitioned streams"},
-		"converted":         {exportPage, notScanned, "left out: partitioned streams"},
-		"partitioned-queue": {exportPage, notScanned, "left out: partitioned streams"},
-		"local-limit":       {migrationPage, notLocal, notLocal},
-		"cold-partitions":   {exportPage, notScanned, "left out: partitioned streams"},
-	}
-	lostByColdScan = map[string]loss{
-		"retries":   {migrationPage, "entries that wait for a back-off get new times", "count as large"},
-		"delayed":   {migrationPage, coldIsLarge, "delayed or repeating entries of a large stream"},
-		"repeating": {migrationPage, coldIsLarge, "delayed or repeating entries of a large stream"},
-		"idmp":      {migrationPage, coldIsLarge, "idempotent IDs of a large stream"},
-		"ordered":   {exportPage, "too large for DUMP or have cold entries", "large streams with an ordered group"},
-		"fair":      {exportPage, "too large for DUMP or have cold entries", "large streams with an ordered group"},
-	}
+)
+
+// The paths of a sight that some moves change.
+const (
+	// deadLetter is not copied by a command, because nobody has checked that its user may write there.
+	deadLetter = `/dead-letter$`
+	// localLimits suit only the disks of one cluster.
+	localLimits = `/local-max\w+$`
+	// keyDeadline moves by a few milliseconds in a scan, which copies the time to live because two clusters have two clocks.
+	keyDeadline = `^PEXPIRETIME`
+	// inRedisFormat are the times of consumers, and the lags that only Millrace can count.
+	inRedisFormat = `/(active-time|seen-time|lag)$`
+	// ofWorkers is the state of groups beside their options.
+	ofWorkers = `CONSUMERS|XPENDING|XINFO GROUPS|/groups/`
+	counters  = `/(trimmed|trimmed-pending|missed|keyless|lag)$`
 )
 
 var moves = []move{
 	{name: "none", move: func(_ *testing.T, c *Cluster) (*Node, string) { return c.Nodes[0], "" }},
 	{name: "rename", suffix: ":new", move: byCommand("RENAME")},
-	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter, refusesCold: true},
-	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter, refusesCold: true},
+	{name: "copy", suffix: ":new", move: byCommand("COPY"), loses: lostDeadLetter, differs: []string{deadLetter}, refusesCold: true},
+	{name: "restore", suffix: ":new", move: byPayload, loses: lostDeadLetter, differs: []string{deadLetter}, refusesCold: true},
 	{name: "split", move: bySplit, shards: 1},
 	{name: "snapshot", move: bySnapshot, shards: 1, args: []string{"--replicas=1"}},
 	{name: "backup", move: byBackup},
-	{name: "promotion", move: byPromotion, loses: lostByPromotion},
-	{name: "failback", move: byFailback, loses: lostByFailback},
-	{name: "export", move: byExport, loses: lostByExport},
-	{name: "lines", move: byLines, loses: lostByLines},
-	{
-		name: "scan", move: byScan, loses: lostByScan, losesIfCold: lostByColdScan,
-		leavesOut: []string{"partitions", "converted", "partitioned-queue", "cold-partitions", "ordered", "fair"},
-	},
+	{name: "promotion", move: byPromotion, loses: lostByPromotion, differs: []string{localLimits, ofWorkers}},
+	{name: "failback", move: byFailback, loses: lostByFailback, differs: []string{ofWorkers}},
+	{name: "export", move: byExport, loses: lostByExport, differs: []string{localLimits, inRedisFormat}},
+	{name: "lines", move: byLines, loses: lostByImport, differs: []string{localLimits}},
+	{name: "large-lines", move: byLines, large: true},
+	{name: "scan", move: byScan, loses: lostByImport, differs: []string{localLimits, keyDeadline}},
+	{name: "large-scan", move: byScan, large: true, differs: []string{keyDeadline}},
+}
+
+// newTarget starts a cluster with the stream-policies of the source.
+func newTarget(t *testing.T) *Cluster {
+	target := featureCluster(t)
+	mustDo(t, adminConn(t, target.Nodes[0]), "CONFIG", "SET", "stream-policies", featurePolicies)
+	return target
 }
 
 func featureCluster(t *testing.T, args ...string) *Cluster {
@@ -202,7 +205,7 @@ func byPayload(t *testing.T, source *Cluster) (*Node, string) {
 	c := adminConn(t, source.Nodes[0])
 	for _, f := range features {
 		if !f.refuses(t, c, "DUMP", f.key()) {
-			mustDo(t, c, "RESTORE", f.key()+":new", "0", mustDo(t, c, "DUMP", f.key()))
+			mustDo(t, c, "RESTORE", f.key()+":new", strings.Replace(mustDo(t, c, "PEXPIRETIME", f.key()), "-1", "0", 1), mustDo(t, c, "DUMP", f.key()), "ABSTTL")
 		}
 	}
 	return source.Nodes[0], ""
@@ -249,7 +252,7 @@ func byBackup(t *testing.T, source *Cluster) (*Node, string) {
 
 // promoted returns a cluster that has mirrored source, and was promoted after source had died.
 func promoted(t *testing.T, source *Cluster) (target *Cluster, said string) {
-	target = featureCluster(t)
+	target = newTarget(t)
 	said = mustExec(t, 0, "mirror", "create", "dc", "--from", source.Nodes[0].Addr.Client, "--yes", addrFlag(target))
 	mirrored(t, target.Nodes[0])
 	mustExec(t, 0, "mirror", "verify", "dc", addrFlag(target))
@@ -270,19 +273,18 @@ func byFailback(t *testing.T, source *Cluster) (*Node, string) {
 }
 
 func byExport(t *testing.T, source *Cluster) (*Node, string) {
-	file, target := filepath.Join(t.TempDir(), "all.rdb"), featureCluster(t)
+	file, target := filepath.Join(t.TempDir(), "all.rdb"), newTarget(t)
 	said := mustExec(t, 10, withTier(source, "export", file, addrFlag(source))...)
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from=rdb:"+file, addrFlag(target))
 }
 
 func byLines(t *testing.T, source *Cluster) (*Node, string) {
-	file, target := filepath.Join(t.TempDir(), "all.jsonl"), featureCluster(t)
-	mustDo(t, adminConn(t, target.Nodes[0]), "CONFIG", "SET", "stream-policies", featurePolicies)
+	file, target := filepath.Join(t.TempDir(), "all.jsonl"), newTarget(t)
 	said := mustExec(t, 0, withTier(source, "export", file, addrFlag(source))...)
 	return target.Nodes[0], said + mustExec(t, 0, "import", "--from="+file, addrFlag(target))
 }
 
 func byScan(t *testing.T, source *Cluster) (*Node, string) {
-	target := featureCluster(t)
-	return target.Nodes[0], mustExec(t, 10, "import", "--scan", "--yes", "--from=redis://"+source.Nodes[0].Addr.Client, addrFlag(target))
+	target := newTarget(t)
+	return target.Nodes[0], mustExec(t, 0, "import", "--scan", "--yes", "--from=redis://"+source.Nodes[0].Addr.Client, addrFlag(target))
 }

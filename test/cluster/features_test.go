@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,7 +15,8 @@ import (
 )
 
 // A feature is one kind of state that a stream can have. TestFeaturesAgainstMoves takes a stream with each of them through
-// each move of features_moves_test.go. A new feature adds a row to features, and one to outages.
+// each move of features_moves_test.go, compares all replies about it (features_sight_test.go), and lets the state have its effect.
+// A new feature adds a row to features, and one to outages.
 //
 // The scripts have one step in a line: a command, and behind "=>" a regular expression for its whole reply as admin.Plain
 // prints it. Without one, any reply but an error is right. A step that begins with "until" is repeated until it fits.
@@ -348,7 +348,7 @@ var features = []feature{
 	},
 	{
 		name: "local-limit", cold: true,
-		before: `XCFGSET KEY LOCAL-MAXBYTES 1mb
+		before: `XCFGSET KEY LOCAL-MAXBYTES 1mb LOCAL-MAXAGE 30d
 			XADD KEY 4-0 v BIG
 			XADD KEY 5-0 v BIG
 			XADD KEY 6-0 v BIG
@@ -434,6 +434,57 @@ var features = []feature{
 			until XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,k,a,n,(2|3,v,BIG)
 			XPENDING KEY workers - + 1 => \d+-\d*1,.*
 			XRANGE KEY ID ID => [-\d]+,k,a,n,2`,
+	},
+	{
+		// The stream has all that one stream can have at once. Its groups have missed, failed, parked and unfiltered entries.
+		name: "everything",
+		before: `DEL KEY
+			XADD KEY 0-1 gone trimmed
+			XADD KEY 0-2 gone trimmed
+			XADD KEY 1-0 kind new item tea
+			XADD KEY 2-0 kind paid item milk
+			XADD KEY 3-0 kind new item salt
+			XGROUP CREATE KEY slow 0
+			XREADGROUP GROUP slow ann COUNT 1 STREAMS KEY >
+			XCFGSET KEY TRIM-MAXLEN 3
+			until XLEN KEY => 3
+			XCFGSET KEY TRIM-MAXLEN 99 TRIM-MAXBYTES 1gb TRIM-MAXAGE 30d FULL-BYTES 2gb TRIM-REFS KEEPREF COMPACT item
+			XCFGSET KEY IDMP-DURATION 3600 IDMP-MAXSIZE 50
+			XGROUP CREATE KEY reader 1-0 ENTRIESREAD 1
+			XADD KEY IDMP till 17 * kind new amount 5
+			XADD KEY IDMP till 17 * kind new amount 5
+			XADD KEY EX 3600 * kind paid amount 2.50
+			XADD KEY * kind refund amount 7
+			XSCHED SET KEY cancelled EVERY 1d * task none
+			XSCHED CANCEL KEY cancelled => 1
+			XADD KEY IDMP till 18 DELAY 1h EX 60 * task remind
+			XSCHED SET KEY report EVERY 1d * task report
+			XGROUP CREATE KEY workers 0 ORDERED kind
+			XGROUP CFGSET KEY workers ACK-TIMEOUT 1h BACKOFF 1h,2h MAX-DELIVERIES 5 DEAD-LETTER DEAD DEAD-PAUSE 9
+			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*,(?P<id>[-\d]+),kind,refund,.*
+			XACK KEY workers ID => 1
+			XNACK KEY workers FAIL IDS 1 1-0 DELAY 10ms
+			until XREADGROUP GROUP workers bob STREAMS KEY > => KEY,1-0,[^-]*
+			XNACK KEY workers FAIL IDS 1 1-0
+			XNACK KEY workers FATAL IDS 1 2-0
+			until XLEN DEAD => 1
+			XGROUP CREATE KEY tenants 0 FAIR tenant KEY-PENDING 2 MAX-PENDING 10 RATE 50/1h
+			XGROUP CFGSET KEY tenants ACK-TIMEOUT 1h
+			XREADGROUP GROUP tenants ann STREAMS KEY > => KEY,1-0,[^-]*,2-0,[^-]*
+			XGROUP CREATE KEY valued 3-0
+			XGROUP CFGSET KEY valued ACK-TIMEOUT 1h FILTER int(f.amount)>6
+			XREADGROUP GROUP valued ann STREAMS KEY > => KEY,[-\d]+,kind,refund,amount,7
+			XGROUP CFGSET KEY valued PAUSED YES
+			XFENCE KEY 7
+			PEXPIRE KEY 36000000`,
+		shows: `TTL KEY => 3\d{4}
+			XADD KEY FENCE 7 IDMP till 18 DELAY 1h * task remind => @\d+-2
+			XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,kind,paid,amount,2.50`,
+		works: `XGROUP CFGSET KEY valued PAUSED NO FILTER double(f.amount)>2.0
+			until XREADGROUP GROUP valued bob COUNT 1 STREAMS KEY > => KEY,[-\d]+,kind,paid,amount,2.50
+			XADD KEY FENCE 7 DELAY 1h * task next => @\d+-4
+			XADD KEY FENCE 7 * item milk
+			until XRANGE KEY - 3-0 => 1-0,[^-]*,3-0,[^-]*`,
 	},
 	{
 		// The tags a and b are in different halves of the slots.
@@ -525,7 +576,7 @@ func TestFeaturesAgainstMoves(t *testing.T) {
 	for _, m := range moves {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			m.checkOn(t, m.startSource(t), features)
+			m.checkOn(t, m.startSource(t), m.features())
 		})
 	}
 }
@@ -535,12 +586,8 @@ func TestColdFeaturesAgainstMoves(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, m := range moves {
-		if m.refusesCold {
+		if m.refusesCold || m.large {
 			continue
-		}
-		if m.losesIfCold != nil {
-			m.loses = maps.Clone(m.loses)
-			maps.Copy(m.loses, m.losesIfCold)
 		}
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
@@ -553,7 +600,7 @@ func TestColdFeaturesAgainstMoves(t *testing.T) {
 // staysLocal reports whether the feature cannot have all its entries in the bucket. Compaction and expiry refuse a local limit.
 // A policy trims only whole cold blocks, so its replies differ.
 func (f feature) staysLocal() bool {
-	return slices.Contains([]string{"compaction", "expiry", "policy", "pattern"}, f.name)
+	return slices.Contains([]string{"compaction", "expiry", "policy", "pattern", "everything"}, f.name)
 }
 
 // sideKeys are the streams that features have beside their own.
@@ -575,15 +622,26 @@ func chillFeatures(t *testing.T, n *Node) []feature {
 	return rows
 }
 
-// startSource starts a cluster that has the streams of all features, and a directory as its bucket.
+// largeEntries is a number of entries with BIG that no RESTORE takes.
+const largeEntries = 12
+
+// features returns the features that m is tried on.
+func (m move) features() []feature {
+	return slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return m.large && f.name != "everything" })
+}
+
+// startSource starts a cluster that has the streams of m's features, and a directory as its bucket.
 func (m move) startSource(t *testing.T) *Cluster {
 	args := append([]string{"--ballast=0", "--tier=" + t.TempDir()}, m.args...)
 	source := Start(t, Options{Nodes: 1, Shards: cmp.Or(m.shards, 2), Args: args})
 	c := adminConn(t, source.Nodes[0])
 	mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
-	for _, f := range features {
+	for _, f := range m.features() {
 		if err := errors.Join(f.run(t, c, f.key(), f.base().before), f.run(t, c, f.key(), f.before)); err != nil {
 			t.Fatal(err)
+		}
+		for i := 0; m.large && i < largeEntries; i++ {
+			mustDo(t, c, "XADD", f.key(), "FENCE", "7", "*", "kind", "new", "tenant", fmt.Sprint(i), "amount", "0", "v", bigValue)
 		}
 	}
 	return source
@@ -591,25 +649,26 @@ func (m move) startSource(t *testing.T) *Cluster {
 
 // checkOn moves the streams of source, and checks those of some features.
 func (m move) checkOn(t *testing.T, source *Cluster, rows []feature) {
+	before := make([]sight, len(rows))
+	for i, f := range rows {
+		before[i] = sightOf(t, source.Nodes[0], f.key())
+	}
 	target, said := m.move(t, source)
-	for _, f := range rows {
-		t.Run(f.name, func(t *testing.T) { f.check(t, adminConn(t, target), m, said) })
+	for i, f := range rows {
+		t.Run(f.name, func(t *testing.T) { f.check(t, target, m, before[i], said) })
 	}
 }
 
 // check examines the feature's stream after a move, whose tools have said something.
-func (f feature) check(t *testing.T, c *admin.Conn, m move, said string) {
-	key := f.key()
+func (f feature) check(t *testing.T, target *Node, m move, before sight, said string) {
+	c, key := adminConn(t, target), f.key()
+	defer c.Close()
 	if !f.partitioned && (!f.cold || !m.refusesCold) {
 		key += m.suffix
 	}
 	l, lost := m.loses[f.name]
-	if lost && slices.Contains(m.leavesOut, f.name) {
-		l.check(t, said)
-		if err := f.run(t, c, key, "EXISTS KEY => 0"); err != nil {
-			t.Error(err)
-		}
-		return
+	if found := before.differences(sightOf(t, target, key), append(m.differs, counters)...); !lost && len(found) > 0 {
+		t.Errorf("the stream has changed:\n%s", strings.Join(found, "\n"))
 	}
 	if err := f.run(t, c, key, f.base().shows); err != nil {
 		t.Fatal(err)

@@ -52,7 +52,7 @@ func (r *importRig) wantSame(source *redis.Client, questions ...[]any) {
 
 func daysAgoMS(days int) int64 { return time.Now().AddDate(0, 0, -days).UnixMilli() }
 
-// TestImportScansMillrace copies from three nodes. A small stream keeps all its properties, and a large one its settings.
+// TestImportScansMillrace copies from three nodes. A small and a large stream keep all their properties.
 func TestImportScansMillrace(t *testing.T) {
 	r := newRigWithoutRedis(t)
 	c := Start(t, Options{Shards: 3})
@@ -68,16 +68,17 @@ func TestImportScansMillrace(t *testing.T) {
 	if out := mustExec(t, 1, "import", "--scan", "--replace", from, "--addr="+c.Nodes[1].Addr.Client); !strings.Contains(out, "the same cluster") {
 		t.Error(out)
 	}
-	r.run(10, `keys +6 .*\s+left out: the deadlines .* 1 +large\s+left out: the delayed .* 1 +large\s+left out: the idempotent IDs .* 1 +large\s+millrace`, from, "--scan")
+	r.run(0, `keys +6 `, from, "--scan")
 	for _, key := range []string{"small", "large"} {
 		r.wantSame(source, []any{"XINFO", "GROUPS", key}, []any{"XPENDING", key, "g"}, []any{"XADD", key, "*", "f", "v"})
+		r.wantSame(source, []any{"XSCHED", "LIST", key}, []any{"XADD", key, "IDMP", "p", "1", "FENCE", 7, "*", "f", "v"})
 	}
-	r.wantSame(source, []any{"DBSIZE"}, []any{"XSCHED", "LIST", "small"}, []any{"XADD", "small", "IDMP", "p", "1", "FENCE", 7, "*", "f", "v"})
+	r.wantSame(source, []any{"DBSIZE"})
 	r.wantReplies(`
 		XINFO GROUPS small POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{small}:dead` + strings.Repeat(",*", 20) + `
 		XINFO GROUPS large POLICY => name,g,ack-timeout,,backoff,86400000,172800000,max-deliveries,5,dead-letter,{large}:dead` + strings.Repeat(",*", 20) + `
 		PTTL large => -1`)
-	r.run(12, `equal +5 (?s:.*)the key large is different: its delayed`, "verify", from)
+	r.run(0, `equal +6 `, "verify", from)
 
 	lines(t, source, "XFENCE small 8")
 	r.run(12, "the key small is different: .*fence", "verify", from, "--match=small")

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// largeLines returns an export with values that no RESTORE makes. The stream has the states that commands can set.
+// largeLines returns an export with values that no RESTORE makes.
 func largeLines() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -64,25 +64,14 @@ func TestImportOfLargeLines(t *testing.T) {
 	dryRun(c, 0, `would be copied +4 `, "--from", in)
 	mustExec(t, 0, "import", "--from", in, addrFlag(c))
 	mustExec(t, 0, "import", "verify", "--from", in, addrFlag(c))
-	dryRun(other, 10, `(?s)delayed or repeating entries of a large stream.*would be copied +4 `, "--scan", "--from=redis://"+c.Nodes[0].Addr.Client)
+	dryRun(other, 0, `would be copied +4 `, "--scan", "--from=redis://"+c.Nodes[0].Addr.Client)
 	dryRun(other, 1, `--scan works`, "--from=redis://"+c.Nodes[0].Addr.Client)
 	mustExec(t, 0, "export", out, addrFlag(c))
 	again, err := os.ReadFile(out)
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Consumers count as just seen, and the rest of a pause counts from its arrival.
-	times := regexp.MustCompile(`"(seen|active|turn)_ms":-?\d+,`)
-	sorted := func(s string) []string {
-		lines := slices.Sorted(strings.Lines(s))
-		for i, line := range lines {
-			if strings.Contains(line, `"group"`) {
-				lines[i] = times.ReplaceAllString(line, "")
-			}
-		}
-		slices.Sort(lines)
-		return lines
-	}
+	sorted := func(s string) []string { return slices.Sorted(strings.Lines(s)) }
 	got, want := sorted(regexp.MustCompile(`.*"type":"export_(begin|end)"}\n`).ReplaceAllString(string(again), "")), sorted(text)
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {

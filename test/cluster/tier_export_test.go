@@ -110,7 +110,7 @@ func TestTierExport(t *testing.T) {
 			DEL plain partitioned two hot => 4`)
 	})
 
-	mustExec(t, 10, "import", "--scan", "--yes", "--from=redis://"+n.Addr.Client, addrFlag(target)) // it leaves out partitioned streams
+	mustExec(t, 0, "import", "--scan", "--yes", "--from=redis://"+n.Addr.Client, addrFlag(target))
 	wantSameEntries(t, n, target.Nodes[0], "plain")
 
 	for _, object := range b.segments() { // the other partitions must not hide the loss of one

@@ -145,8 +145,10 @@ func (p *retryPolicy) options() Options {
 // values that XGROUP CFGSET refuses.
 func SetRetry(key []byte, g *rdb.Group, r Retry) error {
 	var rules groupRules
-	if refusal := parseGroupOptions(append([][]byte{nil, nil, key, g.Name}, r.Options.argv()...), &rules); refusal != nil {
-		return refusalError(refusal)
+	if len(r.Options) > 0 {
+		if refusal := parseGroupOptions(append([][]byte{nil, nil, key, g.Name}, r.Options.argv()...), &rules); refusal != nil {
+			return refusalError(refusal)
+		}
 	}
 	b := keyspace.AppendUvarints(rules.append([]byte{dumpedPolicyVersion}), r.Redeliveries, r.DeadLetters, r.DeadRun)
 	for _, p := range g.Pending {
@@ -196,44 +198,4 @@ func (s Schedule) Record() ([]byte, error) {
 		return nil, errors.New("neither XADD nor XSCHED takes a scheduled entry with this name, these times and these fields")
 	}
 	return r.encode(), nil
-}
-
-// RunsAfter reports whether s has a time that is still to come if it is scheduled at nowMS. A delayed entry always has.
-func (s Schedule) RunsAfter(nowMS int64) bool {
-	if len(s.Name) == 0 {
-		return true
-	}
-	_, nextMS, _ := (&scheduled{everyMS: s.EveryMS, times: s.Times, untilMS: s.UntilMS}).runs(nowMS, nowMS) // zero after an error
-	return nextMS != 0
-}
-
-// Command returns the command that schedules s in the stream at key. A delayed entry is added at dueMS; a repeating one begins anew.
-func (s Schedule) Command(key string, dueMS uint64) []string {
-	explicit := func(option string, ms uint64) string { return timeunit.Explicit(option, fmt.Sprint(ms)) }
-	words := []string{"XADD", key, "AT", explicit("AT", dueMS)}
-	switch {
-	case len(s.Times) > 0:
-		words = []string{"XSCHED", "SET", key, string(s.Name), "CRON", "", timesWord, string(s.Times)}
-	case len(s.Name) > 0:
-		words = []string{"XSCHED", "SET", key, string(s.Name), "EVERY", explicit("EVERY", s.EveryMS)}
-	}
-	option := func(name string, ms uint64) {
-		if ms != 0 {
-			words = append(words, name, explicit(name, ms))
-		}
-	}
-	option("PX", s.TTLMS)
-	option("PXAT", s.EndMS)
-	option("UNTIL", s.UntilMS)
-	words = append(words, "*")
-	for _, w := range s.Words {
-		words = append(words, string(w))
-	}
-	return words
-}
-
-// IsTicket reports whether an idempotent ID of s stands for a delayed entry, rather than for an entry of the stream.
-func IsTicket(s *rdb.Stream, id rdb.ID) bool {
-	n := id.Seq ^ ticketMark
-	return n > 0 && n <= s.Tickets
 }
