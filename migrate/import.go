@@ -76,7 +76,7 @@ type Import struct {
 	onSent func(key string)
 
 	piecesAsked   sync.Once
-	piecesRefusal error // the answer that takesPieces has got
+	piecesRefusal error // the result of refusalOfPieces
 
 	building chan struct{} // has an element for each builder that is at work; all parts share it
 }

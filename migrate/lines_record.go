@@ -52,6 +52,11 @@ type record struct {
 	Fields       [][]text        `json:"fields"`
 	ExpiresMS    uint64          `json:"expires_ms"`
 
+	Trimmed        uint64 `json:"trimmed"`
+	TrimmedPending uint64 `json:"trimmed_pending"`
+	Missed         uint64 `json:"missed"`
+	Keyless        uint64 `json:"keyless"`
+
 	By        text     `json:"by"`
 	Salts     []uint32 `json:"salts"`
 	Earlier   []int    `json:"earlier"`
@@ -98,7 +103,8 @@ type record struct {
 // complete returns an error if r lacks a field that its type needs, or has a number that no counter and no time can be.
 func (r *record) complete() error {
 	var zero uint64
-	if max(*cmp.Or(r.Added, &zero), *cmp.Or(r.Deliveries, &zero), *cmp.Or(r.DeliveredMS, &zero), r.Fence, r.ExpiresMS, r.SeenMS, r.Duplicates) >= 1<<63 {
+	if max(*cmp.Or(r.Added, &zero), *cmp.Or(r.Deliveries, &zero), *cmp.Or(r.DeliveredMS, &zero), r.Fence, r.ExpiresMS, r.SeenMS, r.Duplicates,
+		r.Trimmed, r.TrimmedPending, r.Missed, r.Keyless) >= 1<<63 {
 		return errors.New("a number is above 9223372036854775807")
 	}
 	if r.isMark() {

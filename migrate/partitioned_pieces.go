@@ -15,7 +15,7 @@ import (
 // eachPiece calls send with the pieces of k, until that fails. limits has the IDMP options of the stream of a partition, or is nil.
 func eachPiece(k *rdb.Key, limits *rdb.IDMP, send func(*rdb.Stream) error) (err error) {
 	s := k.Stream
-	head := rdb.Stream{Last: s.Last, MaxDeleted: s.MaxDeleted, Added: s.Added, Tickets: s.Tickets}
+	head := rdb.Stream{Last: s.Last, MaxDeleted: s.MaxDeleted, Added: s.Added, Tickets: s.Tickets, Counts: s.Counts}
 	if m := cmp.Or(s.IDMP, limits); m != nil {
 		head.IDMP = &rdb.IDMP{Seconds: m.Seconds, MaxSize: m.MaxSize, Added: m.Added, Duplicates: m.Duplicates}
 	}
@@ -149,7 +149,7 @@ func groupPieces(key []byte, g *rdb.Group) iter.Seq2[rdb.Group, error] {
 
 // withPending returns g with only the pending entries at some indexes, and the consumers that these name. retry is its policy.
 func withPending(key []byte, g *rdb.Group, retry streams.Retry, indexes []int) (rdb.Group, error) {
-	piece := rdb.Group{Name: g.Name, Delivered: g.Delivered, EntriesRead: g.EntriesRead}
+	piece := rdb.Group{Name: g.Name, Delivered: g.Delivered, EntriesRead: g.EntriesRead, Counts: g.Counts}
 	if g.Order != nil {
 		piece.Order = &rdb.Order{Field: g.Order.Field}
 	}

@@ -165,6 +165,13 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 		}
 		l.noteMergedGroups(k.Key)
 	}
+	parts := []*rdb.Stream{k.Stream}
+	for _, part := range k.partitions {
+		parts = append(parts, part.Stream)
+	}
+	if err := l.fitCounts(&l.Tally, string(k.Name), parts...); err != nil {
+		return err
+	}
 	if k.Stream.Inherited == nil {
 		return nil
 	}

@@ -301,15 +301,27 @@ func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
 	return rdb.ID(succ), err == nil
 }
 
+// fitPayload prepares the payload of a stream of Millrace with the settings s for the target.
+func (c *comparer) fitPayload(t *Tally, key string, payload []byte, s settings) ([]byte, error) {
+	v, err := rdb.Decode(payload, rdb.Budget{Left: math.MaxInt})
+	if err != nil || v.Stream == nil { // the target may be of a later release, and understand it
+		return payload, nil
+	}
+	if s.keepsAcked {
+		if err := ownAcked(v.Stream); err != nil {
+			return nil, err
+		}
+	}
+	err = c.fitCounts(t, key, v.Stream)
+	return rdb.EncodeStream(v.Stream), err
+}
+
 // restoreAsItIs hands the payload of a stream of Millrace to RESTORE, because it has parts that no other command can make.
 func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s settings) error {
 	key := string(k.Name)
-	if s.keepsAcked {
-		v, err := rdb.Decode(payload, rdb.Budget{Left: math.MaxInt})
-		if err != nil || v.Stream == nil || ownAcked(v.Stream) != nil {
-			return errNoDump
-		}
-		payload = rdb.EncodeStream(v.Stream)
+	payload, err := c.fitPayload(t, key, payload, s)
+	if err != nil {
+		return err
 	}
 	restore := []string{"RESTORE", key, fmt.Sprint(k.ExpireAtMS), string(payload), "REPLACE", "ABSTTL"}
 	if bytesOf(restore) > call.MaxBytes {
@@ -318,7 +330,7 @@ func (c *comparer) restoreAsItIs(t *Tally, k *rdb.Key, payload []byte, s setting
 	if c.DryRun {
 		return c.settle(t, key, nil)
 	}
-	_, err := c.target.do(restore...)
+	_, err = c.target.do(restore...)
 	if admin.Refused(err, "ERR") { // it has too many entries
 		return errNoDump
 	}

@@ -83,6 +83,7 @@ func (k *fileKey) readStream(r *record) error {
 	switch {
 	case k.Stream == nil:
 		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
+		k.Stream.Counts = rdb.Counts{Trimmed: r.Trimmed, TrimmedPending: r.TrimmedPending, Keyless: r.Keyless}
 		k.Chunks, k.budget.Left = k.chunks, wholeStreamBytes
 		k.groups, k.producers = make(map[string]*groupBuilder), make(map[string]int)
 		if k.Stream.MaxDeleted.Compare(k.Stream.Last) > 0 {
@@ -174,7 +175,9 @@ func (k *fileKey) group(r *record) error {
 	}
 	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: streams.Retry{Turns: make(map[rdb.ID]streams.Turn)}}
 	order, err := orderOf(r)
-	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order})
+	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{
+		Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order, Counts: rdb.GroupCounts{Missed: r.Missed, Keyless: r.Keyless},
+	})
 	k.chargeStream(k.budget.Group(r.Group))
 	return err
 }
@@ -309,6 +312,7 @@ func (streamType) writeLines(j *lineWriter, k *rdb.Key) {
 // headOf returns the fields of the first line of a stream or a partition.
 func headOf(s *rdb.Stream) object {
 	head := object{"last_id": s.Last.String(), "added": s.Added, "max_deleted_id": s.MaxDeleted.String()}
+	head.with("trimmed", s.Counts.Trimmed).with("trimmed_pending", s.Counts.TrimmedPending).with("keyless", s.Counts.Keyless)
 	return head.with("fence", s.Fence).with("tickets", s.Tickets).with("partitions", uint64(s.Partitions))
 }
 
@@ -412,7 +416,7 @@ func (j *lineWriter) groupHead(g *rdb.Group, waits bool) {
 	if g.Order != nil {
 		o["ordered"], parked = admin.Text(g.Order.Field), g.Order.Parked
 	}
-	j.line("group", o)
+	j.line("group", o.with("missed", g.Counts.Missed).with("keyless", g.Counts.Keyless))
 	for _, id := range parked {
 		j.line("parked", object{"group": admin.Text(g.Name), "id": id.String()})
 	}

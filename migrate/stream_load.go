@@ -17,15 +17,21 @@ import (
 //
 // A target below feature level 7 has no XPART ADOPT. It gets the commands that make a stream of Redis (streamType.build).
 
-// takesPieces reports whether the target has XPART ADOPT, and the user may load drafts. It asks once, and changes nothing.
-func (im *Import) takesPieces() (bool, error) {
+// refusalOfPieces returns the error that the target has for the draft of an ordinary stream. It asks once, and changes nothing.
+func (im *Import) refusalOfPieces() error {
 	im.piecesAsked.Do(func() {
 		_, im.piecesRefusal = im.target.do("XPART", "LOAD", string(streams.StreamDraftName(im.id, nil)), "0", "")
 	})
-	if admin.Refused(im.piecesRefusal, "ERR", "NOPERM") {
+	return im.piecesRefusal
+}
+
+// takesPieces reports whether the target has XPART ADOPT, and the user may load drafts.
+func (im *Import) takesPieces() (bool, error) {
+	err := im.refusalOfPieces()
+	if admin.Refused(err, "ERR", "NOPERM") {
 		return false, nil
 	}
-	return im.piecesRefusal == nil, im.piecesRefusal
+	return err == nil, err
 }
 
 // needsPieces reports whether s has jobs that commands would give other tickets, other times or another order.
@@ -68,7 +74,7 @@ func (streamType) loadLarge(l *linesLoader, k *fileKey) error {
 // hasHistory reports whether s has counters or times that commands cannot set.
 func hasHistory(s *rdb.Stream) bool {
 	countsIDs := s.IDMP != nil && s.IDMP.Added+s.IDMP.Duplicates > 0
-	return countsIDs || slices.ContainsFunc(s.Groups, func(g rdb.Group) bool {
+	return countsIDs || streams.HasCounts(s) || slices.ContainsFunc(s.Groups, func(g rdb.Group) bool {
 		retry := streams.RetryOf(&g)
 		return len(g.Consumers) > 0 || retry.Redeliveries+retry.DeadLetters > 0
 	})

@@ -76,7 +76,13 @@ func appendProperties(b []byte, s *Stream) []byte {
 	for _, e := range s.Scheduled {
 		b = appendString(appendID(append(b, propertyScheduled), e.Ticket), e.Record)
 	}
+	if c := s.Counts; c.Trimmed > 0 || c.TrimmedPending > 0 {
+		b = appendLength(appendLength(append(b, propertyCounts), c.Trimmed), c.TrimmedPending)
+	}
 	for i := range s.Groups {
+		if c := s.Groups[i].Counts; c != (GroupCounts{}) {
+			b = appendLength(appendLength(appendLength(append(b, propertyGroupCounts), uint64(i)), c.Missed), c.Keyless)
+		}
 		if p := s.Groups[i].Policy; p != nil {
 			b = appendString(appendLength(append(b, propertyGroup), uint64(i)), p)
 		}

@@ -47,14 +47,16 @@ const (
 
 // The names of properties.
 const (
-	propertyFence     = 'F' // the value is a length
-	propertyPolicy    = 'P' // a string
-	propertyEnd       = 'E' // an ID and a time; there may be many
-	propertyCompact   = 'C' // a string
-	propertyTickets   = 'T' // a length
-	propertyScheduled = 'S' // an ID and a string; there may be many
-	propertyGroup     = 'G' // the index of a group, and a string; one for each group at most
-	propertyOrder     = 'O' // the index of a group, two strings, and a length with as many IDs; one for each group at most
+	propertyFence       = 'F' // the value is a length
+	propertyPolicy      = 'P' // a string
+	propertyEnd         = 'E' // an ID and a time; there may be many
+	propertyCompact     = 'C' // a string
+	propertyTickets     = 'T' // a length
+	propertyScheduled   = 'S' // an ID and a string; there may be many
+	propertyGroup       = 'G' // the index of a group, and a string; one for each group at most
+	propertyOrder       = 'O' // the index of a group, two strings, and a length with as many IDs; one for each group at most
+	propertyCounts      = 'N' // two lengths: Counts.Trimmed and Counts.TrimmedPending
+	propertyGroupCounts = 'M' // the index of a group, and two lengths; one for each group at most
 )
 
 // Stream is a stream in a payload.
@@ -72,12 +74,26 @@ type Stream struct {
 	Scheduled  []Scheduled
 	Groups     []Group
 	IDMP       *IDMP // nil: the stream has had no idempotent producer; never nil when an entry was released
+	Counts     Counts
 	// Partitions is the number of partitions that an export has merged into this stream; zero: it had none. No payload has it.
 	Partitions int
 	// Tiered says that an export has left out a local limit of the stream. No payload has it.
 	Tiered bool
 	// Inherited has the rules that an exported stream follows beside its Policy, in the same encoding; nil: none. No payload has it.
 	Inherited []byte
+}
+
+// Counts are the counters in XINFO STREAM key POLICY.
+type Counts struct {
+	Trimmed        uint64 // entries that the Policy has deleted
+	TrimmedPending uint64 // pending entries that were deleted with them
+	Keyless        uint64 // entries of a partition that lacked its field. No payload has it.
+}
+
+// GroupCounts are the counters in XINFO GROUPS key POLICY that are no part of a retry policy.
+type GroupCounts struct {
+	Missed  uint64 // entries that the group has lost to limits
+	Keyless uint64 // entries that lacked the field of its Order
 }
 
 // First returns the ID of the first entry, or 0-0 when there is none.
@@ -109,6 +125,7 @@ type Group struct {
 	Consumers   []Consumer
 	Policy      []byte // its retry policy, as package stream encodes it; nil: none
 	Order       *Order // nil: the group is not ordered
+	Counts      GroupCounts
 }
 
 // Order is the state of a group that has at most one pending entry for each value of a field.
@@ -412,10 +429,26 @@ func (r *reader) properties(s *Stream) {
 			}
 		case name == propertyOrder:
 			r.order(s)
+		case name == propertyCounts && s.Counts == Counts{}:
+			if s.Counts = (Counts{Trimmed: r.signed("a count"), TrimmedPending: r.signed("a count")}); s.Counts == (Counts{}) {
+				r.fail("the counts are zero")
+			}
+		case name == propertyGroupCounts:
+			r.groupCounts(s)
 		default:
 			r.fail("property %q is not known, or comes too often", name)
 		}
 	}
+}
+
+// groupCounts reads the property with the counters of a group.
+func (r *reader) groupCounts(s *Stream) {
+	i, counts := r.length(), GroupCounts{Missed: r.signed("a count"), Keyless: r.signed("a count")}
+	if i >= uint64(len(s.Groups)) || s.Groups[i].Counts != (GroupCounts{}) || counts == (GroupCounts{}) {
+		r.fail("group %d does not exist, or its counts are zero or come twice", i)
+		return
+	}
+	s.Groups[i].Counts = counts
 }
 
 // order reads the property of an ordered group.

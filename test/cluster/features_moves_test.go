@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -18,6 +19,8 @@ type move struct {
 	args   []string // of the source's server
 	shards int      // of the source; zero: two
 	suffix string   // that the move appends to the names
+	// prepare, unless nil, runs while the source is still empty.
+	prepare func(t *testing.T, source *Cluster)
 	// move returns the node that has the streams afterwards, and the output of the tools that were used.
 	move  func(t *testing.T, source *Cluster) (target *Node, said string)
 	loses map[string]loss // by the name of a feature
@@ -118,7 +121,8 @@ const (
 	inRedisFormat = `/(active-time|seen-time|lag)$`
 	// ofWorkers is the state of groups beside their options.
 	ofWorkers = `CONSUMERS|XPENDING|XINFO GROUPS|/groups/`
-	counters  = `/(trimmed|trimmed-pending|missed|keyless|lag)$`
+	// counters count the entries that were lost, or that lacked a key.
+	counters = `/(trimmed|trimmed-pending|missed|keyless)$`
 )
 
 var moves = []move{
@@ -129,9 +133,10 @@ var moves = []move{
 	{name: "split", move: bySplit, shards: 1},
 	{name: "snapshot", move: bySnapshot, shards: 1, args: []string{"--replicas=1"}},
 	{name: "backup", move: byBackup},
-	{name: "promotion", move: byPromotion, loses: lostByPromotion, differs: []string{localLimits, ofWorkers}},
-	{name: "failback", move: byFailback, loses: lostByFailback, differs: []string{ofWorkers}},
-	{name: "export", move: byExport, loses: lostByExport, differs: []string{localLimits, inRedisFormat}},
+	{name: "archive", prepare: startArchive, move: byArchive},
+	{name: "promotion", move: byPromotion, loses: lostByPromotion, differs: []string{localLimits, ofWorkers, counters}},
+	{name: "failback", move: byFailback, loses: lostByFailback, differs: []string{ofWorkers, counters}},
+	{name: "export", move: byExport, loses: lostByExport, differs: []string{localLimits, inRedisFormat, counters}},
 	{name: "lines", move: byLines, loses: lostByImport, differs: []string{localLimits}},
 	{name: "large-lines", move: byLines, large: true},
 	{name: "scan", move: byScan, loses: lostByImport, differs: []string{localLimits, keyDeadline}},
@@ -247,6 +252,34 @@ func byBackup(t *testing.T, source *Cluster) (*Node, string) {
 	repo, dir := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "data")
 	said := mustExec(t, 0, "backup", "init", repo) + mustExec(t, 0, "backup", "create", repo, addrFlag(source)) +
 		mustExec(t, 0, withTier(source, "backup", "restore", repo, dir, "--yes")...)
+	return StartOn(t, dir, withTier(source)...).Nodes[0], said
+}
+
+func archiveOf(c *Cluster) string { return filepath.Join(c.dir, "archive") }
+
+// startArchive begins the archive with a backup of the empty source, so that a restore gets all state from the saved records.
+func startArchive(t *testing.T, source *Cluster) {
+	mustExec(t, 0, "backup", "init", archiveOf(source))
+	background(t, source.bin, "backup", "archive", archiveOf(source), "--every=200ms", addrFlag(source))
+	awaitArchive(t, source)
+}
+
+// awaitArchive waits until the archive has all writes so far.
+func awaitArchive(t *testing.T, source *Cluster) {
+	now := time.Now()
+	eventually(t, "the archive reaches the present", func() bool {
+		var backups []struct{ Until time.Time }
+		if err := json.Unmarshal([]byte(mustExec(t, 0, "backup", "list", archiveOf(source), "-o", "json")), &backups); err != nil {
+			t.Fatal(err)
+		}
+		return len(backups) == 1 && backups[0].Until.After(now)
+	})
+}
+
+func byArchive(t *testing.T, source *Cluster) (*Node, string) {
+	awaitArchive(t, source)
+	dir := filepath.Join(t.TempDir(), "data")
+	said := mustExec(t, 0, withTier(source, "backup", "restore", archiveOf(source), dir, "--yes")...)
 	return StartOn(t, dir, withTier(source)...).Nodes[0], said
 }
 

@@ -634,6 +634,9 @@ func (m move) features() []feature {
 func (m move) startSource(t *testing.T) *Cluster {
 	args := append([]string{"--ballast=0", "--tier=" + t.TempDir()}, m.args...)
 	source := Start(t, Options{Nodes: 1, Shards: cmp.Or(m.shards, 2), Args: args})
+	if m.prepare != nil {
+		m.prepare(t, source)
+	}
 	c := adminConn(t, source.Nodes[0])
 	mustDo(t, c, "CONFIG", "SET", "stream-policies", featurePolicies)
 	for _, f := range m.features() {
@@ -667,7 +670,7 @@ func (f feature) check(t *testing.T, target *Node, m move, before sight, said st
 		key += m.suffix
 	}
 	l, lost := m.loses[f.name]
-	if found := before.differences(sightOf(t, target, key), append(m.differs, counters)...); !lost && len(found) > 0 {
+	if found := before.differences(sightOf(t, target, key), m.differs...); !lost && len(found) > 0 {
 		t.Errorf("the stream has changed:\n%s", strings.Join(found, "\n"))
 	}
 	if err := f.run(t, c, key, f.base().shows); err != nil {

@@ -73,6 +73,9 @@ const StoredNamesNeedSelect = Seven
 // ExportsKeepInheritance lets an export tell the options that a stream has from stream-policies from its own. Release 1.2 refuses such a file.
 const ExportsKeepInheritance = Seven
 
+// CopiesKeepCounts adds the counts of trimmed, missed and keyless entries to the payloads of DUMP and to exports. Release 1.2 refuses both.
+const CopiesKeepCounts = Seven
+
 // StreamsLoadInPieces brings XPART ADOPT, and the drafts of ordinary streams.
 const StreamsLoadInPieces = Seven
 

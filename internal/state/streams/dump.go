@@ -72,7 +72,7 @@ func (tx *Tx) dumpStream(h *Head) (*rdb.Stream, error) {
 func (tx *Tx) newDumper(h *Head, budget rdb.Budget) *dumper {
 	return &dumper{tx: tx, h: h, budget: budget, out: &rdb.Stream{
 		Length: h.Length, Last: rdb.ID(h.Last), MaxDeleted: rdb.ID(h.MaxDeleted), Added: h.Added, Fence: h.Fence, Policy: h.policy.rules(),
-		Compact: []byte(h.compaction.field),
+		Compact: []byte(h.compaction.field), Counts: tx.countsOf(h),
 	}}
 }
 
@@ -149,7 +149,7 @@ func (d *dumper) firsts() ([]ID, error) {
 
 // group dumps g with its consumers and its pending entries.
 func (d *dumper) group(g *group) error {
-	out := rdb.Group{Name: g.name, Delivered: rdb.ID(g.delivered), EntriesRead: g.entriesRead}
+	out := rdb.Group{Name: g.name, Delivered: rdb.ID(g.delivered), EntriesRead: g.entriesRead, Counts: d.tx.groupCountsOf(d.h, g)}
 	if err := d.budget.Group(g.name); err != nil {
 		return err
 	}

@@ -139,6 +139,7 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 	if s.Policy != nil {
 		tx.noteGaps(h)
 	}
+	tx.setCounts(h, s.Counts)
 	for i := range s.Groups {
 		if err := tx.restoreGroup(h, &s.Groups[i]); err != nil {
 			return err
@@ -209,7 +210,11 @@ func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
 		}
 		members[i] = m
 	}
-	return tx.restorePending(h, g, from, members, turns)
+	if err := tx.restorePending(h, g, from, members, turns); err != nil {
+		return err
+	}
+	tx.setGroupCounts(h, g, from.Counts)
+	return nil
 }
 
 func (tx *Tx) restoreConsumer(h *Head, g *group, from rdb.Consumer) (*consumer, error) {

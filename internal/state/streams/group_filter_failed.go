@@ -276,8 +276,11 @@ func (tx *Tx) restoreUnfiltered(h *Head, g *group) error {
 	return tx.setRetry(h, g, p)
 }
 
-// lacksLevelFor reports whether s, which may be nil, has unfiltered entries that the feature level does not know.
+// lacksLevelFor reports whether s, which may be nil, has unfiltered entries or counters that the feature level does not know.
 func (tx *Tx) lacksLevelFor(s *rdb.Stream) bool {
+	if s != nil && tx.Level < level.CopiesKeepCounts && HasCounts(s) {
+		return true
+	}
 	if s == nil || tx.Level >= level.FilterFailuresStay {
 		return false
 	}

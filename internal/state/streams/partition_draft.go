@@ -134,7 +134,11 @@ func runXLoad(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	h.Fence, h.draft = number, true
 	tx.Modify(&h.Key)
-	return resp.OK, keyspace.FirstError(tx.restorePolicy(h, allOff), tx.SetDeadline(&h.Key, tx.NowMS+DraftLifeMS))
+	if err := tx.restorePolicy(h, allOff); err != nil {
+		return resp.Value{}, err
+	}
+	tx.setCounts(h, s.Counts)
+	return resp.OK, tx.SetDeadline(&h.Key, tx.NowMS+DraftLifeMS)
 }
 
 // ofPartition reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:

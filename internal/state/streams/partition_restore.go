@@ -73,7 +73,7 @@ func (p *Partitioning) Definition(root *rdb.Stream, token string, pieces []uint6
 	}
 	b := t.append(wire.AppendBytes([]byte{definitionFormat}, p.Layout.Append(nil)))
 	for i, part := range p.Partitions {
-		a := adoption{token: token, pieces: pieces[i], watermark: watermark, family: familyHead{stray: ID(part.Stray)}, waits: make([]byte, waitsBytes)}
+		a := adoption{token: token, pieces: pieces[i], watermark: watermark, family: familyHead{stray: ID(part.Stray), keyless: part.Stream.Counts.Keyless}, waits: make([]byte, waitsBytes)}
 		for _, cut := range part.Cuts {
 			a.family.cuts = append(a.family.cuts, ID(cut))
 		}
@@ -156,7 +156,7 @@ type adoption struct {
 	token     string // in the name of the draft
 	pieces    uint64 // of the whole draft
 	watermark ID
-	family    familyHead // only cuts and stray
+	family    familyHead // only cuts, stray and keyless
 	waits     []byte     // a bit for each group of the template
 }
 
@@ -169,7 +169,7 @@ func (a *adoption) append(b []byte) []byte {
 func decodeAdoption(b []byte, l *partition.Layout, p int) (a adoption, ok bool) {
 	r := keyspace.NewReader(b)
 	a = adoption{token: string(r.Bytes()), pieces: r.Uvarint(), watermark: readShortID(&r), family: readFamily(&r), waits: r.Bytes()}
-	a.family = familyHead{cuts: a.family.cuts, stray: a.family.stray}
+	a.family = familyHead{cuts: a.family.cuts, stray: a.family.stray, keyless: a.family.keyless}
 	cuts, scales := a.family.cuts, 0
 	for _, n := range l.Earlier {
 		if p < n {
@@ -472,6 +472,9 @@ func (tx *Tx) adoptDraft(c *change, p int, word []byte) (resp.Value, error) {
 	h, groups, err := tx.wholeDraft(c, p, &a)
 	if h == nil {
 		return errDraftLacking, err
+	}
+	if tx.Level < level.CopiesKeepCounts {
+		a.family.keyless = 0
 	}
 	part := &partHead{phase: phaseClosed, index: p, change: c.number, watermark: a.watermark, family: a.family}
 	if len(l.Earlier) > 0 || l.HasOrigin() { // an ancestor may know an idempotent ID

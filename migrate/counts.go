@@ -1,0 +1,28 @@
+package migrate
+
+import (
+	"millrace/admin"
+	"millrace/internal/state/streams"
+	"millrace/stream/rdb"
+)
+
+// fitCounts takes the counters of losses from the parts of the stream key if the target is below feature level 7, which refuses them.
+func (im *Import) fitCounts(t *Tally, key string, parts ...*rdb.Stream) error {
+	dropped := false
+	for _, s := range parts {
+		if !streams.HasCounts(s) || !im.isBelowLevelSeven() {
+			continue
+		}
+		s.Counts, dropped = rdb.Counts{}, true
+		for i := range s.Groups {
+			s.Groups[i].Counts = rdb.GroupCounts{}
+		}
+	}
+	if !dropped {
+		return nil
+	}
+	return im.leaveOut(t, "a stream's counts of trimmed, missed and keyless entries, which need feature level 7", key)
+}
+
+// isBelowLevelSeven reports whether the target is known to be so.
+func (im *Import) isBelowLevelSeven() bool { return admin.Refused(im.refusalOfPieces(), "ERR") }
