@@ -119,6 +119,8 @@ const (
 	keyDeadline = `^PEXPIRETIME`
 	// inRedisFormat are the times of consumers, and the lags that only Millrace can count.
 	inRedisFormat = `/(active-time|seen-time|lag)$`
+	// coldLag is an estimate for a stream with deleted entries, which depends on the blocks that are in the bucket or in a cache.
+	coldLag = `/lag$`
 	// ofWorkers is the state of groups beside their options.
 	ofWorkers = `CONSUMERS|XPENDING|XINFO GROUPS|/groups/`
 	// counters count the entries that were lost, or that lacked a key.

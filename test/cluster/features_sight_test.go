@@ -39,7 +39,7 @@ func sightOf(t *testing.T, n *Node, key string) sight {
 		words[slices.Index(words, "KEY")] = name
 		v, err := c.Do(words...)
 		if refusal, refused := errors.AsType[admin.Refusal](err); refused {
-			v = resp.BulkString(string(refusal))
+			v = resp.BulkString(strings.ReplaceAll(string(refusal), name, alias))
 		} else if err != nil {
 			t.Fatalf("%q: %v", words, err)
 		}

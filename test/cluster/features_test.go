@@ -610,7 +610,8 @@ var sideKeys = []string{"{a}invoices", "{b}parcels", "{letters}:dead", "{partiti
 func chillFeatures(t *testing.T, n *Node) []feature {
 	rows := slices.DeleteFunc(slices.Clone(features), func(f feature) bool { return f.cold || f.staysLocal() })
 	keys := slices.Clone(sideKeys)
-	for _, f := range rows {
+	for i, f := range rows {
+		rows[i].cold = true
 		keys = append(keys, f.key())
 	}
 	for _, key := range keys {
@@ -670,7 +671,11 @@ func (f feature) check(t *testing.T, target *Node, m move, before sight, said st
 		key += m.suffix
 	}
 	l, lost := m.loses[f.name]
-	if found := before.differences(sightOf(t, target, key), m.differs...); !lost && len(found) > 0 {
+	excused := slices.Clone(m.differs)
+	if f.cold {
+		excused = append(excused, coldLag)
+	}
+	if found := before.differences(sightOf(t, target, key), excused...); !lost && len(found) > 0 {
 		t.Errorf("the stream has changed:\n%s", strings.Join(found, "\n"))
 	}
 	if err := f.run(t, c, key, f.base().shows); err != nil {
