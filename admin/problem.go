@@ -95,6 +95,10 @@ var (
 		"add that identity to the --tier-identity-file of each node and restart them; keep all identities that were in use")
 	TierDeletionsFailing = kind("tier-deletions-failing", Warning, "A node can read the bucket of tiered storage, but fails to delete garbage there. Deleted entries stay in the bucket, and are billed.",
 		"check the node's right to delete and to list, and the locks of the objects; release a hold that cannot be read")
+	TierClaimedByOther = kind("tier-claimed-by-other", Warning, "Another cluster with the same ID has the claim on the bucket, so one of the two runs on copies of the other's disks. This one deletes nothing there, and the other may delete segments that this one needs.",
+		"if this is the copy, stop it, or restart it with a copy of the bucket and run millrace tier claim. If this is the cluster to keep, stop the other one, and run millrace tier claim and millrace tier verify here")
+	TierClaimWaits = kind("tier-claim-waits", Notice, "All nodes have started after a reboot or at new places, as a copy would. They delete nothing in the bucket until an original has had time to renew its claim.",
+		"nothing, after a reboot or a move; millrace tier claim ends the wait. If this is a copy, stop it before the wait ends, or restart it with a copy of the bucket")
 	TierBacklog = kind("tier-backlog", Warning, "A disk is short of room, and streams are far beyond their local limits. Their writers are slowed to the rate of the uploads, or get NOSPACE if uploads have stalled. Other keys are served.",
 		"millrace tier status shows why uploads fail; otherwise add room, trim these streams, or give them more partitions, which upload side by side")
 	TierLifecycleRule = kind("tier-lifecycle-rule", Warning, "A lifecycle rule of the bucket deletes or archives objects of tiered storage. They are the only copy of cold entries, also for backups.",

@@ -64,6 +64,12 @@ type TierNode struct {
 	Unreachable Text `json:"unreachable,omitempty"`
 	// Undeletable says why the node fails to delete garbage from a bucket that it can read.
 	Undeletable Text `json:"undeletable,omitempty"`
+	// Claimed says that the node has its cluster's claim on the bucket, without which it deletes nothing from feature level 7 on.
+	Claimed bool `json:"claimed,omitempty"`
+	// ClaimWaitMS is the time for which the node, which may be a copy, still waits before it takes the claim.
+	ClaimWaitMS int64 `json:"claim_wait_ms,omitempty"`
+	// RivalClaimMS is the time at which another copy of the cluster last renewed the claim, since the Unix epoch. It is 0 without one.
+	RivalClaimMS int64 `json:"rival_claim_ms,omitempty"`
 	// Braked counts the streams that are far beyond their local limits while room is short, if their writers are slowed or refused.
 	Braked int64 `json:"braked,omitempty"`
 	// HarmfulRules describes some lifecycle rules of the bucket that delete or archive its objects.
@@ -82,7 +88,7 @@ type TierNode struct {
 	LastError      Text   `json:"last_error,omitempty"` // of an upload or a deletion
 }
 
-// State returns "ok", "no bucket", "unreachable", "segments lost", or "failing" after a failed upload or deletion.
+// State returns "ok", "no bucket", "unreachable", "segments lost", "no claim", or "failing" after a failed upload or deletion.
 func (n *TierNode) State() string {
 	switch {
 	case n.Bucket == "":
@@ -91,6 +97,8 @@ func (n *TierNode) State() string {
 		return "unreachable"
 	case len(n.Lost) > 0:
 		return "segments lost"
+	case n.RivalClaimMS > 0, n.ClaimWaitMS > 0:
+		return "no claim"
 	case n.LastError != "":
 		return "failing"
 	}
@@ -107,6 +115,13 @@ func (n *TierNode) AddProblems(who string, to *Problems) {
 	}
 	if n.Undeletable != "" {
 		to.Add(TierDeletionsFailing, OfNode(n.Node), "%s cannot delete garbage from the bucket: %v", who, n.Undeletable)
+	}
+	if n.RivalClaimMS > 0 {
+		to.Add(TierClaimedByOther, OfNode(n.Node), "%s deletes nothing in the bucket: another copy of this cluster has the claim, and last renewed it at %s", who, moment(n.RivalClaimMS))
+	}
+	if n.ClaimWaitMS > 0 {
+		minutes := (n.ClaimWaitMS + 59_999) / 60_000
+		to.Add(TierClaimWaits, OfNode(n.Node), "%s may run on a copy of a disk, so it deletes nothing in the bucket for another %s", who, Counted(minutes, "minute"))
 	}
 	if n.Braked > 0 {
 		to.Add(TierBacklog, OfNode(n.Node), "%s slows or refuses writers, because room is short and uploads lag; streams far beyond their local limits: %d", who, n.Braked)
@@ -207,6 +222,12 @@ func (c *Conn) PlanRelease(name string) (Plan, error) {
 func PlanAdopt(cluster string) Plan {
 	return Plan{[]string{"MILLRACE", "TIER", "ADOPT", cluster}, fmt.Sprintf(
 		"Lets this cluster delete the objects of cluster %v once it needs them no more. If that cluster or another one that was restored from it still runs, it loses cold entries.", Text(cluster))}
+}
+
+// PlanClaim plans to take the claim on the bucket from any other copy of the cluster.
+func PlanClaim() Plan {
+	return Plan{[]string{"MILLRACE", "TIER", "CLAIM"},
+		"Lets this cluster delete objects in the bucket, and stops all other copies of it from doing so. If this is a copy and the original is still needed, the original loses cold entries."}
 }
 
 // LostSegment is a segment that the bucket cannot give.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -44,7 +45,7 @@ func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
 	if h.tier == nil {
 		err = h.checkNothingCold(ctx)
 	} else if err = h.tier.keeper.Check(ctx); err == nil {
-		err = h.tier.bucket.PutHold(ctx, tier.Hold{Name: argv[0], Note: "the backups in " + argv[2], FromMS: fromMS})
+		err = h.write(ctx, tier.Hold{Name: argv[0], Note: "the backups in " + argv[2], FromMS: fromMS})
 	}
 	switch {
 	case err != nil:
@@ -53,6 +54,26 @@ func (h backupHolds) put(ctx context.Context, argv []string) resp.Value {
 		return resp.Array()
 	}
 	return resp.Array(resp.Bulk([]byte(argv[0])))
+}
+
+// write writes a hold. Without the claim on the bucket, it overwrites none: this may be a copy of the cluster whose backups need it.
+func (h backupHolds) write(ctx context.Context, hold tier.Hold) error {
+	unclaimed := h.tier.claimant.Check(ctx)
+	if unclaimed == nil {
+		return h.tier.bucket.PutHold(ctx, hold)
+	}
+	holds, err := h.tier.bucket.Holds(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(holds, func(old tier.Hold) bool { return old.Name == hold.Name })
+	switch {
+	case i < 0:
+		return h.tier.bucket.PutHold(ctx, hold)
+	case holds[i].FromMS > hold.FromMS:
+		return unclaimed
+	}
+	return nil // the old hold covers the period
 }
 
 // checkNothingCold returns nil if no shard has a segment, so that a cluster which has given its bucket up can still be backed up.

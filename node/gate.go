@@ -25,6 +25,7 @@ type gate struct {
 	members   *members
 	logs      *logWitness
 	replicas  *replicas
+	founding  *founding
 	deadAfter time.Duration
 
 	mu        sync.Mutex
@@ -37,7 +38,7 @@ type gate struct {
 
 func newGate(n *Node) *gate {
 	return &gate{
-		log: n.log, members: n.members, logs: n.logs, replicas: n.replicas, deadAfter: n.cfg.DeadAfter,
+		log: n.log, members: n.members, logs: n.logs, replicas: n.replicas, founding: n.replicas.founding, deadAfter: n.cfg.DeadAfter,
 		newest: new(placement.Map), ledAt: time.Now(), vouched: make(map[string]string),
 	}
 }
@@ -181,10 +182,17 @@ func (g *gate) refused() *membership.Meeting {
 }
 
 // Misdialled implements peer.Gate.
-func (g *gate) Misdialled(node, host string) {
+func (g *gate) Misdialled(node, host string, search *membership.Search) {
 	if placement.ValidID(node) {
-		g.sight(membership.Sighting{Node: node, Address: host, Standing: membership.Judge(membership.Facts{OtherCluster: true}), Misdialled: true})
+		g.sightStranger(membership.Sighting{Node: node, Address: host, Misdialled: true}, search)
 	}
+}
+
+// sightStranger notes a node of another cluster, which may show that this one was founded by mistake.
+func (g *gate) sightStranger(s membership.Sighting, search *membership.Search) {
+	s.Standing = membership.Judge(membership.Facts{OtherCluster: true})
+	g.founding.weigh(s, search)
+	g.sight(s)
 }
 
 // sight notes a process that was refused.
@@ -215,7 +223,7 @@ func (g *gate) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return meetings.Wait()
 		case s := <-g.members.gossip.Strangers():
-			g.sight(membership.Sighting{Node: s.ID, Address: s.Addr, Standing: membership.Judge(membership.Facts{OtherCluster: true}), Seed: s.Seed})
+			g.sightStranger(membership.Sighting{Node: s.ID, Address: s.Addr, Seed: s.Seed}, nil)
 		case m := <-g.members.gossip.Claimants():
 			if _, running := busy.LoadOrStore(m.GossipAddr(), true); !running {
 				meetings.Go(func() error {

@@ -34,11 +34,17 @@ func (o outsiders) problems(ctx context.Context) admin.Problems {
 	}
 	asking.Wait()
 	m := o.gate.members.maps.Table().Map()
-	return outsiderProblems(m, slices.Concat(o.gate.recent(), slices.Concat(parts...)))
+	return outsiderProblems(m, o.gate.founding.record.Load(), slices.Concat(o.gate.recent(), slices.Concat(parts...)))
 }
 
 // outsiderProblems returns one problem for each process in seen. A refused process harms nobody, so most are notices.
-func outsiderProblems(m *placement.Map, seen []membership.Sighting) (problems admin.Problems) {
+func outsiderProblems(m *placement.Map, founded *foundingRecord, seen []membership.Sighting) (problems admin.Problems) {
+	if founded.Mistake != "" {
+		k := admin.ClusterMistaken
+		k.Severity = admin.Critical
+		problems.Add(k, admin.OfCluster, "this node has founded a cluster by mistake, and refuses writes: %s", founded.Mistake)
+	}
+	inDoubt := len(m.Active()) == 1 && !founded.Confirmed
 	var named []membership.Sighting
 	for _, s := range seen {
 		same := func(o membership.Sighting) bool {
@@ -50,7 +56,7 @@ func outsiderProblems(m *placement.Map, seen []membership.Sighting) (problems ad
 		named = append(named, s)
 		switch all := slices.DeleteFunc(slices.Clone(seen), func(o membership.Sighting) bool { return !same(o) }); s.Standing {
 		case membership.Stranger:
-			strangerProblem(all, m, &problems)
+			strangerProblem(all, m, inDoubt, &problems)
 		case membership.Removed:
 			remedy := "stop that process; to use its machine again, start it on an empty directory"
 			problems.Add(withRemedy(admin.OutsiderRefused, remedy), admin.OfNode(s.Node), "node %.8s at %s %v, and still runs", s.Node, s.Address, s.Standing)
@@ -67,10 +73,9 @@ func outsiderProblems(m *placement.Map, seen []membership.Sighting) (problems ad
 	return problems
 }
 
-// strangerProblem adds the problem of one node of another cluster.
-func strangerProblem(seen []membership.Sighting, m *placement.Map, to *admin.Problems) {
-	alone := len(m.Active()) == 1
-	if alone && slices.ContainsFunc(*to, func(p admin.Problem) bool { return p.Code == admin.ClusterMistaken.Code }) {
+// strangerProblem adds the problem of one node of another cluster. inDoubt says that this cluster is one node, which no person has confirmed.
+func strangerProblem(seen []membership.Sighting, m *placement.Map, inDoubt bool, to *admin.Problems) {
+	if inDoubt && slices.ContainsFunc(*to, func(p admin.Problem) bool { return p.Code == admin.ClusterMistaken.Code }) {
 		return // each node of the other cluster would repeat it
 	}
 	var seed, misdialled, proved bool
@@ -84,9 +89,9 @@ func strangerProblem(seen []membership.Sighting, m *placement.Map, to *admin.Pro
 	who := fmt.Sprintf("node %.8s, seen lately at %s, %v", s.Node, s.Address, s.Standing)
 	atMember := slices.IndexFunc(m.Nodes, func(n placement.Node) bool { return n.GossipAddr == s.Address && n.State != placement.Removed })
 	switch {
-	case misdialled && alone:
+	case misdialled && inDoubt:
 		to.Add(admin.ClusterMistaken, admin.OfCluster, "%s, and looks for one of its members at an address of this cluster", who)
-	case seed && alone:
+	case seed && inDoubt:
 		to.Add(admin.ClusterMistaken, admin.OfCluster, "%s, but --join names it: this node has founded a cluster of its own", who)
 	case atMember >= 0:
 		remedy := "if it still runs, that machine has lost its directory and its --join: stop it, and start it on its former directory, or on a new one with --join"

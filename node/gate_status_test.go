@@ -32,7 +32,7 @@ func TestOutsiderProblems(t *testing.T) {
 			m.Nodes = append(m.Nodes, placement.Node{ID: id, State: placement.Active})
 		}
 		got := ""
-		for _, p := range outsiderProblems(m, tc.seen) {
+		for _, p := range outsiderProblems(m, new(foundingRecord), tc.seen) {
 			got += p.Code
 		}
 		if got != tc.want {

@@ -65,6 +65,8 @@ func (h *health) ready() error {
 			why += "; it cannot join " + strings.Join(seeds, ", ") + " (the log says why)"
 		}
 		return fmt.Errorf("%w: the node is in no cluster yet: %s%s", errNotReady, why, h.misfit())
+	case h.replicas.founding.mistake() != "":
+		return errMistaken
 	case len(t.Shards()) == 0:
 		return fmt.Errorf("%w: the cluster has no shards yet", errNotReady)
 	}

@@ -182,6 +182,9 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 		if err := m.members.dir.Adopt(cur, m.disks.raise); err != nil {
 			return false, err
 		}
+		if err := m.gate.founding.see(cur); err != nil {
+			return false, err
+		}
 		m.members.announce()
 		if !m.compared {
 			m.compared = true
@@ -290,6 +293,11 @@ func (m *metaGroup) decide(ctx context.Context) error {
 // create starts the meta group with this node as its only voter. Once this node is elected,
 // step proposes the cluster itself.
 func (m *metaGroup) create() error {
+	if m.cfg.BootstrapExpect <= 1 {
+		if err := m.gate.founding.begin(); err != nil {
+			return err
+		}
+	}
 	s := m.replicas.get(placement.MetaShard)
 	m.replicas.put(placement.MetaShard, nil)
 	if err := s.Close(); err != nil {

@@ -82,12 +82,14 @@ func Open(cfg Config) (*Node, error) {
 	n := newNode(cfg, dir)
 	for _, step := range []func() error{
 		func() error { return n.certs.open(&n.cfg, n.log) },
+		func() error { return n.replicas.founding.load(&n.cfg) },
 		n.startTracer,
 		n.listen, // before the disks, so that a port in use is found before anything is written
 		n.advertise,
 		func() error { return n.members.checkOriginal(cfg.DataDir) },
 		func() (err error) { n.tier, err = openTiering(&n.cfg, n.shards, n.log); return err },
 		n.openStorage,
+		n.openClaimant,
 		func() error { return n.logs.start(cfg.DataDir, n.disks, n.log) },
 		n.startGossip,
 		n.startReplicas,

@@ -70,6 +70,7 @@ func (s *services) operations() subcommands {
 
 		"cluster show":       {usage: "CLUSTER SHOW", summary: "Show the settings of the cluster, and what it waits for.", run: s.operator.clusterShow},
 		"cluster set":        {usage: "CLUSTER SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace|leader-locality value [FEWER]", summary: "Change a setting of the whole cluster.", min: 2, max: 3, run: s.operator.clusterSet},
+		"cluster confirm":    {usage: "CLUSTER CONFIRM", summary: "Let a node that seems to have founded its cluster by mistake take writes.", run: s.health.replicas.founding.confirm},
 		"cluster reset-time": {usage: "CLUSTER RESET-TIME [DRYRUN]", summary: "Bring shards whose time is ahead back to the clocks, and tell which deadlines stay late.", max: 1, run: s.timeResets.run},
 
 		"shard list":     {usage: "SHARD LIST", summary: "Show the slots, the size, the load, the leader and the replicas of each shard.", run: s.operator.shardList},
@@ -84,6 +85,7 @@ func (s *services) operations() subcommands {
 		"tier drop":    {usage: "TIER DROP key object id [FORCE]", summary: "Delete the entries that a segment of a stream has lost. FORCE also gives up one that is archived or fits no identity.", min: 3, max: 4, run: s.tier.drop},
 		"tier objects": {usage: "TIER OBJECTS", summary: "Count the objects in the bucket, and name those that no shard knows.", run: s.tier.objects},
 		"tier release": {usage: "TIER RELEASE hold", summary: "Drop a hold, so that the garbage of its period can be deleted.", min: 1, max: 1, run: s.tier.release},
+		"tier claim":   {usage: "TIER CLAIM", summary: "Let this cluster delete objects, and no other copy of it.", run: s.tier.claim},
 		"tier adopt":   {usage: "TIER ADOPT cluster", summary: "Declare a cluster dead, so that this one may delete its objects.", min: 1, max: 1, run: s.tier.adopt},
 
 		"secret compare": {usage: "SECRET COMPARE mark [mark ...]", summary: "Tell which of these marks the cluster secrets of each node have.", min: 1, max: 4, run: s.credentials.secretCompare},

@@ -14,6 +14,7 @@ import (
 	"millrace/call"
 	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
+	"millrace/internal/service/tier/owner"
 	"millrace/node/census"
 	"millrace/resp"
 	"millrace/router"
@@ -76,6 +77,7 @@ func (o *tierOperator) own() admin.TierNode {
 	n.Waiting, n.Uploads, n.UploadedBytes, n.UploadFailures = int64(kept.Waiting), int64(kept.Uploads), int64(kept.UploadedBytes), int64(kept.UploadFailures)
 	n.Deleted, n.Fetched, n.FetchedBytes, n.CacheBytes = int64(kept.Deleted), int64(read.Fetched), int64(read.FetchedBytes), read.CacheBytes
 	n.Braked = int64(kept.Braked)
+	describeClaim(o.tier.claimant.State(), &n)
 	if kept.Unreachable != nil {
 		n.Unreachable = admin.Text(kept.Unreachable.Error())
 	}
@@ -237,6 +239,12 @@ func (o *tierOperator) release(ctx context.Context, argv []string) resp.Value {
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	if err := o.tier.keeper.Check(ctx); err != nil {
+		return bucketFailed(err)
+	}
+	switch err := o.tier.claimant.Check(ctx); {
+	case errors.Is(err, owner.ErrNotOwner):
+		return operated(nil, fmt.Errorf("%w, so it releases no hold; millrace tier status says why", err))
+	case err != nil:
 		return bucketFailed(err)
 	}
 	switch err := o.tier.bucket.Release(ctx, argv[0]); {

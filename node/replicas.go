@@ -37,6 +37,7 @@ type replicas struct {
 
 	members    *members
 	space      *space
+	founding   *founding // set by newNode
 	counts     counters
 	changeLogs sync.Map // a *changes.Log for each shard's ID; see changeLog
 
@@ -60,7 +61,7 @@ type counters struct {
 }
 
 func newReplicas(ms *members, s *space) *replicas {
-	r := &replicas{members: ms, space: s, counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), quickParts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
+	r := &replicas{members: ms, space: s, founding: newFounding(ms), counts: counters{stages: newStageMetrics()}, parts: make(chan waitingPart, partQueue), quickParts: make(chan waitingPart, partQueue), unattended: wake.NewSignal()}
 	r.counts.scripts, r.counts.keys = usage.NewScripts(), usage.NewKeys()
 	r.byID.Store(&map[uint32]*shard.Shard{})
 	r.floors.Store(&map[uint32]uint64{})
@@ -169,6 +170,9 @@ func (r *replicas) refuses(s *shard.Shard, c *call.Call) (res call.Result, refus
 	}
 	if asksDigests(c) {
 		return call.Result{Reply: resp.AppendValue(nil, digestsOf(s), int(c.Proto))}, true
+	}
+	if r.founding.refuses(c) {
+		return call.Result{Reply: resp.AppendValue(nil, mistakenReply, int(c.Proto))}, true
 	}
 	if c.Kind == call.Write {
 		// A node of a newer version may send a command that this version does not know. In

@@ -65,7 +65,7 @@ func (n *Node) tasks() []func(context.Context) error {
 	}
 	tasks = append(tasks, tierCheck{s.tier, n.fitness}.run) // also without a bucket, because that may be the mistake
 	if n.tier != nil {
-		tasks = append(tasks, n.tier.keeper.Run, n.services.tier.watchLosses)
+		tasks = append(tasks, n.tier.keeper.Run, n.tier.claimant.Run, n.services.tier.watchLosses)
 	}
 	if n.http != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })

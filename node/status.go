@@ -165,7 +165,7 @@ const maxNamed = 5
 
 // ownProblems adds the problems of this node. unled says that shards without a leader are listed already.
 func (h *health) ownProblems(unled bool, to *admin.Problems) {
-	if err := h.ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !(unled && errors.Is(err, errUnled)) {
+	if err := h.ready(); err != nil && !errors.Is(err, errDrained) && !errors.Is(err, errHalted) && !errors.Is(err, errMistaken) && !(unled && errors.Is(err, errUnled)) {
 		to.Add(admin.NotReady, admin.OfNode(h.members.id), "this node: %v", err)
 	}
 	if id, ok := h.unledShard(); ok && !unled && h.catchUp.knewLeaders.Load() {

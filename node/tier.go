@@ -11,6 +11,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/service/tier"
 	"millrace/internal/service/tier/keeper"
+	"millrace/internal/service/tier/owner"
 	"millrace/internal/tool/datadir"
 	"millrace/resp"
 )
@@ -20,6 +21,8 @@ type tiering struct {
 	bucket *tier.Bucket
 	reader *tier.Reader   // fetches and caches cold blocks for all replicas
 	keeper *keeper.Keeper // uploads and deletes for the shards that this node leads
+
+	claimant *owner.Claimant // decides whether this node may delete; set by openClaimant
 
 	mayUpload *atomic.Bool // set by tierCheck
 }
@@ -39,13 +42,13 @@ func openTiering(cfg *Config, shards *shardClient, log *slog.Logger) (*tiering, 
 	}
 	env := keeperEnv{shards}
 	space := shards.replicas.space
-	mayUpload := new(atomic.Bool)
-	k := keeper.New(keeper.Config{
+	t := &tiering{bucket: bucket, reader: reader, mayUpload: new(atomic.Bool)}
+	t.keeper = keeper.New(keeper.Config{
 		Bucket: bucket, Cluster: env.cluster, SetMarker: env.setMarker, Led: shards.replicas.ledShards, Short: space.shortFor, Do: env.do, Logger: log,
-		MayUpload: mayUpload.Load,
+		MayUpload: t.mayUpload.Load, MayDelete: func(ctx context.Context) error { return t.claimant.Check(ctx) },
 	})
-	space.brake = k.Brake
-	return &tiering{bucket, reader, k, mayUpload}, nil
+	space.brake = t.keeper.Brake
+	return t, nil
 }
 
 // keeperEnv gives a keeper the cluster map and the shards.

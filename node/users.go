@@ -12,6 +12,7 @@ import (
 	"millrace/acl"
 	"millrace/call"
 	"millrace/internal/base/tick"
+	"millrace/internal/service/fanout"
 	"millrace/placement"
 	"millrace/router"
 )
@@ -60,6 +61,9 @@ func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[stri
 		if reply.IsErr() && strings.HasPrefix(string(reply.Str), "STALE") {
 			_ = await(ctx, func() bool { return u.Version() != version }) // else the next try is as stale
 			return router.ErrStaleUsers
+		}
+		if reply.IsErr() && strings.HasPrefix(string(reply.Str), "CLUSTERDOWN") {
+			return fanout.Refusal(reply.Str)
 		}
 		return err
 	}

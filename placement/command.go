@@ -28,8 +28,8 @@ type command struct {
 	change func(m *Map, args []string) (*Map, error)
 }
 
-// lookup returns the command that argv names. The switch is the whole command table; MAP
-// is the only read.
+// lookup returns the command that argv names. The switch is the whole command table. The commands
+// without a change leave the map as it is: MAP and TIER.CLAIMS read, and TIER.CLAIM writes beside it.
 func lookup(argv [][]byte) (*command, error) {
 	name := ""
 	if len(argv) > 0 {
@@ -84,6 +84,10 @@ func lookup(argv [][]byte) (*command, error) {
 		return &command{name, "TIER.MARKER marker", 2, withMap(tierMarker)}, nil
 	case "TIER.ADOPT":
 		return &command{name, "TIER.ADOPT cluster", 2, withMap(tierAdopt)}, nil
+	case "TIER.CLAIM":
+		return &command{name, "TIER.CLAIM after next", 3, nil}, nil
+	case "TIER.CLAIMS":
+		return &command{name, "TIER.CLAIMS", 1, nil}, nil
 	case "SESSION.END":
 		return &command{name, "SESSION.END began-us", 2, withMap(sessionEnd)}, nil
 	case "USERS.SET":
@@ -100,6 +104,8 @@ func (c *command) leastLevel() uint8 {
 		return level.Operations
 	case "TIER.MARKER", "TIER.ADOPT":
 		return level.Three
+	case "TIER.CLAIM", "TIER.CLAIMS":
+		return level.BucketsAreClaimed
 	case "SESSION.END":
 		return level.LogOutsEndSessions
 	}

@@ -106,7 +106,9 @@ func (m *Machine) Apply(b kv.Batch, _ int64, cmds [][][]byte) (replies []resp.Va
 	}
 	replies = make([]resp.Value, len(cmds))
 	for i, argv := range cmds {
-		replies[i] = m.run(argv)
+		if replies[i], err = m.run(b, argv); err != nil {
+			return nil, nil, err
+		}
 	}
 	if m.cur != nil {
 		if err := m.cur.checkServed(); err != nil {
@@ -116,14 +118,24 @@ func (m *Machine) Apply(b kv.Batch, _ int64, cmds [][][]byte) (replies []resp.Va
 	return replies, nil, nil
 }
 
-func (m *Machine) run(argv [][]byte) resp.Value {
+func (m *Machine) run(b kv.Batch, argv [][]byte) (resp.Value, error) {
 	c, _ := lookup(argv)
 	if v, bad := c.badArity(argv); bad {
-		return v
+		return v, nil
 	}
-	if c.change == nil {
-		return mapReply(m.cur)
+	switch c.name {
+	case "MAP":
+		return mapReply(m.cur), nil
+	case "TIER.CLAIMS":
+		return claimsReply(b)
+	case "TIER.CLAIM":
+		return recordClaim(b, argv[1], argv[2])
 	}
+	return m.change(c, argv), nil
+}
+
+// change runs a command that may change the map.
+func (m *Machine) change(c *command, argv [][]byte) resp.Value {
 	words := make([]string, len(argv)-1)
 	for i, w := range argv[1:] {
 		words[i] = string(w)
@@ -153,7 +165,7 @@ func (m *Machine) Flush(b kv.Batch) error {
 	return nil
 }
 
-// Read runs MAP on a view. The reply holds the bytes of the map, or is null until the
+// Read runs MAP or TIER.CLAIMS on a view. The reply to MAP holds the bytes of the map, or is null until the
 // cluster is created. A call as a whole is never refused.
 func (m *Machine) Read(v kv.Reader, _ int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
 	replies = make([]resp.Value, len(cmds))
@@ -173,7 +185,10 @@ func (m *Machine) read(v kv.Reader, argv [][]byte) (resp.Value, error) {
 	if bad, is := c.badArity(argv); is {
 		return bad, nil
 	}
-	if c.change != nil {
+	if c.name == "TIER.CLAIMS" {
+		return claimsReply(v)
+	}
+	if c.name != "MAP" {
 		return resp.Err("ERR " + c.name + " is not a read"), nil
 	}
 	cur, err := ReadMap(v)

@@ -11,12 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/admin"
 	"millrace/internal/base/input"
 	"millrace/node"
 )
 
 func clusterCommand() *cobra.Command {
-	return group("cluster", "Operate the cluster as one", clusterShowCommand(), clusterSetCommand(), clusterResetTimeCommand(), group("upgrade", "Change the version of all nodes, with a way back until the end",
+	return group("cluster", "Operate the cluster as one", clusterShowCommand(), clusterSetCommand(), clusterResetTimeCommand(), clusterConfirmCommand(), group("upgrade", "Change the version of all nodes, with a way back until the end",
 		upgradeStatusCommand(), upgradeFinalizeCommand(), upgradeAutoCommand()),
 		group("secret", "Change the secret with which nodes prove themselves", secretRotateCommand()))
 }
@@ -27,6 +28,16 @@ func clusterShowCommand() *cobra.Command {
 		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			return o.awaitCluster(ctx, cmd, false, "SHOW")
 		})
+}
+
+func clusterConfirmCommand() *cobra.Command {
+	var o operator
+	return o.change("confirm", "Keep a cluster of one node that reports cluster-mistaken, and let it take writes", true, func(*invocation) (admin.Plan, error) {
+		return admin.Plan{
+			Words:  []string{"MILLRACE", "CLUSTER", "CONFIRM"},
+			Effect: "Lets this node take writes as a cluster of its own, for good. If its clients expect another cluster at this address, that cluster lacks their writes.",
+		}, nil
+	})
 }
 
 func clusterSetCommand() *cobra.Command {

@@ -30,6 +30,9 @@ func tierCommand() *cobra.Command {
 		o.change("release HOLD", "Drop the hold of a backup repository or a restore that is no longer needed", true, func(in *invocation) (admin.Plan, error) {
 			return in.PlanRelease(in.args[0])
 		}),
+		o.change("claim", "Let this cluster delete objects in the bucket, and no other copy of it", true, func(*invocation) (admin.Plan, error) {
+			return admin.PlanClaim(), nil
+		}),
 		o.change("adopt CLUSTER", "Declare the cluster dead from which this one was restored, so that its objects can be deleted", true, func(in *invocation) (admin.Plan, error) {
 			return admin.PlanAdopt(in.args[0]), nil
 		}))

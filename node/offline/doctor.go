@@ -288,6 +288,10 @@ func checkPair(key, value []byte, slots map[uint16]bool) error {
 		_, err := placement.DecodeMap(value)
 		return err
 	}
+	if placement.IsClaimsKey(key) {
+		_, err := placement.DecodeClaims(value)
+		return err
+	}
 	if err, ok := shard.CheckSystem(key, value); ok {
 		return err
 	}

@@ -148,6 +148,13 @@ func printState(key, value []byte) string {
 		}
 		return "map " + m.String()
 	}
+	if placement.IsClaimsKey(key) {
+		c, err := placement.DecodeClaims(value)
+		if err != nil {
+			return fmt.Sprintf("claims: %v", err)
+		}
+		return fmt.Sprintf("claims latest=%q previous=%q", c.Latest, c.Previous)
+	}
 	if text, ok := shard.PrintSystem(key, value); ok {
 		return text
 	}

@@ -204,7 +204,9 @@ func (o *stoppedNode) apply(plan *RecoveryPlan, parts []raftlog.Part, again bool
 		}
 	}
 	if m != nil && m.Tier.Marker != "" { // only the operator knows that no majority of the old cluster runs and reads them
-		logger.Warn("the segments of the old cluster are never deleted unless you adopt it", "command", "millrace tier adopt "+plan.OldCluster)
+		for _, old := range append([]string{plan.OldCluster}, m.Tier.Adopted...) {
+			logger.Warn("the segments of the old cluster are never deleted unless you adopt it", "command", "millrace tier adopt "+old)
+		}
 	}
 	return o.applyMeta(plan, logger)
 }
@@ -296,6 +298,7 @@ func (p *RecoveryPlan) rewrite(m *placement.Map) (*placement.Map, error) {
 	m = m.Clone()
 	m.Version++
 	m.ClusterID = p.NewCluster
+	m.Tier.Adopted = nil // the old cluster may still run, and use the objects that it has adopted
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
 		n.Drained, n.DrainedUntilMS = false, 0

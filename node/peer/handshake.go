@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
+	"millrace/internal/service/membership"
 )
 
 // The handshake comes before any frame. D is the side that dialled, A the side that
@@ -138,6 +139,8 @@ type identity struct {
 	key     []byte // that both sides have proved
 	channel []byte // see channelOf
 
+	search *membership.Search // set if it was refused, and has proved that it misses a member here; see search.go
+
 	// A meeting sets these two.
 	claimed string      // the address that the node advertises
 	holds   func() bool // see Gate.Met
@@ -258,6 +261,8 @@ type shaker struct {
 	keys    atomic.Pointer[[][]byte] // at least one; the only one is nil without a secret
 	timeout time.Duration
 	meets   bool // the node has a Gate
+
+	searchFor func(node string) (membership.Search, bool) // see Peers.searchFor; may be nil
 }
 
 func newShaker(cfg *Config, address func() string) *shaker {
@@ -338,6 +343,9 @@ func (s *shaker) dial(nc net.Conn, p purpose, target string) (identity, error) {
 	if int(a.code) >= len(verdicts) {
 		return identity{}, fmt.Errorf("%w: verdict %d", ErrHandshake, a.code)
 	}
+	if errors.Is(verdicts[a.code], ErrWrongNode) && otherCluster(g.cluster, a.cluster) != nil {
+		s.sendSearch(nc, target, hello, challenge, channel)
+	}
 	switch refusal := verdicts[a.code]; {
 	case refusal == ErrOtherCluster: //nolint:errorlint // the table's own values
 		return a.identity, fmt.Errorf("%w: %q, ours is %q", refusal, a.cluster, g.cluster)
@@ -413,7 +421,11 @@ func (s *shaker) accept(nc net.Conn, admit func(purpose, identity) error) (purpo
 		g.code = verdictOf(err)
 	}
 	challenge := appendGreeting(nil, g, false)
-	if werr := writeMessage(nc, challenge); err != nil || werr != nil {
+	werr := writeMessage(nc, challenge)
+	if werr == nil && errors.Is(err, ErrWrongNode) && otherCluster(g.cluster, d.cluster) != nil {
+		d.search = s.readSearch(nc, hello, challenge, channel)
+	}
+	if err != nil || werr != nil {
 		return p, d.identity, errors.Join(err, werr)
 	}
 	got, err := readMessage(nc)

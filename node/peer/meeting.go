@@ -44,8 +44,8 @@ type Gate interface {
 	Examine(ctx context.Context, who Caller, own, theirs membership.Claim) membership.Findings
 	// Met hears of each meeting. If both nodes are admitted, their connection lasts while holds returns true.
 	Met(m membership.Meeting) (holds func() bool)
-	// Misdialled says that a node of another cluster has looked for one of its members here. It has proved nothing.
-	Misdialled(node, host string)
+	// Misdialled says that a node of another cluster has looked for one of its members here. search is nil unless it has proved the secret.
+	Misdialled(node, host string, search *membership.Search)
 }
 
 // Meet reports whether the process at addr is a node that this one admits, and that admits this one.

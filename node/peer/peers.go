@@ -73,6 +73,7 @@ func Listen(cfg Config) (*Peers, error) {
 		conns:   map[*conn]struct{}{},
 	}
 	p.shaker = newShaker(&p.cfg, p.advertise)
+	p.shaker.searchFor = p.searchFor
 	return p, nil
 }
 
@@ -240,7 +241,7 @@ func (p *Peers) serveConn(nc net.Conn, proved func()) {
 	}
 	if p.cfg.Gate != nil && errors.Is(err, ErrWrongNode) && otherCluster(p.cfg.ClusterID(), who.cluster) != nil {
 		host, _, _ := net.SplitHostPort(nc.RemoteAddr().String())
-		p.cfg.Gate.Misdialled(who.node, host)
+		p.cfg.Gate.Misdialled(who.node, host, who.search)
 	}
 	if errors.Is(err, ErrTLS) {
 		p.tlsRefused.Add(1)

@@ -8,7 +8,7 @@ import (
 	"millrace/admin"
 )
 
-// TestRefusesOtherCluster tells a node of one cluster to join another. The node is not healthy, and
+// TestRefusesOtherCluster tells a node of one cluster to join another. The node refuses writes, and
 // changes neither its directory nor the other cluster. Without --join it starts as before.
 func TestRefusesOtherCluster(t *testing.T) {
 	skipIfShort(t)
@@ -23,7 +23,7 @@ func TestRefusesOtherCluster(t *testing.T) {
 	joins := len(two.opt.Args)
 	two.AddArgs("--join", one.Nodes[0].Addr.Gossip)
 	two.Restart(n)
-	awaitProblem(t, two, n, admin.ClusterMistaken, "another cluster", one.Nodes[0].Addr.Gossip)
+	awaitProblem(t, two, n, admin.ClusterMistaken, "refuses writes", "another cluster", one.Nodes[0].Addr.Gossip)
 	two.Terminate(n)
 	two.opt.Args = two.opt.Args[:joins]
 	if after := readFile(t, filepath.Join(n.Dir, "node.json")); after != before {

@@ -101,11 +101,32 @@ func TestFounderAtMembersAddress(t *testing.T) {
 	founder := spare.Nodes[0]
 	founder.Addr = first.Addr
 	spare.Restart(founder)
-	awaitProblem(t, spare, founder, admin.ClusterMistaken, "looks for one of its members")
+	awaitProblem(t, spare, founder, admin.ClusterMistaken, "refuses writes", "looks for one of its members")
+	wantRefusal := func() {
+		t.Helper()
+		for _, write := range []string{"XADD s * f v", "BLPOP jobs 1", "ACL SETUSER ann on"} {
+			eventually(t, write+" is refused", func() bool { return strings.Contains(reply(founder, write), "founded a cluster by mistake") })
+		}
+		wantReply(t, founder, "XLEN s", "0")
+	}
+	wantRefusal()
 	c.Terminate(c.Nodes[1])
 	c.Restart(c.Nodes[1])
 	awaitProblem(t, c, c.Nodes[1], admin.OutsiderRefused, first.Addr.Gossip, first.ID()[:8])
 	addEach(t, c.Nodes[1], "acked", 1)
+
+	c.Terminate(c.Nodes[1]) // so that nobody tells the founder again
+	c.Terminate(c.Nodes[2])
+	spare.Terminate(founder)
+	spare.Restart(founder)
+	awaitProblem(t, spare, founder, admin.ClusterMistaken, "refuses writes")
+	wantRefusal()
+	mustExec(t, 0, "export", t.TempDir()+"/saved.jsonl", addrFlag(spare))
+	c.Restart(c.Nodes[1])
+	c.Restart(c.Nodes[2])
+	mustExec(t, 0, "cluster", "confirm", "--yes", addrFlag(spare))
+	spare.WaitHealthy()
+	addEach(t, founder, "wanted", 1)
 	spare.Terminate(founder)
 	c.Restart(first)
 	c.WaitHealthy()

@@ -76,7 +76,8 @@ func TestTierLargerThanDisks(t *testing.T) {
 		fetched, stored := b.Counts().BytesOut-before.BytesOut, b.storedBytes()
 		t.Logf("%s: %v, %d requests for %d of %d bytes; at most %d MiB on a disk",
 			pass.name, time.Since(began).Round(time.Second), b.Counts().Gets-before.Gets, fetched, stored, peakBytes>>20)
-		if fetched > stored+64<<10 { // the margin is for the markers, and is less than a block
+		claims := (b.Counts().Lists - before.Lists) << 10 // a list of two or three claims has about a KiB
+		if fetched-claims > stored+64<<10 {               // the margin is for the markers, and is less than a block
 			t.Errorf("%s has fetched %d bytes, and the bucket has %d", pass.name, fetched, stored)
 		}
 	}

@@ -201,7 +201,7 @@ var packageRules = []rule{
 	},
 	{
 		pkg:    "millrace/internal/service/tier",
-		except: []string{"millrace/internal/service/tier/keeper"},
+		except: []string{"millrace/internal/service/tier/keeper", "millrace/internal/service/tier/owner"},
 		forbid: []string{"millrace/…"},
 		allow:  []string{"millrace/internal/format/cold", "millrace/internal/service/objstore", "millrace/internal/base/textfile"},
 		why:    "it keeps segments for nodes and for offline tools, and knows neither streams nor shards",

@@ -4,6 +4,7 @@
 // A [Bucket] is a directory or a prefix in S3 with these objects:
 //
 //	markers/ID      shows that this is the right bucket, and that it is mounted (marker.go)
+//	markers/claims/ says which copy of a cluster may delete objects (claim.go)
 //	holds/NAME      protects the segments that were in use during a period (hold.go)
 //	CLUSTER/RANDOM  a segment (package cold), encrypted with age if there is an identity (encrypt.go)
 //

@@ -3,6 +3,7 @@ package keeper
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/format/cold"
 	"millrace/internal/service/tier"
+	"millrace/internal/service/tier/owner"
 )
 
 const (
@@ -88,6 +90,9 @@ func (k *Keeper) collectAll(t *term) (spared, error) {
 		if err == nil {
 			err = k.collectPage(t, &c, c.owned(page.Objects, cluster))
 		}
+		if errors.Is(err, owner.ErrNotOwner) { // no failure, and the claimant reports it
+			return c.spared, nil
+		}
 		if cursor = page.Next; err != nil || len(cursor) == 0 || !k.stats.reachable() {
 			return c.spared, cmp.Or(err, c.refused)
 		}
@@ -107,7 +112,16 @@ func (k *Keeper) collectPage(t *term, c *collection, objects []cold.Garbage) (er
 	if c.holds, err = k.cfg.Bucket.Holds(ctx); err != nil {
 		return bucketError{fmt.Errorf("read the holds: %w", err)}
 	}
-	deleted, err := k.deleteAll(ctx, c.unheld(objects))
+	if objects = c.unheld(objects); len(objects) == 0 {
+		return nil
+	}
+	switch err := k.cfg.MayDelete(ctx); {
+	case errors.Is(err, owner.ErrNotOwner):
+		return err
+	case err != nil:
+		return bucketError{err}
+	}
+	deleted, err := k.deleteAll(ctx, objects)
 	if err != nil && c.refused == nil {
 		c.refused = bucketError{err}
 	}

@@ -62,6 +62,8 @@ type Config struct {
 	Short func(shard uint32) bool
 	// MayUpload reports whether the other nodes could read the segments of this one. Until then, streams keep their entries.
 	MayUpload func() bool
+	// MayDelete returns nil if the cluster has the claim on the bucket, and owner.ErrNotOwner if it may be a copy.
+	MayDelete func(ctx context.Context) error
 	// Do runs a command on the leader of a shard, or on this node's replica for call.ReadStale. It bounds the time,
 	// and never repeats a write that is in doubt.
 	Do     func(ctx context.Context, shard uint32, kind call.Kind, argv [][]byte) (resp.Value, error)

@@ -69,7 +69,7 @@ func must(t *testing.T, err error) {
 func (r *rig) keeper(around func(name string, run func() resp.Value) (resp.Value, error)) *Keeper {
 	k := New(Config{
 		Bucket: r.bucket, Led: func() []uint32 { return []uint32{1} }, Short: func(uint32) bool { return false }, Logger: slog.New(slog.DiscardHandler),
-		MayUpload: func() bool { return true },
+		MayUpload: func() bool { return true }, MayDelete: func(context.Context) error { return nil },
 		Cluster: func() Cluster {
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -1,0 +1,169 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/call"
+	"millrace/internal/format/op"
+	"millrace/internal/service/membership"
+	"millrace/internal/tool/datadir"
+	"millrace/placement"
+	"millrace/resp"
+	"millrace/router"
+)
+
+// foundingFile holds a foundingRecord. Only the directory of a founder, or of a confirmed cluster, has it.
+const foundingFile = "founding.json"
+
+// errMistaken is wrapped by the error of Ready while the node refuses writes because it has founded its cluster by mistake.
+var errMistaken = fmt.Errorf("%w: it has founded a cluster by mistake", errNotReady)
+
+var mistakenReply = resp.Err("CLUSTERDOWN This node has founded a cluster by mistake, and takes no writes until an operator decides; " +
+	"see millrace status. The command was not done.")
+
+// foundingRecord says how a cluster of one node came about, and what is known about it since.
+type foundingRecord struct {
+	// At and Address tell when and where this node has founded the cluster. They are zero once the cluster is beyond doubt.
+	At      time.Time `json:"at,omitzero"`
+	Address string    `json:"address,omitempty"`
+	// Mistake tells people why the founding was a mistake. If --join has shown that, Join has its addresses.
+	Mistake string   `json:"mistake,omitempty"`
+	Join    []string `json:"join,omitempty"`
+	// Confirmed says that a person wants this cluster.
+	Confirmed bool `json:"confirmed,omitempty"`
+}
+
+// founding keeps a node that has founded a cluster by mistake from acknowledging writes, which the real cluster would lack.
+// Any goroutine may use it.
+type founding struct {
+	members *members
+	cfg     *Config // set by load
+
+	mu     sync.Mutex                     // held while record is replaced
+	record atomic.Pointer[foundingRecord] // never nil after load
+}
+
+func newFounding(ms *members) *founding {
+	f := &founding{members: ms}
+	f.record.Store(new(foundingRecord))
+	return f
+}
+
+func (f *founding) path() string { return filepath.Join(f.cfg.DataDir, foundingFile) }
+
+// load reads the record. A start with another --join takes back a mistake that --join has shown.
+func (f *founding) load(cfg *Config) error {
+	f.cfg = cfg
+	var r foundingRecord
+	b, err := os.ReadFile(f.path())
+	if err == nil {
+		err = json.Unmarshal(b, &r)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read %s, which may be deleted if this node is in the right cluster: %w", f.path(), err)
+	}
+	if len(r.Join) > 0 && !slices.Equal(r.Join, f.cfg.Join) {
+		r.Mistake, r.Join = "", nil
+	}
+	f.record.Store(&r)
+	return nil
+}
+
+// save replaces the record, on disk first. f.mu is held.
+func (f *founding) save(r foundingRecord) error {
+	b, _ := json.Marshal(r) // cannot fail for these types
+	if err := datadir.WriteFile(f.path(), b); err != nil {
+		return err
+	}
+	f.record.Store(&r)
+	return nil
+}
+
+// begin notes that this node is about to found a cluster without knowing of other nodes.
+func (f *founding) begin() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := foundingRecord{At: time.Now(), Address: f.members.addrs.Peer}
+	if _, port, _ := net.SplitHostPort(f.cfg.PeerAddr); port == "0" {
+		r.Address = "" // if the system's choice was once the port of another cluster's member, that is chance
+	}
+	return f.save(r)
+}
+
+// see ends all doubt once a second node has joined the cluster of m.
+func (f *founding) see(m *placement.Map) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if r := f.record.Load(); len(m.Nodes) == 1 || r.At.IsZero() || r.Mistake != "" {
+		return nil
+	}
+	return f.save(foundingRecord{})
+}
+
+// weigh judges the founding after a sighting of another cluster's node. search is its proved report, or nil.
+func (f *founding) weigh(s membership.Sighting, search *membership.Search) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r, alone := *f.record.Load(), len(f.members.maps.Table().Nodes()) == 1
+	d := membership.Doubt{Unconfirmed: alone && !r.At.IsZero(), Age: time.Since(r.At), Moved: r.Address != f.members.addrs.Peer, Seed: s.Seed, Search: search}
+	if r.Mistake != "" || !d.Mistaken() {
+		return
+	}
+	r.Mistake = fmt.Sprintf("node %.8s of another cluster, seen at %s, looks for one of its members at the address of this node", s.Node, s.Address)
+	if s.Seed {
+		r.Mistake, r.Join = fmt.Sprintf("--join names node %.8s of another cluster, seen at %s", s.Node, s.Address), f.cfg.Join
+	}
+	f.record.Store(&r) // also if the disk is full; the next start is then told again
+	f.members.log.Error("this node has founded a cluster by mistake, and refuses writes", "why", r.Mistake, "error", f.save(r))
+}
+
+// mistake returns why the founding was a mistake, or "".
+func (f *founding) mistake() string { return f.record.Load().Mistake }
+
+// refuses reports whether c must not be done, because the founding was a mistake. Reads go on, so that the data can be exported.
+func (f *founding) refuses(c *call.Call) bool {
+	if f.mistake() == "" {
+		return false
+	}
+	if c.Kind != call.Write && c.Kind != call.Block {
+		return false
+	}
+	return slices.ContainsFunc(c.Cmds, func(argv [][]byte) bool {
+		if c.Shard != placement.MetaShard {
+			return !isCommand(argv, "XREAD") && !isCommand(argv, op.NameMark) // an export begins with an empty record
+		}
+		// The node's own changes of the map go on. A second node would take writes, because it does not know of the mistake.
+		addsNode := isCommand(argv, "NODE.JOIN") && len(argv) > 2 && string(argv[2]) != f.members.id
+		return addsNode || isCommand(argv, "USERS.SET")
+	})
+}
+
+func isCommand(argv [][]byte, name string) bool {
+	return len(argv) > 0 && bytes.EqualFold(argv[0], []byte(name))
+}
+
+// MILLRACE CLUSTER CONFIRM
+func (f *founding) confirm(ctx context.Context, _ []string) resp.Value {
+	if f.members.dir.ClusterID() == "" {
+		return operated(nil, errNoCluster)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.save(foundingRecord{Confirmed: true}); err != nil {
+		return operated(nil, err)
+	}
+	f.members.log.Info("the cluster was confirmed", "user", router.UserOf(ctx))
+	return operated(true, nil)
+}

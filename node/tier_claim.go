@@ -1,0 +1,119 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"millrace/admin"
+	"millrace/call"
+	"millrace/internal/base/level"
+	"millrace/internal/service/tier/owner"
+	"millrace/internal/tool/datadir"
+	"millrace/placement"
+	"millrace/resp"
+	"millrace/router"
+)
+
+// placeFile holds the owner.Place at which the data directory was when its cluster last had the claim on the bucket.
+const placeFile = "claim.json"
+
+// openClaimant gives the node its part in the claim on the bucket. It needs the disks, and the addresses.
+func (n *Node) openClaimant() error {
+	if n.tier == nil {
+		return nil
+	}
+	here, err := owner.PlaceOf(filepath.Join(n.cfg.DataDir, datadir.RaftlogDir), n.members.addrs.Peer)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(n.cfg.DataDir, placeFile)
+	var earlier owner.Place
+	if b, err := os.ReadFile(path); err == nil {
+		_ = json.Unmarshal(b, &earlier) // a damaged file only makes the node wait
+	}
+	settle := func() error {
+		if here == earlier {
+			return nil
+		}
+		b, _ := json.Marshal(here) // cannot fail for these types
+		return datadir.WriteFile(path, b)
+	}
+	env := claimEnv{n.shards, n.tier}
+	n.tier.claimant = owner.New(owner.Config{
+		Bucket: n.tier.bucket, Cluster: env.cluster, Recorded: env.recorded, Record: env.record, Distance: here.From(earlier), Settle: settle, Logger: n.log,
+		Vouched: func(ctx context.Context) bool { return n.services.tier.vouched(ctx) },
+	})
+	return nil
+}
+
+// claimEnv gives a claimant the cluster map and the meta group.
+type claimEnv struct {
+	shards *shardClient
+	tier   *tiering
+}
+
+func (e claimEnv) cluster() owner.Cluster {
+	if !e.tier.keeper.HasReached() {
+		return owner.Cluster{}
+	}
+	m := e.shards.members.maps.Table().Map()
+	return owner.Cluster{ID: m.ClusterID, Grace: m.Settings.TierGrace(), Claims: m.Level >= level.BucketsAreClaimed}
+}
+
+func (e claimEnv) recorded(ctx context.Context) (latest, previous string, err error) {
+	v, err := e.shards.caller.do(ctx, placement.MetaShard, call.Read, []byte("TIER.CLAIMS"))
+	if err != nil {
+		return "", "", err
+	}
+	c, err := placement.DecodeClaims(v.Str)
+	return c.Latest, c.Previous, err
+}
+
+func (e claimEnv) record(ctx context.Context, after, next string) error {
+	_, err := e.shards.caller.do(ctx, placement.MetaShard, call.Write, words([]string{"TIER.CLAIM", after, next})...)
+	return err
+}
+
+// vouched reports whether a node of the cluster has had the claim since its start.
+func (o *tierOperator) vouched(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	nodes, _, _ := o.nodes(ctx, "tier") // a silent node vouches for nobody
+	return slices.ContainsFunc(nodes, func(n admin.TierNode) bool { return n.Claimed })
+}
+
+// describeClaim fills in the fields of n about the claim.
+func describeClaim(s owner.State, n *admin.TierNode) {
+	n.Claimed, n.ClaimWaitMS = s.Standing == owner.Owner && s.Entitled, s.Left.Milliseconds()
+	if s.Standing == owner.Displaced {
+		n.RivalClaimMS = max(s.RivalAt.UnixMilli(), 1)
+	}
+}
+
+// MILLRACE TIER CLAIM
+func (o *tierOperator) claim(ctx context.Context, _ []string) resp.Value {
+	if err := o.lacksBucket(); err != nil {
+		return operated(nil, err)
+	}
+	if o.members.level() < level.BucketsAreClaimed {
+		return operated(nil, fmt.Errorf("a claim needs feature level %d; see millrace cluster upgrade", level.BucketsAreClaimed))
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
+	defer cancel()
+	if err := o.tier.keeper.Check(ctx); err != nil {
+		return bucketFailed(err)
+	}
+	switch err := o.tier.claimant.Seize(ctx); {
+	case errors.Is(err, owner.ErrNotOwner):
+		return resp.Err("TRYAGAIN another copy of this cluster has claimed the bucket at the same moment")
+	case err != nil:
+		return operated(nil, fmt.Errorf("%w: %v", call.ErrInDoubt, admin.Text(err.Error())))
+	}
+	o.log.Info("the bucket was claimed by hand", "user", router.UserOf(ctx))
+	return operated(true, nil)
+}
