@@ -4,7 +4,7 @@
 errors:
   "BUSYGROUP": "XGROUP CREATE: the stream has this group already."
   "BUSYKEY": "The name is taken. RESTORE overwrites it with REPLACE; XPART and the DEAD-LETTER of a partitioned stream need a free one."
-  "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet."
+  "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet, or has [founded one by mistake](../how-to/recovery.md#a-node-has-founded-a-cluster-by-mistake)."
   "CROSSSLOT": "The command needs all its keys in one slot. Give them the same `{tag}`; that does not help with a partitioned stream. Or use one of [the databases 1 to 15](databases.md). The error of an EXEC names the command that keeps it from spanning slots."
   "DENIED": "The node has no password, and so serves only clients on its own machine."
   "ERR": "The command is unknown, has wrong arguments, or is beyond a [limit](limits.md)."
@@ -71,6 +71,8 @@ log:
   "an upload to the bucket has failed, and will be repeated": "The entries stay on the disks. If it repeats, see [tier-uploads-failing](problems.md#tier-uploads-failing)."
   the restore could not release its hold: "The restore has failed or needs no cold entries, and its hold is still in the bucket. Drop it with `millrace tier release`."
   a lifecycle rule endangers the only copy of cold entries: "See [tier-lifecycle-rule](problems.md#tier-lifecycle-rule)."
+  "another copy of this cluster has claimed the bucket, so this node deletes nothing there": "See [tier-claimed-by-other](problems.md#tier-claimed-by-other)."
+  "this node has founded a cluster by mistake, and refuses writes": "[Decide which cluster it belongs to](../how-to/recovery.md#a-node-has-founded-a-cluster-by-mistake). With an `error`, a restart forgets the verdict."
   garbage stays in the bucket for now: "A deletion has failed, or a hold cannot be read, which stops all deletions. The leader tries again within a minute."
   a key of the source is inconsistent: "`millrace import` leaves the key out, or takes a stream by its entries, and goes on."
   the cluster has stream-policies, which apply to imported streams too: "They may delete imported entries. See [Import under a retention](../how-to/migration.md#import-under-a-retention)."
