@@ -68,11 +68,14 @@ func (f *founding) load(cfg *Config) error {
 	f.cfg = cfg
 	var r foundingRecord
 	b, err := os.ReadFile(f.path())
-	if err == nil {
-		err = json.Unmarshal(b, &r)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read %s, which may be deleted if this node is in the right cluster: %w", f.path(), err)
+	if err := json.Unmarshal(b, &r); err != nil {
+		return datadir.Corrupt(fmt.Errorf("%s is damaged, and may be deleted if this node is in the right cluster: %w", f.path(), err))
 	}
 	if len(r.Join) > 0 && !slices.Equal(r.Join, f.cfg.Join) {
 		r.Mistake, r.Join = "", nil
