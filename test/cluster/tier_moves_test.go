@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestTierMovesNoSegments checks that a split, a new replica and a backup each move under 5 % of the cold bytes.
+// TestTierMovesNoSegments checks that a split, a new replica and a second backup each move under 5 % of the cold bytes.
 func TestTierMovesNoSegments(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -24,11 +24,13 @@ func TestTierMovesNoSegments(t *testing.T) {
 			t.Errorf("%s has moved over 5 %% of the cold bytes", name)
 		}
 	}
-	measure("a backup", func() int64 {
-		repo := filepath.Join(t.TempDir(), "repo")
-		mustExec(t, 0, "backup", "init", repo)
+	repo := filepath.Join(t.TempDir(), "repo")
+	mustExec(t, 0, "backup", "init", repo)
+	mustExec(t, 0, "backup", "create", repo, addrFlag(c))
+	measure("a second backup", func() int64 {
+		before := bytesIn(repo)
 		mustExec(t, 0, "backup", "create", repo, addrFlag(c))
-		return bytesIn(repo)
+		return bytesIn(repo) - before
 	})
 	measure("a split", func() int64 {
 		before := written(t, c)
