@@ -15,14 +15,19 @@ import (
 	"millrace/internal/state"
 	"millrace/internal/state/keyspace"
 	"millrace/internal/state/statetest"
+	"millrace/internal/state/streams"
 	"millrace/kv"
 	"millrace/resp"
+	"millrace/stream/rdb"
 )
+
+// wholeDraft is the draft of a stream in the slot of s.
+const wholeDraft = "millrace-import:draft:{s}:whole"
 
 // workLines are the calls that make a writing command work hardest, by its name. The state is that
 // of workRig. "{ids}" stands for the IDs of 1,000 entries all over the stream, "{n}" for the
 // number of entries, "{letters}" for the IDs 1-0 to 1000-0, and "{outs}" for 100 outputs of an XACKADD.
-// "{payload}" is the DUMP of again.
+// "{payload}" is the DUMP of again, and "{options}" gives an adopted draft a fence and a compaction.
 var workLines = map[string][]string{
 	"_xchange":              {"_XCHANGE parted CREATE k 1 2 3"},
 	"xack":                  {"XACK s g0 {ids}"},
@@ -62,7 +67,7 @@ var workLines = map[string][]string{
 	},
 	"_xclose":  {"_XCLOSE 5-0 {p0.0}parts {p1.0}parts"},
 	"_xload":   {"_XLOAD millrace-import:draft:{p0.0}new 1 {payload}"},
-	"_xadopt":  {"_XADOPT {s}draft {s}new 1 0 {payload}"},
+	"_xadopt":  {"_XADOPT " + wholeDraft + " s 1 0 {options} REPLACE"},
 	"_cleanup": {"_CLEANUP"},
 	"_due":     {"_DUE"},
 }
@@ -111,6 +116,7 @@ func workRig(t *testing.T, n int) *statetest.Rig {
 		}
 	}
 	r.Apply(statetest.Commands("XREADGROUP " + lostRead)...)
+	r.Run(append(statetest.Argv("_XLOAD", wholeDraft, "1"), r.Do("DUMP again").Str))
 	createPartitioned(r, "parts", 2)
 	r.NowMS += 1000
 	return r
@@ -142,6 +148,9 @@ func TestWorkOfARecord(t *testing.T) {
 				}
 				if last := len(argv) - 1; string(argv[last]) == "{payload}" {
 					argv[last] = r.Do("DUMP again").Str
+				}
+				if i := slices.Index(strings.Fields(line), "{options}"); i >= 0 {
+					argv[i] = streams.DraftOptions(&rdb.Stream{Fence: 7, Compact: []byte("f")})
 				}
 				ops, reply := r.WorksOn(argv)
 				if reply.IsNull() && c.Is(command.Internal) {
