@@ -27,15 +27,19 @@ func TestFurtherBackups(t *testing.T) {
 		millrace(t, 0, "", "backup", "create", repository, addr)
 		millrace(t, 0, "", "backup", "create", repository, addr)
 		millrace(t, 0, "", "backup", "prune", repository, "--keep-last=9", "--yes")
-		verifyOld, bucket := []string{"backup", "verify", repository, "--deep", "--at", old}, filepath.Join(filepath.Dir(fixture), "bucket.tar.zst")
+		verify, bucket := []string{"backup", "verify", repository, "--deep"}, filepath.Join(filepath.Dir(fixture), "bucket.tar.zst")
 		if _, err := os.Stat(bucket); err == nil { // these releases have copied no cold entries
-			millrace(t, 10, "--tier checks them", verifyOld...)
-			verifyOld = append(verifyOld, tierFlags(unpack(t, bucket))[0])
+			millrace(t, 10, "--tier checks them", append(verify, "--at", old)...)
+			flags := tierFlags(unpack(t, bucket))
+			if bucket != level3Tier { // no other has an identity
+				flags = flags[:1]
+			}
+			verify = append(verify, flags...)
 		}
-		millrace(t, 0, "Verified", verifyOld...)
+		millrace(t, 0, "Verified", append(verify, "--at", old)...)
 		millrace(t, 0, "", "backup", "restore", repository, t.TempDir(), "--without-tier", "--at", old)
 		millrace(t, 0, "", "backup", "prune", repository, "--keep-last=1", "--keep-daily=0", "--yes")
-		millrace(t, 0, "Verified", "backup", "verify", repository, "--deep")
+		millrace(t, 0, "Verified", verify...) // a fixture whose clock was ahead is the one that stays
 	}
 }
 
