@@ -108,6 +108,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *call {
 	n.tx.begin(s, v, nowMS)
 	n.tx.Seen, n.tx.Draws, n.tx.Changes = n.seen, &s.draws, s.changed
 	n.tx.KeySampler = s.keys
+	n.tx.Journal = &s.streams.Journal
 	return &n.tx
 }
 

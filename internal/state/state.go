@@ -94,6 +94,7 @@ func (s *State) Committed() {
 func (s *State) Reset() {
 	s.scripts.ForgetSources()
 	s.streams.Reset()
+	s.streams.Journal.Lose()
 	s.store.Changes.Lose()
 	s.changed.Commit(&s.store.Changes)
 }

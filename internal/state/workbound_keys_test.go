@@ -183,6 +183,9 @@ func TestWorkOfKeys(t *testing.T) {
 			if !c.Is(command.Write) || c.Group == "stream" || c.Name == "_xstep" || c.Name == "_xapply" || c.Group == "transactions" { // see TestWorkOfChanges and TestWorkOfIntents
 				continue
 			}
+			if c.Name == "_setstate" || c.Name == "_mirrordue" { // see TestWorkOfMirroredState
+				continue
+			}
 			if len(keyWorkLines[c.Name]) == 0 && !strings.HasPrefix(c.Name, "_tier") { // see TestWorkOfUploads
 				t.Errorf("%s: add its hardest call to keyWorkLines, so that its Work is checked", c.Name)
 			}

@@ -133,6 +133,8 @@ type Order struct {
 	Field  []byte
 	Keys   []byte // for each pending entry, a hash of its value, as package stream encodes it
 	Parked []ID   // entries up to Group.Delivered that are still to be delivered, in rising order
+	// ParkedKeys is Keys for the parked entries. No payload has it, because it follows from the entries.
+	ParkedKeys []byte
 }
 
 // Consumer is a member of a group. Times are in milliseconds since the Unix epoch.
@@ -171,6 +173,9 @@ type Producer struct {
 type IID struct {
 	Text  []byte
 	Entry ID
+	// Number counts the idempotent IDs of the stream from 1, and the age of this one counts from RecordedMS. No payload has them.
+	Number     uint64
+	RecordedMS int64
 }
 
 func (r *reader) stream(kind byte) *Stream {

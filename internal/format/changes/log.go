@@ -3,6 +3,8 @@
 //
 // The goroutine that applies records notes keys in a [Batch], and commits that to the [Log] of its replica. While the
 // replica leads, the census holds a [Feed] of the Log, and takes the newest figures of each changed key from it.
+//
+// A [Journal] likewise tells mirrors which parts of a stream have changed.
 package changes
 
 import (

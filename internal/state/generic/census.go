@@ -63,7 +63,7 @@ func runCensus(tx *keyspace.Tx, argv [][]byte) (_ resp.Value, err error) {
 			if err != nil {
 				return resp.Value{}, err
 			}
-			if figures := k.Describe(); figures.Kind != changes.None && !k.Expired(tx.NowMS) {
+			if figures := k.Describe(); figures.Kind != changes.None && !tx.Lapsed(k) {
 				page, work = figures.Append(page, name), work+shownCost+len(name)/shownCost
 			}
 		}

@@ -249,6 +249,9 @@ var expireCmd = keyspace.Command{
 	Run:  runExpireDue,
 }
 
+// restingMS is the time by which the deadline of a key that rests is put off, again and again.
+const restingMS = 2000
+
 func runExpireDue(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 	if !tx.Store.Sys.Deadlines.Due(tx.NowMS) {
 		return resp.Int(0), nil
@@ -264,6 +267,9 @@ func runExpireDue(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 			return err
 		}
 		keys++
+		if !tx.Lapsed(k) {
+			return tx.SetDeadline(k, tx.NowMS+restingMS)
+		}
 		if !k.Large() {
 			records += k.Value.RecordCount()
 		}

@@ -24,6 +24,8 @@ type Observer interface {
 	CopySize(k *Key) (uint64, *resp.Value)
 	// RefuseCopy returns the refusal of a COPY of k to name, or nil.
 	RefuseCopy(k *Key, name []byte) (*resp.Value, error)
+	// KeyRests reports whether k outlives its deadline for now.
+	KeyRests(k *Key) bool
 	// KeyCloned is called with the metadata of a copy, before that is registered.
 	KeyCloned(made *Key)
 	// KeyCopied is called after all records of k were written for made.

@@ -89,7 +89,7 @@ func (tx *Tx) Key(name []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	live := k != nil && !k.Expired(tx.NowMS)
+	live := k != nil && !tx.Lapsed(k)
 	tx.Lookups.add(live)
 	if live || k == nil {
 		return k, nil
@@ -98,6 +98,11 @@ func (tx *Tx) Key(name []byte) (*Key, error) {
 		return nil, nil
 	}
 	return nil, tx.Remove(k)
+}
+
+// Lapsed reports whether the deadline of k has passed, and k does not rest; see Observer.KeyRests.
+func (tx *Tx) Lapsed(k *Key) bool {
+	return k.Expired(tx.NowMS) && (k.Type != TypeStream || tx.Observer == nil || !tx.Observer.KeyRests(k))
 }
 
 // KeyOf is Key for a command on one type. It returns a refusal when the key holds another type than t.

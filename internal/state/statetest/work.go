@@ -129,22 +129,22 @@ func (r *Rig) WorksOn(argv [][]byte) (ops int, reply resp.Value) {
 	return c.Ops, reply
 }
 
-// CountsOn is WorksOn with all counts.
-func (r *Rig) CountsOn(argv [][]byte) (*OpsBatch, resp.Value) {
+// CountsOn is WorksOn with all counts. It runs the commands as one call, and returns the last reply.
+func (r *Rig) CountsOn(cmds ...[][]byte) (*OpsBatch, resp.Value) {
 	r.T.Helper()
 	b := r.DB.NewIndexedBatch()
 	defer b.Close()
 	c := &OpsBatch{Batch: pebblekv.NewBatch(b)}
 	s := state.New(0, kv.Slots-1)
-	replies, refusal, err := s.Apply(c, r.NowMS, [][][]byte{argv})
+	replies, refusal, err := s.Apply(c, r.NowMS, cmds)
 	if err == nil {
 		err = s.Flush(c)
 	}
 	if err != nil {
-		r.T.Fatalf("%.100s: %v", argv, err)
+		r.T.Fatalf("%.100s: %v", cmds, err)
 	}
 	if refusal != nil {
 		return c, *refusal
 	}
-	return c, replies[0]
+	return c, replies[len(replies)-1]
 }

@@ -50,7 +50,9 @@ type Tx struct {
 	keyspace.Tx
 
 	state *State // nil in a read
-	notes *Notes // of the view of a read; nil: none are kept
+	// Journal is that of the shard in a read, and otherwise nil.
+	Journal *Journal
+	notes   *Notes // of the view of a read; nil: none are kept
 
 	waited    bool // whether the command has waited; see Blocked.Read
 	noSpace   bool // whether the leader has said that the disks are nearly full; see _DUE

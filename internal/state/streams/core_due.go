@@ -108,7 +108,7 @@ const mirroredPauseMS = 10_000
 // work does the work of h that is due, and notes when it is due again. It returns how many units that took.
 func (tx *Tx) work(h *Head, most int) (units int, err error) {
 	units = 1
-	if h.Expired(tx.NowMS) {
+	if tx.Lapsed(&h.Key) {
 		return units + int(min(h.RecordCount(), keyspace.PointDeleteMax)), tx.Remove(&h.Key)
 	}
 	if err := tx.catchUp(h); err != nil {

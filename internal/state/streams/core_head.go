@@ -32,7 +32,7 @@ import (
 //	| + 8      | any of these, and then: removals (group_missed.go)                 |
 //	+----------+--------------------------------------------------------------------+
 //
-// A short ID is two uvarints; see ID.appendShort.
+// originCarried is added to the epoch if Head.carried is set. A short ID is two uvarints; see ID.appendShort.
 type Head struct {
 	keyspace.Key
 
@@ -56,6 +56,8 @@ type Head struct {
 	Fence uint64 // the least fence that lets a writer add entries; zero: none is needed; see entries_fence.go
 
 	Origin Origin // see mirror.go
+	// carried says that the mirror of Origin has copied the state of the stream too. Otherwise its delayed entries are its own.
+	carried bool
 
 	// AgendaMS is the time at which the duties of the stream are due (core_due.go); zero: never. Only Tx.setDue changes it.
 	AgendaMS int64
@@ -126,6 +128,15 @@ const (
 	headRemovals = 8
 )
 
+// originCarried is a bit above all times. It is written from level.MirrorsCarryState on.
+const originCarried = 1 << 63
+
+// setOrigin sets the origin of h. The state that another mirror has carried is the stream's own.
+func (h *Head) setOrigin(o Origin) {
+	h.carried = h.carried && o.Epoch == h.Origin.Epoch
+	h.Origin = o
+}
+
 // more reports whether h has something that only version 4 can store.
 func (h *Head) more() bool {
 	return h.Fence != 0 || h.AgendaMS != 0 || h.policy != nil || h.ends.count != 0 || h.sched.last != 0 || h.compaction != compaction{}
@@ -184,7 +195,11 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 		b = h.compaction.append(h.sched.append(h.tend.append(b)))
 	}
 	if version >= headVersionCopy {
-		b = binary.AppendUvarint(binary.AppendUvarint(b, h.Origin.Epoch), h.Origin.Number)
+		epoch := h.Origin.Epoch
+		if h.carried {
+			epoch |= originCarried
+		}
+		b = binary.AppendUvarint(binary.AppendUvarint(b, epoch), h.Origin.Number)
 	}
 	if version >= headVersionRest {
 		b = h.rests.append(b)
@@ -231,7 +246,9 @@ func decodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 		h.tend, h.sched, h.compaction = readTend(&r), readSched(&r), readCompaction(&r)
 	}
 	if v >= headVersionCopy {
-		h.Origin = Origin{r.Uvarint(), r.Uvarint()}
+		epoch := r.Uvarint()
+		h.Origin = Origin{epoch &^ originCarried, r.Uvarint()}
+		h.carried = epoch&originCarried != 0
 	}
 	if v >= headVersionRest {
 		h.rests = readTrimRests(&r)

@@ -16,6 +16,16 @@ func (tx *Tx) KeyAdded(k *keyspace.Key) error {
 	return nil
 }
 
+// KeyRests lets the copy in a mirror outlive its deadline, because the source may have put that off. It goes when the original has gone.
+func (tx *Tx) KeyRests(k *keyspace.Key) bool {
+	h := headOf(k)
+	if !h.carried {
+		return false
+	}
+	m, err := tx.copiedBy(h)
+	return m != nil || err != nil // nothing is deleted on a guess
+}
+
 // KeyChanged notes that a policy or a child partition may have work.
 func (tx *Tx) KeyChanged(k *keyspace.Key) {
 	if h, ok := k.Value.(*Head); ok {

@@ -18,6 +18,9 @@ type State struct {
 	// ColdRefusal is the refusal of a call that needs blocks which are not loaded. It points to ErrCold or a copy.
 	ColdRefusal *resp.Value
 
+	// Journal tells mirrors what has changed. Unlike the rest, reads use it too, and Reset keeps it.
+	Journal Journal
+
 	// TrimBound replaces maxTrimChunks and maxTrimWork in tests. Zero keeps them.
 	TrimBound int
 
@@ -91,6 +94,7 @@ func (s *State) heads(yield func(*Head) bool) {
 // Committed keeps the caches within their bounds after a commit. It drops the decoded groups of streams that
 // have too many, or of all streams, and then decoded keys.
 func (s *State) Committed() {
+	s.Journal.Commit()
 	for _, h := range s.bulky {
 		h.dropGroups()
 	}

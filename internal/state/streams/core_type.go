@@ -50,6 +50,7 @@ var commands = []*keyspace.Command{
 	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
 	// mirrors
 	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
+	&stateCmd, &setStateCmd, &mirrorDue,
 	// census
 	&censusStreams, &censusGroups, &censusParts,
 }

@@ -36,11 +36,15 @@ func (tx *Tx) setCounts(h *Head, c rdb.Counts) {
 		p.trimmed, p.trimmedPending = c.Trimmed, c.TrimmedPending
 		tx.dirty(h)
 	}
+	if h.isPartition() {
+		h.part.family.keyless = c.Keyless
+		tx.dirty(h)
+	}
 }
 
 // setGroupCounts is the reverse of groupCountsOf. h has its entries already, and g its position and its order.
 func (tx *Tx) setGroupCounts(h *Head, g *group, c rdb.GroupCounts) {
-	if c == (rdb.GroupCounts{}) {
+	if c == (rdb.GroupCounts{}) && !tx.mirroring { // a mirror's own trims may have counted
 		return
 	}
 	g.misses = g.missesNow(h)

@@ -84,7 +84,8 @@ func (tx *Tx) exportPartitioned(root *Head) (*rdb.Stream, []holder, error) {
 	for _, p := range parts {
 		h := p.h
 		d := p.tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
-		if err := keyspace.FirstError(d.scheduled(), d.producers()); err != nil {
+		_, err := d.scheduledIn(ID{}, MaxID)
+		if err := keyspace.FirstError(err, d.producers()); err != nil {
 			return nil, nil, err
 		}
 		s.Length, s.Added, s.Tickets = s.Length+h.Length, s.Added+h.Added, max(s.Tickets, d.out.Tickets)

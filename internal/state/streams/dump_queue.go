@@ -23,13 +23,17 @@ const dumpedPolicyVersion = 1
 // maxTicketPart bounds the time and the number of a restored ticket, so that no sum overflows.
 const maxTicketPart = 1 << 53
 
-// scheduled dumps the scheduled entries.
-func (d *dumper) scheduled() error {
-	d.out.Tickets = d.h.sched.last
-	return d.tx.eachScheduled(d.h, ID{}, func(ticket ID, record []byte) (bool, error) {
+// scheduledIn dumps the scheduled entries from one ticket to another, and returns the ticket up to which it had room.
+func (d *dumper) scheduledIn(from, to ID) (upTo ID, err error) {
+	upTo = to
+	err = d.tx.eachScheduledIn(d.h, from, to, func(ticket ID, record []byte) (bool, error) {
 		d.out.Scheduled = append(d.out.Scheduled, rdb.Scheduled{Ticket: rdb.ID(ticket), Record: bytes.Clone(record)})
-		return true, d.budget.Entry(0, len(record))
+		if !d.room.take(len(record)) {
+			upTo = ticket
+		}
+		return !d.room.full(), d.budget.Entry(0, len(record))
 	})
+	return upTo, err
 }
 
 // dumped returns p for a payload, or nil if p is nil. turns are those of the entries without an owner, and
@@ -135,32 +139,55 @@ func (tx *Tx) restoreQueue(h *Head, s *rdb.Stream) error {
 // A payload of DUMP has the field of an ordered group, the hashes of its pending entries' keys, and its parked IDs. The keys of the
 // parked entries follow from the entries. Those of pending entries do not, because these may have been deleted.
 
-// order returns what a payload says about the order of g, or nil if g is not ordered. pending are its pending entries.
-func (d *dumper) order(g *group, pending []rdb.Pending) (*rdb.Order, error) {
-	if !g.ordered() {
-		return nil, nil
+// keyOfPending dumps the key of a pending entry, if g is ordered.
+func (d *dumper) keyOfPending(g *groupDump, id ID) error {
+	if g.Order == nil {
+		return nil
 	}
-	b, err := d.tx.busyKeys(d.h, g)
+	b, err := d.tx.busyKeys(d.h, g.from)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	out := &rdb.Order{Field: g.orderedBy()}
-	for _, p := range pending {
-		k, err := b.ofPending(ID(p.ID))
-		if err != nil {
-			return nil, err
+	k, err := b.ofPending(id)
+	if err != nil {
+		return err
+	}
+	g.Order.Keys = append(g.Order.Keys, k.hash[:]...)
+	return nil
+}
+
+// parkedIn dumps the parked entries of g from one ID to another. A payload leaves out those that a move backwards is dropping.
+func (d *dumper) parkedIn(g *groupDump, from, to ID) error {
+	if !d.forMirror {
+		to = minID(to, g.from.delivered)
+	}
+	return d.tx.eachParked(d.h, g.from, from, to, func(id ID, hash []byte) (bool, error) {
+		g.Order.Parked = append(g.Order.Parked, rdb.ID(id))
+		if d.forMirror {
+			g.Order.ParkedKeys = append(g.Order.ParkedKeys, hash...)
 		}
-		out.Keys = append(out.Keys, k.hash[:]...)
-	}
-	if !g.hasParkedUpTo(g.delivered) {
-		return out, nil
-	}
-	lo := slices.Clone(b.parkedKey(b.first))
-	err = d.tx.Scan(lo, append(b.parkedKey(minID(b.last, g.delivered)), 0), func(key, _ []byte) (bool, error) {
-		out.Parked = append(out.Parked, rdb.ID(idOfKey(key)))
-		return uint64(len(out.Parked)) < b.parked, d.budget.Pending()
+		d.room.take(0)
+		return true, d.budget.Pending()
 	})
-	return out, err
+}
+
+// eachParked calls f on the parked entries of g from one ID to another, with the hashes of their keys, until f returns false or an error.
+func (tx *Tx) eachParked(h *Head, g *group, from, to ID, f func(id ID, hash []byte) (bool, error)) error {
+	left := g.parked() // behind the last one there may be many deleted ones
+	if left == 0 {
+		return nil
+	}
+	b := busyKeys{tx, h, g, g.order}
+	from, to = maxID(from, b.first), minID(to, b.last)
+	if to.Less(from) {
+		return nil
+	}
+	lo := slices.Clone(b.parkedKey(from))
+	return tx.Scan(lo, append(slices.Clone(b.parkedKey(to)), 0), func(key, hash []byte) (bool, error) {
+		more, err := f(idOfKey(key), hash)
+		left--
+		return more && left > 0, err
+	})
 }
 
 // hasOrdered reports whether s, which may be nil, has an ordered group.
@@ -211,6 +238,9 @@ func (tx *Tx) restoreOrder(h *Head, g *group, from *rdb.Group) error {
 		g.order = newOrdering(from.Order.Field)
 	}
 	b, err := tx.busyKeys(h, g)
+	if err == nil && tx.mirroring {
+		return b.mergeOrder(from)
+	}
 	for i := 0; i < len(from.Pending) && err == nil; i++ {
 		err = b.occupy(keyHash(from.Order.Keys[i*idBytes:]), ID(from.Pending[i].ID), 0)
 	}
@@ -234,4 +264,81 @@ func (b busyKeys) restoreParked(entries *entryCursor, id ID) error {
 		return err
 	}
 	return b.lineUp(b.hashOf(raw), id)
+}
+
+// mergeOrder is restoreOrder for a StatePage. Pages come in any order, so the group may have older or newer entries of the same keys.
+func (b busyKeys) mergeOrder(from *rdb.Group) error {
+	for i, p := range from.Pending {
+		if err := b.mergePending(keyHash(from.Order.Keys[i*idBytes:]), ID(p.ID)); err != nil {
+			return err
+		}
+	}
+	for i, id := range from.Order.Parked {
+		if err := b.mergeParked(keyHash(from.Order.ParkedKeys[i*idBytes:]), ID(id)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mergePending makes a key busy with id, which has just become pending.
+func (b busyKeys) mergePending(hash keyHash, id ID) error {
+	k, err := b.find(hash)
+	switch {
+	case err != nil:
+		return err
+	case k == nil:
+		return b.occupy(hash, id, 0)
+	case b.table.fair():
+		if err := b.occupy(hash, id, 0); err != nil {
+			return err
+		}
+		full, err := b.isFull(hash)
+		if err != nil || !full || !k.inLine() {
+			return err
+		}
+		b.returnRank()
+		return b.change(k, k.id, rankFull)
+	case !k.isParked(): // the source is done with that entry, or id would not be pending
+		if err := b.tx.dropPending(b.h, b.g, k.id); err != nil {
+			return err
+		}
+		return b.mergePending(hash, id)
+	case k.inLine():
+		b.returnRank()
+	}
+	return b.displace(k, id, 0)
+}
+
+// mergeParked parks id unless it is parked, before the later entries of its key.
+func (b busyKeys) mergeParked(hash keyHash, id ID) error {
+	if k, err := b.ofParked(id); err != nil || k != nil {
+		return err
+	}
+	if err := b.tx.forgetHeld(b.h, b.g, id); err != nil {
+		return err
+	}
+	k, err := b.find(hash)
+	if err != nil {
+		return err
+	}
+	if k == nil || !k.isParked() || k.id.Less(id) {
+		return b.lineUp(hash, id)
+	}
+	if err := b.displace(k, id, k.rank); err != nil {
+		return err
+	}
+	return b.list(hash, id)
+}
+
+// displace gives the key k to id, and puts its ready entry back into the queue.
+func (b busyKeys) displace(k *busyKey, id ID, rank uint64) error {
+	ready := k.id
+	if err := b.unlist(k.hash, ready); err != nil {
+		return err
+	}
+	if err := b.change(k, id, rank); err != nil {
+		return err
+	}
+	return b.park(k, ready)
 }

@@ -122,7 +122,7 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 		return err
 	}
 	tx.TouchKey(&h.Key)
-	h.Length, h.Added, h.Fence = s.Length, s.Added, s.Fence
+	h.Length, h.Added = s.Length, s.Added
 	h.Last, h.MaxDeleted, h.First = ID(s.Last), ID(s.MaxDeleted), ID(s.First())
 	h.Chunks = uint64(len(s.Chunks))
 	ends := endsOf(s)
@@ -139,13 +139,34 @@ func (tx *Tx) restoreStream(name []byte, s *rdb.Stream, expireAtMS int64) error 
 	if s.Policy != nil {
 		tx.noteGaps(h)
 	}
-	tx.setCounts(h, s.Counts)
 	for i := range s.Groups {
 		if err := tx.restoreGroup(h, &s.Groups[i]); err != nil {
 			return err
 		}
 	}
-	return keyspace.FirstError(tx.restoreQueue(h, s), tx.restoreIDMP(h, s.IDMP), tx.SetDeadline(&h.Key, expireAtMS))
+	err = keyspace.FirstError(tx.restoreQueue(h, s), tx.restoreIDMP(h, s.IDMP), tx.SetDeadline(&h.Key, expireAtMS))
+	tx.restoreCounts(h, s)
+	return err
+}
+
+// restoreCounts gives h the numbers of s that do not follow from its entries, options and items.
+func (tx *Tx) restoreCounts(h *Head, s *rdb.Stream) {
+	h.Fence = s.Fence
+	tx.setCounts(h, s.Counts)
+	if s.IDMP != nil {
+		h.IDMP.Added, h.IDMP.Duplicates = s.IDMP.Added, s.IDMP.Duplicates
+	}
+	tx.dirty(h)
+}
+
+// restoreGroupCounts is restoreCounts for a group.
+func (tx *Tx) restoreGroupCounts(h *Head, g *group, from *rdb.Group) {
+	if p := g.retry; p != nil {
+		counts, _, _ := restoredPolicy(from) // the caller has checked it
+		p.redeliveries, p.deadLetters, p.deadRun = counts.redeliveries, counts.deadLetters, counts.deadRun
+	}
+	tx.setGroupCounts(h, g, from.Counts)
+	tx.changedGroup(h, g)
 }
 
 // endsOf returns the deadlines of the entries of s.
@@ -213,7 +234,7 @@ func (tx *Tx) restoreGroup(h *Head, from *rdb.Group) error {
 	if err := tx.restorePending(h, g, from, members, turns); err != nil {
 		return err
 	}
-	tx.setGroupCounts(h, g, from.Counts)
+	tx.restoreGroupCounts(h, g, from)
 	return nil
 }
 
@@ -230,6 +251,9 @@ func (tx *Tx) restoreConsumer(h *Head, g *group, from rdb.Consumer) (*consumer, 
 func (tx *Tx) restorePending(h *Head, g *group, from *rdb.Group, members []*consumer, turns map[ID]turn) error {
 	for _, e := range from.Pending {
 		p := pendingEntry{time: uint64(min(e.DeliveredMS, tx.NowMS)), deliveries: e.Deliveries}
+		if tx.mirroring { // a copy rests, so its clock has time to catch up
+			p.time = uint64(e.DeliveredMS)
+		}
 		var owner *consumer
 		if e.Owner == rdb.Nobody {
 			p.time, p.turn = e.Place, turns[ID(e.ID)]
@@ -258,25 +282,25 @@ func (tx *Tx) restoreIDMP(h *Head, from *rdb.IDMP) error {
 	}
 	m := &h.IDMP
 	m.Seconds, m.MaxSize, m.Duplicates = from.Seconds, from.MaxSize, from.Duplicates
-	type known struct {
-		pid, iid []byte
-		id       ID
-	}
-	var all []known
-	for _, p := range from.Producers {
-		for _, iid := range p.IIDs {
-			all = append(all, known{p.Name, iid.Text, ID(iid.Entry)})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b known) int { return a.id.Compare(b.id) })
-	for _, k := range all {
-		recordedMS := int64(min(k.id.MS, uint64(max(tx.NowMS, 0))))
-		if _, err := tx.addIID(h, k.pid, k.iid, k.id, recordedMS); err != nil {
+	for _, t := range tokensOf(from) {
+		recordedMS := int64(min(t.Entry.MS, uint64(max(tx.NowMS, 0))))
+		if _, err := tx.addIID(h, t.pid, t.Text, ID(t.Entry), recordedMS); err != nil {
 			return err
 		}
 	}
 	m.Added = from.Added
 	return nil
+}
+
+// tokensOf returns the idempotent IDs of all producers, in the order of their entries.
+func tokensOf(from *rdb.IDMP) (all []token) {
+	for _, p := range from.Producers {
+		for _, iid := range p.IIDs {
+			all = append(all, token{p.Name, iid})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b token) int { return ID(a.Entry).Compare(ID(b.Entry)) })
+	return all
 }
 
 // Load creates a stream of any size, with only the features of Redis, at a name that is missing.

@@ -158,7 +158,7 @@ func (tx *Tx) nextFence(name []byte, h *Head) (int64, error) {
 	}
 	if h != nil && h.Origin.Epoch != 0 {
 		floor = max(floor, FenceFloor(int64(h.Origin.Epoch))) // it may have been renamed, or promoted at level 2
-		h.Origin = Origin{}
+		h.setOrigin(Origin{})
 		tx.noteGaps(h) // the origin was the reason to count its lags
 		return int64(FenceAbove(fence, floor)), err
 	}

@@ -223,24 +223,31 @@ func (tx *Tx) rememberIID(h *Head, pid, iid []byte, id ID) error {
 // they were added. So when an ID that was added earlier has a later recordedMS, both stay
 // until both are expired.
 func (tx *Tx) addIID(h *Head, pid, iid []byte, id ID, recordedMS int64) (count uint64, err error) {
+	return tx.addIIDAs(h, pid, iid, iidRecord{id: id, seq: h.IDMP.NextSeq, recordedMS: recordedMS})
+}
+
+// addIIDAs is addIID with any number that is free.
+func (tx *Tx) addIIDAs(h *Head, pid, iid []byte, rec iidRecord) (count uint64, err error) {
 	m := &h.IDMP
 	pidKey, iidKey := keyOfText(pid), keyOfText(iid)
 	p, err := tx.producer(h, pidKey)
 	if err != nil {
 		return 0, err
 	}
-	seq := m.NextSeq
-	m.NextSeq++
+	seq, recordedMS := rec.seq, rec.recordedMS
+	tx.noteItems(h, SectionTokens, ID{Seq: seq}, ID{Seq: seq})
+	m.NextSeq = max(m.NextSeq, seq+1)
+	m.OldestSeq = min(m.OldestSeq, seq)
 	m.Added++
 	m.IIDs++
 	if p.count == 0 {
 		m.PIDs++
 		p.oldest = seq
 	}
+	p.oldest = min(p.oldest, seq)
 	p.count++
 	m.NewestMS = max(m.NewestMS, uint64(max(recordedMS, 0)))
 	age := encodeIIDAge(recordedMS, pidKey, iidKey)
-	rec := iidRecord{id: id, seq: seq, recordedMS: recordedMS}
 	if len(pid) >= idmpKeyMax {
 		rec.longPID = pid
 	}
@@ -352,6 +359,7 @@ func (tx *Tx) forgetIID(h *Head, pid, iid idmpKey, seq, oldest uint64) error {
 		return err
 	}
 	tx.dirty(h)
+	tx.noteItems(h, SectionTokens, ID{Seq: seq}, ID{Seq: seq})
 	h.IDMP.IIDs--
 	p.count--
 	p.oldest = max(p.oldest, oldest)
@@ -421,6 +429,7 @@ func (tx *Tx) forgetAllIIDs(h *Head) error {
 			}
 		}
 	}
+	tx.noteItems(h, SectionTokens, ID{}, MaxID)
 	m.PIDs, m.IIDs, m.OldestSeq, m.NewestMS = 0, 0, m.NextSeq, 0
 	tx.dirty(h)
 	return nil

@@ -88,6 +88,7 @@ func (tx *Tx) createConsumer(h *Head, g *group, name []byte) (*consumer, error) 
 	}
 	g.nextCID++
 	g.consumers++
+	tx.noteGroup(h, g, SectionConsumers, ID{}, ID{})
 	tx.keepConsumer(h, g, c)
 	tx.changedConsumer(h, g, c)
 	return c, nil
@@ -131,6 +132,7 @@ func (tx *Tx) deleteConsumer(h *Head, g *group, c *consumer) error {
 	}
 	c.gone = true
 	g.consumers--
+	tx.noteGroup(h, g, SectionConsumers, ID{}, ID{})
 	h.groupsCached--
 	delete(g.members, string(c.name))
 	delete(g.byCID, c.cid)

@@ -244,11 +244,21 @@ func (tx *Tx) cfgSetTarget(argv [][]byte) (*Head, *group, *resp.Value, error) {
 
 // configureGroup sets options of g that parseGroupOptions has accepted.
 func (tx *Tx) configureGroup(h *Head, g *group, options [][]byte) error {
+	var rules groupRules
+	if g.retry != nil {
+		rules = g.retry.groupRules
+	}
+	_ = setGroupOptions(options, &rules)
+	return tx.setGroupRules(h, g, rules)
+}
+
+// setGroupRules gives g valid rules.
+func (tx *Tx) setGroupRules(h *Head, g *group, rules groupRules) error {
 	p := newRetryPolicy(groupRules{})
 	if g.retry != nil {
 		*p = *g.retry
 	}
-	_ = setGroupOptions(options, &p.groupRules)
+	p.groupRules = rules
 	tx.TouchKey(&h.Key) // a blocked XREADGROUP may find entries, if the group was paused
 	if tx.Level >= level.Three && g.paused() && !p.paused && p.deadPause > 0 {
 		p.resumedMS, p.deadRun = uint64(tx.NowMS), 0

@@ -157,7 +157,7 @@ func (c *censusWalk) stream(name []byte) (*Head, error) {
 		return h, c.tx.WriteOut(&h.Key)
 	}
 	k, err := c.tx.ReadKey(name)
-	if k == nil || k.Type != keyspace.TypeStream || k.Expired(c.tx.NowMS) {
+	if k == nil || k.Type != keyspace.TypeStream || c.tx.Lapsed(k) {
 		return nil, err
 	}
 	return headOf(k), nil

@@ -43,6 +43,7 @@ import (
 //   - A copy takes all entries that its source has taken. With Tx.mirroring, XADD ignores the fence and FULL-BYTES.
 //   - A copy does not change its entries or groups by itself. Of the tasks of _DUE, only uploads to the bucket and
 //     Tx.reclaim run before the promotion; see Tx.allDuties.
+//   - A copy has all the state of its source (dump_page.go, dump_install.go), but it outlives its deadline; see Tx.KeyRests.
 //   - Head.Origin names the value that a stream was copied from. So a stream that the source has deleted and created
 //     again is not taken for the old one.
 //   - After a promotion, XFENCE gives numbers above all that the source can have given (entries_fence.go).
@@ -143,7 +144,7 @@ func runMirror(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	if i := tx.holdingMirror(m.Name); i >= 0 && !m.holds() && tx.Level >= level.Three {
 		err = raiseFloors(tx.Batch, tx.FirstSlot, tx.PeakMS(), tx.state.mirrors[i].Prefixes()...)
-		err = keyspace.FirstError(err, tx.wakeParents())
+		err = keyspace.FirstError(err, tx.wakeCopies())
 	}
 	return resp.OK, keyspace.FirstError(err, tx.setMirrors(all))
 }
@@ -273,7 +274,7 @@ func (tx *Tx) admitMirror(argv [][]byte) (resp.Value, error) {
 	case h == nil || h.Last != last:
 		return resp.Null(), nil
 	case number != 0:
-		h.Origin = Origin{epoch, number}
+		h.setOrigin(Origin{epoch, number})
 		tx.dirty(h)
 	}
 	tx.mirroring = true
@@ -355,8 +356,10 @@ func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
 	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
 		return nil
 	}
-	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // no mirror copies delayed entries, and they may be in its way
-		return nil
+	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // the stream's own delayed entries may be in the mirror's way
+		if h, _ := tx.loadHead(argv[2]); h == nil || !h.carried { // XSCHED meets the same error
+			return nil
+		}
 	}
 	if c.Group == keyspace.ScriptGroup { // the commands of a script come here one by one
 		return nil

@@ -3,8 +3,11 @@ package streams
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
 	"millrace/command"
+	"millrace/internal/base/level"
+	"millrace/internal/format/changes"
 	"millrace/internal/state/keyspace"
 	"millrace/resp"
 )
@@ -31,6 +34,7 @@ type FeedHeads struct {
 	Version  int    // FeedVersion
 	Modified uint64 // the greatest number that the shard has given to a value
 	Tagged   []byte `json:",omitempty"` // one of the streams between the cursors with the TagPrefix of the prefix
+	Stateful bool   `json:",omitempty"` // the heads have a State
 }
 
 // FeedHead describes a stream.
@@ -49,8 +53,22 @@ type FeedHead struct {
 	Fence      uint64 `json:",omitempty"`
 	Compacted  bool   `json:",omitempty"`
 
+	State *FeedState `json:",omitempty"` // nil below level.MirrorsCarryState
+
 	Part      *FeedPart `json:",omitempty"` // nil: it is an ordinary stream
 	AllGroups bool      `json:",omitempty"` // MoreGroups does not count; see FeedHeads.Unfold
+}
+
+// FeedState tells a mirror whether it has to read a StatePage.
+type FeedState struct {
+	Digest  uint64 // of the StateBase
+	Items   uint64 `json:",omitempty"`
+	Journal changes.JournalMark
+	Changed uint64 // no note about the stream has a greater number
+	Ends    bool   `json:",omitempty"` // entries may have deadlines
+	Carried bool   `json:",omitempty"` // see Head.carried
+	// Holds says that a group without retries has pending or parked entries. In a copy they are left from before a failback.
+	Holds bool `json:",omitempty"`
 }
 
 // FeedGroup describes a group.
@@ -61,6 +79,7 @@ type FeedGroup struct {
 
 	Read       *int64 `json:",omitempty"` // entries-read; nil: not known
 	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters
+	Exact      bool   `json:",omitempty"` // a StatePage has its position; only with FeedHead.State
 
 	// Ordered is the field of an ordered group. For a fair one it is empty and not nil.
 	Ordered []byte      `json:",omitzero"`
@@ -74,12 +93,14 @@ type FeedEntries struct {
 	Entries []FeedEntry
 	More    bool // the range may have further ones
 	Cuts    int  `json:",omitempty"` // of a partition
+	Waiting ID   `json:",omitzero"`  // the stream has no ticket before this one; zero: it has none at all
 }
 
 // FeedEntry is an entry.
 type FeedEntry struct {
 	ID    ID
 	Words [][]byte
+	EndMS int64 `json:",omitempty"` // its deadline
 }
 
 // SlotCursor returns the first cursor of a slot, which may be the one after the last.
@@ -93,10 +114,24 @@ func jsonValue(v any, err error) (resp.Value, error) {
 	return resp.Bulk(b), keyspace.FirstError(err, e)
 }
 
-// _HEADS cursor prefix: FeedHeads.
+// FeedArgs returns the arguments of the command that answers a question of MILLRACE FEED, in a cluster with an active level.
+func FeedArgs(kind string, args []string, active uint8) []string {
+	if active >= level.MirrorsCarryState && (kind == "HEADS" || kind == "HEAD") {
+		return append(slices.Clip(args), "STATE")
+	}
+	return args
+}
+
+// wantsState reads the last word of _HEADS or _HEAD. See FeedArgs.
+func (tx *Tx) wantsState(words [][]byte) (wants, ok bool) {
+	wants = len(words) == 1 && command.IsWord(words[0], "STATE") && tx.Journal != nil
+	return wants, wants || len(words) == 0
+}
+
+// _HEADS cursor prefix [STATE]: FeedHeads.
 var headsCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_heads", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Name: "_heads", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
 		Summary: "Describes some streams of one shard for a mirror.",
 	},
 	Run: withTx(runHeads),
@@ -107,13 +142,17 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return keyspace.ErrCursor, nil
 	}
+	withState, ok := tx.wantsState(argv[3:])
+	if !ok {
+		return *command.WrongArity("_heads"), nil
+	}
 	sys, err := tx.System()
 	if err != nil {
 		return resp.Value{}, err
 	}
 	c, prefix := censusWalk{tx: tx}, string(argv[2])
 	tag := TagPrefix(prefix)
-	page := FeedHeads{Next: SlotCursor(tx.LastSlot + 1), Version: FeedVersion, Modified: sys.Modified}
+	page := FeedHeads{Next: SlotCursor(tx.LastSlot + 1), Version: FeedVersion, Modified: sys.Modified, Stateful: withState}
 	last := keyspace.EndPlace // a page must not end between names of one place
 	return jsonValue(&page, tx.EachKey(keyspace.Place(from), func(p keyspace.Place, name []byte) (bool, error) {
 		if c.work >= censusStep && p != last {
@@ -135,7 +174,7 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 			page.Tagged = h.rootName()
 			return true, nil
 		}
-		head, err := c.feedHead(h)
+		head, err := c.feedHead(h, withState)
 		head.Cursor = uint64(p)
 		page.Heads = append(page.Heads, head)
 		return true, err
@@ -143,8 +182,8 @@ func runHeads(tx *Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // feedHead describes h, without its cursor.
-func (c *censusWalk) feedHead(h *Head) (FeedHead, error) {
-	groups, err := c.feedGroups(h)
+func (c *censusWalk) feedHead(h *Head, withState bool) (FeedHead, error) {
+	groups, err := c.feedGroups(h, withState)
 	head := FeedHead{
 		Name: h.Name, Number: h.Number, Origin: h.Origin, First: h.First, Last: h.Last, Length: h.Length, Added: h.Added,
 		Scheduled: h.sched.count, Groups: groups, MoreGroups: uint64(len(groups)) < h.GroupCount, MaxDeleted: h.MaxDeleted, Fence: h.Fence,
@@ -153,16 +192,32 @@ func (c *censusWalk) feedHead(h *Head) (FeedHead, error) {
 	if err == nil && h.part != nil {
 		head.Part, err = c.tx.feedPart(h)
 	}
+	if err == nil && withState {
+		head.State, err = c.tx.feedState(h, head.MoreGroups)
+	}
 	if h.isRoot() {
 		c.work += h.part.count/8 + len(groups) // for its layout, and for the groups of its source
 	}
 	return head, err
 }
 
-func (c *censusWalk) feedGroups(h *Head) (rows []FeedGroup, err error) {
+func (tx *Tx) feedState(h *Head, noGroups bool) (*FeedState, error) {
+	p, err := tx.newPager(h, noGroups)
+	if err != nil {
+		return nil, err
+	}
+	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Ends: h.ends.count > 0, Carried: h.carried}
+	s.Holds = slices.ContainsFunc(p.groups, func(g *groupDump) bool { return !g.from.copiedExactly() && g.from.pending+g.from.parked() > 0 })
+	s.Journal = tx.Journal.Watch()
+	s.Changed = tx.Journal.Newest(h.Number) // after the mark, so that it counts all notes up to that
+	return s, nil
+}
+
+func (c *censusWalk) feedGroups(h *Head, withState bool) (rows []FeedGroup, err error) {
 	most := c.work + feedGroups
 	err = c.eachGroup(h, nil, func(g *group) (bool, error) {
 		row := FeedGroup{Name: g.name, Delivered: g.delivered, Done: g.delivered, Ordered: g.orderedBy()}
+		row.Exact = withState && g.copiedExactly()
 		if g.fair() {
 			row.Ordered, row.Fair = []byte{}, row.Ordered
 		}
@@ -217,6 +272,9 @@ func runEntries(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h.isPartition() {
 		page.Cuts = len(h.part.family.cuts)
 	}
+	if h.sched.count > 0 {
+		page.Waiting = maxID(h.sched.first, ID{Seq: 1})
+	}
 	if reverse {
 		from, to = to, from
 	}
@@ -224,7 +282,7 @@ func runEntries(tx *Tx, argv [][]byte) (resp.Value, error) {
 		words, err := entryWords(bytes.Clone(raw))
 		size += len(h.Name) + len(raw) + 8*len(words) // as an XADD
 		if page.More = len(page.Entries) == feedEntries || size > feedBytes && len(page.Entries) > 0; !page.More {
-			page.Entries = append(page.Entries, FeedEntry{id, words})
+			page.Entries = append(page.Entries, FeedEntry{id, words, endOf(raw)})
 		}
 		return !page.More, err
 	})

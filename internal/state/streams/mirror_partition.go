@@ -98,10 +98,10 @@ func (page *FeedHeads) Unfold() {
 	page.Heads, page.Partitions = append(page.Heads, page.Partitions...), nil
 }
 
-// _HEAD key: the FeedHead of one stream, without its cursor. Its Number is 0 if there is none.
+// _HEAD key [STATE]: the FeedHead of one stream, without its cursor. Its Number is 0 if there is none.
 var headCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_head", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
+		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Summary: "Describes one stream for a mirror.",
 	},
@@ -109,12 +109,16 @@ var headCmd = keyspace.Command{
 }
 
 func runHead(tx *Tx, argv [][]byte) (resp.Value, error) {
+	withState, ok := tx.wantsState(argv[2:])
+	if !ok {
+		return *command.WrongArity("_head"), nil
+	}
 	c := censusWalk{tx: tx}
 	h, err := c.stream(argv[1])
 	if err != nil || h == nil {
 		return jsonValue(FeedHead{}, err)
 	}
-	head, err := c.feedHead(h)
+	head, err := c.feedHead(h, withState)
 	if err == nil && head.Part != nil {
 		var m *Mirror
 		if m, err = tx.copiedBy(h); m != nil {
@@ -226,13 +230,14 @@ func (tx *Tx) spreadsByLetters(h *Head, change []byte) (bool, error) {
 	return len(names) > 0, err
 }
 
-// maxWokenAtPromotion bounds the names on the agenda that a promotion looks at. Further parents wait for mirroredPauseMS at most.
+// maxWokenAtPromotion bounds the names on the agenda that a promotion looks at. Further copies wait for mirroredPauseMS at most.
 const maxWokenAtPromotion = 1024
 
-// wakeParents makes the partitions due that may have to release their children. A copy puts that off until
-// its promotion, because the source may still move a group back.
-func (tx *Tx) wakeParents() error {
-	if !tx.state.Sys.Partitioned {
+// wakeCopies makes the streams due whose work has rested until the promotion. Below level.MirrorsCarryState these are only the
+// partitions that may have to release their children.
+func (tx *Tx) wakeCopies() error {
+	all := tx.Level >= level.MirrorsCarryState
+	if !tx.state.Sys.Partitioned && !all {
 		return nil
 	}
 	var names [][]byte
@@ -245,7 +250,7 @@ func (tx *Tx) wakeParents() error {
 		lo, hi := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, t.FirstMS)
 		err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
 			atMS, name := keyspace.TimeOfKey(key)
-			if _, _, ok := partition.ParseName(name); ok {
+			if _, _, ok := partition.ParseName(name); ok || all {
 				names = append(names, slices.Clone(name))
 			}
 			left--
@@ -255,7 +260,10 @@ func (tx *Tx) wakeParents() error {
 	})
 	for _, name := range names {
 		h, errHead := tx.loadHead(name)
-		if err = keyspace.FirstError(err, errHead); err == nil && h.isPartition() && h.part.owes > 0 {
+		err = keyspace.FirstError(err, errHead)
+		isParent := h.isPartition() && h.part.owes > 0
+		isCopy := all && h != nil && h.Origin.Epoch != 0
+		if err == nil && (isParent || isCopy) {
 			err = tx.wake(h, tx.NowMS)
 		}
 	}

@@ -71,6 +71,7 @@ func (b busyKeys) list(hash keyHash, id ID) error {
 	if b.parked++; b.parked == 1 || id.Less(b.first) {
 		b.first = id
 	}
+	b.tx.noteGroup(b.h, b.g, SectionHeld, id, id)
 	b.last = maxID(b.last, id)
 	b.h.spared.hold(id, false)
 	return keyspace.FirstError(b.tx.Batch.Set(b.parkedKey(id), hash[:]), b.tx.Step(parkUnits))
@@ -81,6 +82,7 @@ func (b busyKeys) unlist(hash keyHash, id ID) (err error) {
 	if err := b.noteLeaving(hash, id); err != nil {
 		return err
 	}
+	b.tx.noteGroup(b.h, b.g, SectionHeld, id, id)
 	if b.parked--; b.parked == 0 {
 		b.first, b.last = ID{}, ID{}
 	} else if id == b.first {
@@ -202,6 +204,7 @@ func (b busyKeys) dropAll() (err error) {
 	lo := appendEpochKey(nil, b.h.Prefix, b.g.gid, b.epoch)
 	b.tx.state.Removed = append(b.tx.state.Removed, keyspace.KeyRange{Lo: lo, Hi: keyspace.After(lo)})
 	b.h.letGo(b.first, b.last)
+	b.tx.noteGroup(b.h, b.g, SectionHeld, b.first, b.last)
 	b.epoch++
 	b.g.wait.listed, b.g.wait.relay = 0, relayState{released: b.g.wait.relay.released}
 	b.parked, b.first, b.last = 0, ID{}, ID{}

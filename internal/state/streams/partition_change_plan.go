@@ -265,6 +265,11 @@ func (tx *Tx) setOptions(h *Head, o streamOptions) error {
 	if o.compacts {
 		field = string(h.part.field)
 	}
+	return tx.setOptionsBy(h, o, field)
+}
+
+// setOptionsBy is setOptions for any stream, which is to be compacted by a field, or not if that is empty.
+func (tx *Tx) setOptionsBy(h *Head, o streamOptions, field string) error {
 	err := tx.compactBy(h, field)
 	if err == nil && optionsOf(h).rules != o.rules {
 		p := h.policy

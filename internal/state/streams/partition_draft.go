@@ -271,6 +271,9 @@ func (tx *Tx) addToGroup(h *Head, from *rdb.Group) error {
 	for i, c := range from.Consumers {
 		if members[i], err = tx.consumer(h, g, c.Name); err == nil && members[i] == nil {
 			members[i], err = tx.restoreConsumer(h, g, c)
+		} else if err == nil && tx.mirroring {
+			members[i].seenMS, members[i].activeMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
+			tx.changedConsumer(h, g, members[i])
 		}
 		if err != nil {
 			return err
@@ -280,7 +283,9 @@ func (tx *Tx) addToGroup(h *Head, from *rdb.Group) error {
 	_, turns, _ := restoredPolicy(from)
 	for i := range from.Pending {
 		e := &from.Pending[i]
-		e.Place += g.released
+		if !tx.mirroring { // a StatePage has the places of the whole group
+			e.Place += g.released
+		}
 		if t := turns[ID(e.ID)]; t.owner > 0 && t.owner <= uint64(len(members)) {
 			t.owner = members[t.owner-1].cid
 			turns[ID(e.ID)] = t

@@ -270,10 +270,10 @@ func (tx *Tx) dropOrigin(root *Head) error {
 }
 
 // changeRetire removes the origin of a mirror's copy, because that of the source has retired. All groups had passed the cut there, so
-// it releases them. The mirror copies the counters with partition 0. An origin with delayed entries stays, because no other cluster has them.
+// it releases them. The mirror copies the counters with partition 0. An origin with its own delayed entries stays, because no other cluster has them.
 func (tx *Tx) changeRetire(root *Head) (resp.Value, error) {
 	origin, err := tx.originOf(root)
-	if origin == nil || tx.Level < level.Four || origin.sched.count > 0 {
+	if origin == nil || tx.Level < level.Four || origin.sched.count > 0 && !origin.carried {
 		return resp.OK, err
 	}
 	groups, err := tx.listGroups(origin)

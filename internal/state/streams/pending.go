@@ -161,6 +161,7 @@ func (tx *Tx) addPending(h *Head, g *group, id ID, c *consumer, p pendingEntry) 
 	if err := tx.putRun(h, g, id, p); err != nil {
 		return err
 	}
+	tx.noteGroup(h, g, SectionHeld, id, id)
 	g.pending++
 	h.Pending++
 	h.spared.hold(id, g.retry.on() || p.state == turnUnfiltered)
@@ -191,6 +192,7 @@ func (tx *Tx) movePending(h *Head, g *group, id ID, c *consumer, p pendingEntry)
 	if old == p {
 		return nil
 	}
+	tx.noteGroup(h, g, SectionHeld, id, id)
 	if err := tx.moveRun(h, g, i, at, p); err != nil {
 		return err
 	}
@@ -224,6 +226,7 @@ func (tx *Tx) dropPending(h *Head, g *group, id ID) error {
 	if err := tx.cutRun(h, g, i, at); err != nil {
 		return err
 	}
+	tx.noteGroup(h, g, SectionHeld, id, id)
 	g.pending--
 	h.Pending--
 	h.letGo(id, id)

@@ -34,9 +34,13 @@ func (tx *Tx) setRetry(h *Head, g *group, p *retryPolicy) error {
 	if p.on() != g.retry.on() {
 		h.switchRetries(g)
 	}
-	had := g.retry != nil
+	had, sameRules := g.retry != nil, p.sameRules(g.retry)
 	if g.retry = p; p.empty() {
 		g.retry = nil
+	}
+	if !sameRules {
+		tx.noteGroup(h, g, SectionHeld, ID{}, MaxID)
+		tx.noteGroup(h, g, SectionConsumers, ID{}, ID{})
 	}
 	tx.changedGroup(h, g)
 	if has := g.retry != nil; has != had {
@@ -223,6 +227,7 @@ func (tx *Tx) rewriteRun(h *Head, g *group, start ID, e pendingEntry) error {
 		return nil
 	}
 	tx.loosenGroup(h, g)
+	tx.noteGroup(h, g, SectionHeld, r.start, r.ids[len(r.ids)-1])
 	r.pendingEntry = e
 	g.newPlace(r.due(), r.start, r.start)
 	tx.changedRun(h, g, r)

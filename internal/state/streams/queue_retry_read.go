@@ -208,6 +208,7 @@ func (tx *Tx) giveBack(h *Head, g *group, c *consumer, most int) error {
 		if err := tx.loosenRun(h, g, r); err != nil {
 			return false, err
 		}
+		tx.noteGroup(h, g, SectionHeld, r.start, r.ids[len(r.ids)-1])
 		n += len(r.ids)
 		tx.noteOwnerless(h, g, len(r.ids))
 		if c.pending -= uint64(len(r.ids)); c.pending == 0 {

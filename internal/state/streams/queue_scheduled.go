@@ -252,6 +252,7 @@ func (tx *Tx) schedule(h *Head, ticket ID, s *scheduled) error {
 	if s.expires() {
 		h.noteExpiring()
 	}
+	tx.noteItems(h, SectionScheduled, ticket, ticket)
 	h.sched.count++
 	h.sched.bytes += uint64(len(s.entry))
 	tx.Modify(&h.Key)
@@ -265,6 +266,7 @@ func (tx *Tx) schedule(h *Head, ticket ID, s *scheduled) error {
 
 // unschedule deletes s, which has this ticket.
 func (tx *Tx) unschedule(h *Head, ticket ID, s *scheduled) error {
+	tx.noteItems(h, SectionScheduled, ticket, ticket)
 	h.sched.count--
 	h.sched.bytes -= uint64(len(s.entry))
 	tx.Modify(&h.Key)
@@ -302,14 +304,19 @@ func (tx *Tx) scheduledAt(h *Head, ticket ID) (_ ID, s *scheduled, err error) {
 
 // eachScheduled calls f on the records of the scheduled entries from a ticket on, until f returns false or an error.
 func (tx *Tx) eachScheduled(h *Head, from ID, f func(ticket ID, record []byte) (bool, error)) error {
-	if h.sched.count == 0 {
+	return tx.eachScheduledIn(h, from, MaxID, f)
+}
+
+// eachScheduledIn is eachScheduled up to a ticket.
+func (tx *Tx) eachScheduledIn(h *Head, from, to ID, f func(ticket ID, record []byte) (bool, error)) error {
+	if h.sched.count == 0 || to.Less(h.sched.first) {
 		return nil
 	}
 	if from.Less(h.sched.first) {
 		from = h.sched.first
 	}
 	left := h.sched.count // behind the last one there may be many deleted ones
-	lo, hi := h.idSpan(kindScheduled, from, MaxID)
+	lo, hi := h.idSpan(kindScheduled, from, to)
 	return tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
 		more, err := f(idOfKey(key), value)
 		left--
