@@ -15,6 +15,9 @@ type Mirror struct {
 	Problem    string `json:"problem,omitempty"`
 	Tagged     bool   `json:"tagged,omitempty"`  // the names that begin with "{" and Prefix are copied too
 	Omitted    string `json:"omitted,omitempty"` // a stream that belongs to those of the mirror, and that no mirror copies
+	// Partial says that options, deadlines, delayed entries, idempotent IDs and retries are not copied, because one of the two
+	// clusters is below feature level 7.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Stalled is the state of a mirror that should follow, and has not been able to catch up for a while.

@@ -29,31 +29,41 @@ var errGroups = errors.New("it has too many groups, so only its entries are copi
 type copier struct {
 	pair
 	*Target
-	source  Feed
-	name    string
-	epoch   uint64
-	sweep   sweep                  // goes on where the last round ended
-	covered func(name []byte) bool // whether some mirror copies a name from the source
+	source   Feed
+	name     string
+	epoch    uint64
+	sweep    sweep                  // goes on where the last round ended
+	progress progress               // goes on where the last round ended
+	covered  func(name []byte) bool // whether some mirror copies a name from the source
+	// mayCopyOthers says that the other streams of the round have had their turn, so that copying to them spoils no worker's write.
+	mayCopyOthers bool
 }
 
 // run does one turn, and returns errBehind if the stream needs another.
 func (c *copier) run(ctx context.Context) error {
+	if c.carries && c.ownsDelayed(c.epoch) {
+		if err := c.setDelayedAside(ctx); err != nil {
+			return err
+		}
+	}
 	if c.here.Part != nil || c.there.Part != nil {
 		return c.runPartitioned(ctx)
 	}
 	return c.runStream(ctx)
 }
 
-// runStream copies entries, deletions, the fence and the groups. The stream here is no stray, see pair.stray.
+// runStream copies entries, deletions, the fence, the groups and the state. The stream here is no stray, see pair.stray.
 func (c *copier) runStream(ctx context.Context) (err error) {
 	switch {
 	case c.here.Number == 0: // the stream is new
-	case c.there.Number == 0 && c.here.Length == 0 && c.here.Scheduled > 0: // these entries come after a promotion
+	case c.there.Number == 0 && c.here.Length == 0 && c.ownsDelayed(c.epoch): // these entries come after a promotion
 		return nil
 	case c.here.Origin.Epoch != c.epoch, c.forgotten: // it has entries that the source may never have had
 		return cmp.Or(c.rewind(ctx, true), errBehind)
 	case c.there.Last.Less(c.here.Last): // XSETID has taken IDs back, or the source has lost entries
 		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
+	case c.lacksDeadlines():
+		return cmp.Or(c.rewind(ctx, false), errBehind)
 	}
 	if err = c.copyEntries(ctx); err == nil && c.there.IsPartition() {
 		err = c.raiseWatermark(ctx, c.there.Part.Closed)
@@ -76,7 +86,11 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 	if err == nil {
 		err = c.deleteSurplus(ctx)
 	}
-	return cmp.Or(err, c.copyGroups(ctx, err == nil))
+	errOfGroups := c.copyGroups(ctx, err == nil)
+	if err == nil {
+		err = c.copyState(ctx)
+	}
+	return cmp.Or(err, errOfGroups)
 }
 
 // guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
@@ -104,11 +118,22 @@ func (t *Target) guarded(ctx context.Context, name string, commands [][]string) 
 
 // write runs commands on the stream if it still has the last ID that c knows, and notes its length afterwards.
 func (c *copier) write(ctx context.Context, origin uint64, commands ...[]string) error {
-	replies, err := c.guarded(ctx, c.name, slices.Concat([][]string{guard(c.name, &c.here, c.epoch, origin)}, commands, [][]string{{"XLEN", c.name}}))
-	if err == nil {
-		c.here.Length = uint64(replies[len(replies)-1].Int)
-	}
+	_, err := c.ask(ctx, origin, commands...)
 	return err
+}
+
+// ask is write, and returns the text of the last command's reply. A stream that gets its origin gets its state from then on.
+func (c *copier) ask(ctx context.Context, origin uint64, commands ...[]string) ([]byte, error) {
+	first := [][]string{guard(c.name, &c.here, c.epoch, origin)}
+	if c.carries && origin != 0 && !carried(&c.here, c.epoch) {
+		first = append(first, []string{"_SETSTATE", c.name})
+	}
+	replies, err := c.guarded(ctx, c.name, slices.Concat(first, commands, [][]string{{"XLEN", c.name}}))
+	if err != nil {
+		return nil, err
+	}
+	c.here.Length = uint64(replies[len(replies)-1].Int)
+	return replies[len(replies)-2].Str, nil
 }
 
 func refusalIn(replies []resp.Value) error {
@@ -118,9 +143,13 @@ func refusalIn(replies []resp.Value) error {
 	return nil
 }
 
-func appends(name string, entries []streams.FeedEntry) (commands [][]string) {
+func appends(name string, entries []streams.FeedEntry, withDeadlines bool) (commands [][]string) {
 	for _, e := range entries {
-		words := []string{"XADD", name, e.ID.String()}
+		words := []string{"XADD", name}
+		if withDeadlines && e.EndMS != 0 {
+			words = append(words, "PXAT", fmt.Sprint(e.EndMS))
+		}
+		words = append(words, e.ID.String())
 		for _, w := range e.Words {
 			words = append(words, string(w))
 		}
@@ -152,16 +181,26 @@ func (c *copier) copyEntries(ctx context.Context) error {
 // may have replaced an entry by one of these, and the old one must not go before the new one is here. A partition stops at its next cut.
 func (c *copier) copyTail(ctx context.Context) error {
 	to, _ := c.nextCut()
+	return c.copyUpTo(ctx, to)
+}
+
+// copyUpTo appends the entries up to an ID. The same writes remove the delayed entries that these once were.
+func (c *copier) copyUpTo(ctx context.Context, to streams.ID) error {
 	if !c.here.Last.Less(to) {
 		return nil
 	}
 	from, _ := c.here.Last.Succ() // there is a greater ID
 	turns := pagesInTurn
-	for page, err := range c.source.pages(ctx, &c.there, from, to) {
-		if err == nil {
-			err = c.write(ctx, c.there.Number, appends(c.name, page)...)
-		}
+	for reply, err := range c.source.replies(ctx, &c.there, from, to) {
 		if err != nil {
+			return err
+		}
+		page := reply.Entries
+		commands := appends(c.name, page, c.carries)
+		if c.carries {
+			commands = append(commands, []string{"_MIRRORDUE", c.name, page[0].ID.String(), cmp.Or(reply.Waiting, streams.MaxID).String()})
+		}
+		if err := c.write(ctx, c.there.Number, commands...); err != nil {
 			return err
 		}
 		c.here.First, c.here.Last = cmp.Or(c.here.First, page[0].ID), page[len(page)-1].ID

@@ -27,9 +27,55 @@ import (
 type FailBack struct {
 	Name        string
 	Here, There *admin.Conn
-	From        string                                      // the addresses of There, for the nodes of Here
-	Confirm     func(prefix string, scheduled uint64) error // scheduled entries stay there
+	From        string // the addresses of There, for the nodes of Here
+	Confirm     func(Stakes) error
 	Progress    func(format string, args ...any)
+}
+
+// Stakes tells an operator what a failback does not keep as it is.
+type Stakes struct {
+	Prefix  string
+	Partial bool // see Progress.Partial; the delayed entries there then stay there
+	// DelayedHere and DelayedThere count the delayed and repeating entries.
+	DelayedHere, DelayedThere uint64
+	// Groups counts the groups that only this side has, and GroupNames has the first maxNamedGroups.
+	Groups     int
+	GroupNames []string
+}
+
+const maxNamedGroups = 100
+
+// add counts a stream.
+func (s *Stakes) add(p pair) {
+	s.Partial = s.Partial || !p.carries
+	s.DelayedHere += p.here.Scheduled
+	s.DelayedThere += p.there.Scheduled
+	for _, g := range p.here.Groups {
+		kept := slices.ContainsFunc(p.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) })
+		if kept || p.here.IsPartition() || p.there.MoreGroups {
+			continue
+		}
+		if s.Groups++; s.Groups <= maxNamedGroups {
+			s.GroupNames = append(s.GroupNames, fmt.Sprintf("%.100q of %.100q", g.Name, p.here.Name))
+		}
+	}
+}
+
+// stakesOf compares the streams of a mirror on both sides.
+func stakesOf(ctx context.Context, here, source Feed, m streams.Mirror) (Stakes, error) {
+	s := Stakes{Prefix: m.Prefix}
+	for cursor := uint64(0); cursor < streams.SlotCursor(kv.Slots); {
+		l, err := list(ctx, here, source, m, cursor)
+		if err != nil {
+			return s, err
+		}
+		cursor = l.next
+		for _, p := range l.pairs {
+			s.add(p)
+		}
+	}
+	slices.Sort(s.GroupNames)
+	return s, nil
 }
 
 // Run does the steps that are left.
@@ -116,7 +162,7 @@ func (f *FailBack) takeOver() error {
 	return f.change(f.There, "RESUME")
 }
 
-// refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. A mirror can neither
+// refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. Without their state a mirror can neither
 // scale nor replace such a stream, so the failback would never end.
 func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (err error) {
 	for page := (streams.FeedHeads{}); page.Next < streams.SlotCursor(kv.Slots); {
@@ -165,23 +211,21 @@ func rootFits(ctx context.Context, here, source Feed, name []byte) (_ bool, err 
 	return err == nil && p.here.IsRoot() && p.there.IsRoot() && grewFrom(p.there.Part.Layout, p.here.Part.Layout), err
 }
 
-// confirm checks the scheduled entries of this side, whose ID is self, counts those of the other, and asks the operator.
+// confirm asks the operator, unless the delayed entries of this side forbid the failback. self is the ID of this side.
 func (f *FailBack) confirm(ctx context.Context, m streams.Mirror, self string) error {
-	cluster, scheduled := "", uint64(0)
-	err := f.There.Operate(&cluster, "FEED", "ID")
-	if err == nil {
-		err = refuseDelayed(ctx, Over(f.Here, self), Over(f.There, cluster), m)
+	var cluster string
+	if err := f.There.Operate(&cluster, "FEED", "ID"); err != nil {
+		return err
 	}
-	for page := (streams.FeedHeads{}); err == nil && page.Next < streams.SlotCursor(kv.Slots); {
-		page, err = Over(f.There, cluster).heads(ctx, m, page.Next)
-		for _, h := range page.Heads {
-			scheduled += h.Scheduled
-		}
+	here, there := Over(f.Here, self), Over(f.There, cluster)
+	stakes, err := stakesOf(ctx, here, there, m)
+	if err == nil && stakes.Partial {
+		err = refuseDelayed(ctx, here, there, m)
 	}
 	if err != nil {
 		return err
 	}
-	return f.Confirm(m.Prefix, scheduled)
+	return f.Confirm(stakes)
 }
 
 // catchUp waits until this side has all that the other one has now.

@@ -22,14 +22,25 @@ var errChanged = errors.New("the stream or the mirror has changed meanwhile")
 // that lacks the stream has none.
 func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[[]streams.FeedEntry, error] {
 	return func(yield func([]streams.FeedEntry, error) bool) {
+		for page, err := range f.replies(ctx, h, from, to) {
+			if !yield(page.Entries, err) {
+				return
+			}
+		}
+	}
+}
+
+// replies is pages with all that the cluster has answered.
+func (f Feed) replies(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[streams.FeedEntries, error] {
+	return func(yield func(streams.FeedEntries, error) bool) {
 		for h.Number != 0 {
 			var page streams.FeedEntries
 			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
 			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
-				yield(nil, cmp.Or(err, errChanged))
+				yield(streams.FeedEntries{}, cmp.Or(err, errChanged))
 				return
 			}
-			if len(page.Entries) == 0 || !yield(page.Entries, nil) || !page.More {
+			if len(page.Entries) == 0 || !yield(page, nil) || !page.More {
 				return
 			}
 			if last := page.Entries[len(page.Entries)-1].ID; to.Less(from) {
@@ -46,19 +57,22 @@ type pair struct {
 	here, there streams.FeedHead
 	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
 	forgotten bool
+	// carries says that both clusters can copy the state of streams; see state.go.
+	carries bool
 }
 
 // stray reports whether a mirror has copied the stream here from a value that does not have this name any more.
 func (p *pair) stray(epoch uint64) bool {
-	waits := p.there.Number == 0 && p.here.Length == 0 && p.here.Scheduled > 0
+	waits := p.there.Number == 0 && p.here.Length == 0 && p.ownsDelayed(epoch)
 	return p.here.Origin.Epoch == epoch && p.here.Origin.Number != p.there.Number && !p.forgotten && !waits
 }
 
 // listing has the streams of both sides between two cursors.
 type listing struct {
-	pairs  map[string]pair
-	next   uint64
-	tagged []byte // a stream of the source that only a Tagged mirror has
+	pairs   map[string]pair
+	next    uint64
+	carries bool   // see pair
+	tagged  []byte // a stream of the source that only a Tagged mirror has
 }
 
 // heads returns the streams of a mirror from a cursor on.
@@ -71,6 +85,7 @@ func (f Feed) heads(ctx context.Context, m streams.Mirror, cursor uint64) (page 
 		var more streams.FeedHeads
 		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), streams.TagPrefix(m.Prefix))
 		more.Unfold()
+		page.Stateful = page.Stateful && more.Stateful
 		page.Next, page.Tagged = min(page.Next, more.Next), nil
 		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h streams.FeedHead) bool { return h.Cursor >= page.Next })
 	}
@@ -93,19 +108,19 @@ func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uin
 	if err != nil {
 		return listing{}, err
 	}
-	l := listing{pairs: make(map[string]pair), next: min(here.Next, there.Next), tagged: there.Tagged}
+	l := listing{pairs: make(map[string]pair), next: min(here.Next, there.Next), tagged: there.Tagged, carries: here.Stateful && there.Stateful}
 	if l.next <= cursor {
 		return listing{}, errors.New("the cursor of the source does not advance")
 	}
 	for _, h := range here.Heads {
 		if h.Cursor < l.next {
-			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified}
+			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified, carries: l.carries}
 		}
 	}
 	for _, h := range there.Heads {
 		if h.Cursor < l.next {
 			p := l.pairs[string(h.Name)]
-			p.there = h
+			p.there, p.carries = h, l.carries
 			l.pairs[string(h.Name)] = p
 		}
 	}
@@ -122,23 +137,25 @@ func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ..
 	return counts, err
 }
 
-// lacks returns the entries of a page for which a stream has no equal one.
-func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.FeedEntry) ([]streams.FeedEntry, error) {
-	open := make(map[streams.ID][][]byte)
+// lacks returns the entries of a page for which a stream has no equal one. With deadlines, it must also have those of the page.
+func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.FeedEntry, deadlines bool) ([]streams.FeedEntry, error) {
+	open := make(map[streams.ID]streams.FeedEntry)
 	for _, e := range page {
-		open[e.ID] = e.Words
+		open[e.ID] = e
 	}
 	for others, err := range f.pages(ctx, h, page[0].ID, page[len(page)-1].ID) {
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range others {
-			if slices.EqualFunc(open[e.ID], e.Words, bytes.Equal) {
+			want := open[e.ID]
+			lacksDeadline := deadlines && want.EndMS != 0 && want.EndMS != e.EndMS
+			if slices.EqualFunc(want.Words, e.Words, bytes.Equal) && !lacksDeadline {
 				delete(open, e.ID)
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return open[e.ID] == nil }), nil
+	return slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return open[e.ID].Words == nil }), nil
 }
 
 // side is a stream in one cluster.
@@ -148,11 +165,11 @@ type side struct {
 }
 
 // firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
-func firstLacking(ctx context.Context, a, b side, to streams.ID) (streams.ID, error) {
+func firstLacking(ctx context.Context, a, b side, to streams.ID, deadlines bool) (streams.ID, error) {
 	a.Feed, b.Feed = a.patient(), b.patient()
 	for page, err := range a.pages(ctx, a.head, streams.ID{}, to) {
 		if err == nil {
-			page, err = b.lacks(ctx, b.head, page)
+			page, err = b.lacks(ctx, b.head, page, deadlines)
 		}
 		if err != nil {
 			return streams.ID{}, err

@@ -39,7 +39,7 @@ func positionOf(g streams.FeedGroup) position {
 	return position{g.Delivered, *g.Read}
 }
 
-// copyGroups puts each group before its oldest pending or parked entry at the source. whole says that all entries are here.
+// copyGroups puts each group before its oldest pending or parked entry at the source, unless its state is copied. whole says that all entries are here.
 func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 	if c.here.MoreGroups || c.there.MoreGroups {
 		return errGroups
@@ -53,7 +53,8 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 	for _, g := range c.there.Groups {
 		have, exists := here[string(g.Name)]
 		// The pending entries that an ordered group has from before a failback would keep their keys busy.
-		keeps := exists && sameGroup(have, g) && (g.Ordered == nil || have.Done == have.Delivered)
+		blocked := g.Ordered != nil && have.Done != have.Delivered && !c.carries // otherwise a page removes them
+		keeps := exists && sameGroup(have, g) && !blocked
 		switch {
 		case !keeps && c.here.IsPartition():
 			lacking = errWaits
@@ -66,6 +67,9 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 			continue
 		case keeps:
 			delete(here, string(g.Name))
+		}
+		if keeps && g.Exact && c.carries { // a page moves it
+			continue
 		}
 		more, err := c.groupCommands(ctx, g, have, keeps, whole)
 		if err != nil {

@@ -1,10 +1,12 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"millrace/admin"
 	"millrace/internal/base/level"
@@ -49,11 +51,47 @@ func (c *copier) convertCopy(ctx context.Context) (done bool, err error) {
 			return false, err
 		}
 	}
+	if err := c.prepareConvert(ctx, &origin); err != nil {
+		return false, err
+	}
 	// After a failback the copy may have state that forbids it. Then it is set aside, like any stream that is in the way.
 	if err = c.convert(ctx); admin.Refused(err, "ERR CONVERT is not possible") {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// prepareConvert takes from the ordinary stream here the state that would forbid a CONVERT. The source has done so too, so the state
+// of its origin serves. Each stream is converted by itself, and its root then links it with its dead letters again.
+func (c *copier) prepareConvert(ctx context.Context, origin *streams.FeedHead) error {
+	if !c.carries || origin.State == nil {
+		return nil
+	}
+	ordinary := *c
+	ordinary.there, ordinary.progress = *origin, progress{}
+	page, err := c.source.state(ctx, origin, streams.StateQuery{NoGroups: c.there.MoreGroups})
+	if err != nil {
+		return err
+	}
+	page.Complete = false // it has no items, so no group may move forward
+	if _, err := ordinary.install(ctx, page); err != nil {
+		return err
+	}
+	c.here = ordinary.here
+	schedules, err := c.Feed.schedules(ctx, &c.here)
+	if err != nil {
+		return err
+	}
+	var commands [][]string
+	for name := range schedules {
+		commands = append(commands, []string{"XSCHED", "CANCEL", c.name, name})
+	}
+	for _, g := range page.Base.Stream.Groups {
+		if slices.ContainsFunc(c.here.Groups, func(o streams.FeedGroup) bool { return bytes.Equal(o.Name, g.Name) }) {
+			commands = append(commands, []string{"XGROUP", "CFGSET", c.name, string(g.Name), "DEAD-LETTER", "OFF"})
+		}
+	}
+	return c.write(ctx, 0, commands...)
 }
 
 // convert repeats the CONVERT of the source on the ordinary stream here, or on the free name.
@@ -67,6 +105,8 @@ func (c *copier) convert(ctx context.Context) (err error) {
 		c.here, err = c.Feed.head(ctx, c.there.Name)
 	}
 	switch {
+	case c.awaitsSender(err):
+		return errWaits
 	case err != nil:
 		return err
 	case !c.here.IsRoot():
@@ -75,11 +115,20 @@ func (c *copier) convert(ctx context.Context) (err error) {
 	return c.change(ctx, c.name, &c.here, c.epoch, c.there.Number)
 }
 
+// awaitsSender reports whether a CONVERT was refused because a copy sends its dead letters here. That one takes its link back when it is converted itself.
+func (c *copier) awaitsSender(err error) bool {
+	if !admin.Refused(err, "ERR CONVERT is not possible") {
+		return false
+	}
+	_, sender, found := strings.Cut(err.Error(), "takes the dead letters of '")
+	return found && c.covered([]byte(strings.TrimSuffix(sender, "'")))
+}
+
 func cutOf(l *partition.Layout) streams.ID {
 	return streams.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
 }
 
-// retire removes the origin here, because that of the source has retired. It keeps an origin with delayed entries, which come after a
+// retire removes the origin here, because that of the source has retired. It keeps an origin with its own delayed entries, which come after a
 // promotion, and only empties it. Its count of entries goes too, because partition 0 of the source has inherited that.
 func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 	l := c.here.Part.Layout
@@ -87,7 +136,7 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if h.Scheduled == 0 {
+	if p := (pair{here: h}); !h.IsPartition() || !p.ownsDelayed(h.Part.Epoch) {
 		return false, c.alter(ctx, "RETIRE")
 	}
 	origin := copier{pair: pair{here: h}, Target: c.Target, name: string(h.Name), epoch: c.epoch}
@@ -106,7 +155,7 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 }
 
 // skipEmptyOrigin lets the origin of the source count as retired if it has no entries, and the same one has retired here. It may stay
-// for years for its delayed entries, which no mirror copies.
+// for years for its delayed entries, which the copy then lacks.
 func (p *pair) skipEmptyOrigin(ctx context.Context, source Feed) error {
 	if !p.here.IsRoot() || !p.there.IsRoot() || !p.converted() {
 		return nil

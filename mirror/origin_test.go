@@ -15,13 +15,15 @@ import (
 func TestMirrorFollowsConvert(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		a, b := newCluster(t, 3, 9_000_000), newCluster(t, 2, 1000)
-		b.level = level.Four
 		f := follow(a, b)
 		a.ok(a.Run("XGROUP CREATE s g 0 MKSTREAM"))
 		a.ok(a.Run("XADD s 1-1 k 0"))
+		a.ok(a.Run("XGROUP CFGSET s g ACK-TIMEOUT 1h MAX-DELIVERIES 3 DEAD-LETTER {s}:dead"))
+		a.ok(a.Run("XSCHED SET s beat EVERY 1d * k 0"))
 		if early {
 			f.catchUp()
 		}
+		a.ok(a.Run("XSCHED CANCEL s beat")) // it would forbid the CONVERT
 		copied, _ := Feed(b.feed).head(t.Context(), []byte("s"))
 		a.ok(a.Run("XADD s 1-2 k 1"))
 		a.convert("s", 2)
@@ -89,6 +91,7 @@ func TestDestroyedGroupDoesNotForbidTheConvertOfACopy(t *testing.T) {
 }
 
 // The origin of a has a delayed entry, and that of b retires: before the failback to a, or while a is its mirror.
+// Below level.MirrorsCarryState no other cluster has that entry.
 func TestOriginStaysForItsDelayedEntries(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		a, b := newCluster(t, 3, 9_000_000), newCluster(t, 2, 9_000_000)
@@ -116,7 +119,7 @@ func TestOriginStaysForItsDelayedEntries(t *testing.T) {
 			f = follow(b, a)
 		}
 		f.catchUp("s")
-		if got := f.verify(); got != "map[s:equal]" {
+		if got := f.verify(); got != "map[s:"+Partly+"]" {
 			t.Errorf("verify says %s", got)
 		}
 
@@ -124,7 +127,7 @@ func TestOriginStaysForItsDelayedEntries(t *testing.T) {
 		root, _ := Feed(b.feed).head(t.Context(), []byte("s"))
 		back := follow(a, b)
 		back.catchUp("s")
-		if now, _ := Feed(b.feed).head(t.Context(), []byte("s")); now.Number != root.Number || back.verify() != "map[s:equal]" {
+		if now, _ := Feed(b.feed).head(t.Context(), []byte("s")); now.Number != root.Number || back.verify() != "map[s:different]" {
 			t.Errorf("b has replaced its stream, or verify says %s", back.verify())
 		}
 		a.Sleep(24 * time.Hour)

@@ -33,8 +33,9 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 		if done, err := c.convertCopy(ctx); done || err != nil {
 			return cmp.Or(err, errBehind)
 		}
-		if c.there = (streams.FeedHead{}); c.here.Scheduled > 0 {
-			return errDelayed
+		c.there = streams.FeedHead{}
+		if err := c.giveUpDelayed(ctx); err != nil {
+			return err
 		}
 		return cmp.Or(c.rewind(ctx, true), errBehind)
 	case c.here.IsRoot() || c.there.IsRoot() && c.here.Number == 0:
@@ -45,6 +46,17 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 		return errWaits
 	}
 	return c.runPartition(ctx)
+}
+
+// giveUpDelayed prepares the deletion of the stream here, which the source lacks. It returns errDelayed if that would lose delayed entries.
+func (c *copier) giveUpDelayed(ctx context.Context) error {
+	switch {
+	case !c.ownsDelayed(c.epoch):
+		return nil
+	case c.carries:
+		return c.setDelayedAside(ctx)
+	}
+	return errDelayed
 }
 
 // runPartition brings the copy of a partition up to date, as far as the layout here allows.

@@ -33,7 +33,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, shards int, nowMS int64) *cluster {
-	return &cluster{Cluster: fanouttest.New(t, shards, nowMS), t: t, level: level.Three}
+	return &cluster{Cluster: fanouttest.New(t, shards, nowMS), t: t, level: level.Seven}
 }
 
 // send runs commands as one call in the shard of a slot.
@@ -66,7 +66,7 @@ func (c *cluster) feed(_ context.Context, result any, words ...string) error {
 		*result.(*streams.FeedEnd) = end
 		return err
 	}
-	v := c.send(slot, call.Read, append([]string{"_" + words[0]}, words[1:]...))
+	v := c.send(slot, call.Read, question(words, c.level))
 	if v.IsErr() {
 		return admin.Refusal(v.Str)
 	}

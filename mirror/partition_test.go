@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/call"
+	"millrace/internal/base/level"
 	"millrace/internal/service/courier"
 	"millrace/internal/state/generic"
 	"millrace/internal/state/streams"
@@ -237,7 +238,7 @@ func TestOrderedGroupKeepsItsParkedEntries(t *testing.T) {
 		a.Run(fmt.Sprintf("XADD s %d k %s", i+1, key))
 	}
 	a.Run("XGROUP CREATE s g 0 ORDERED k")
-	a.Run("XGROUP CFGSET s g MAX-DELIVERIES 9")
+	a.Run("XGROUP CFGSET s g MAX-PENDING 9")
 	a.Run("XREADGROUP GROUP g c STREAMS s >")
 	a.Run("XACK s g 1 2") // 3 is parked, and 4 pending
 	follow(a, b).catchUp()
@@ -319,6 +320,7 @@ func TestFailBackKeepsGroupsAtAnyTime(t *testing.T) {
 
 func TestDelayedEntryInTheWayOfAFailBack(t *testing.T) {
 	a, b := newCluster(t, 1, 1000), newCluster(t, 1, 1000)
+	a.level = level.Six
 	a.grow("s", 1)
 	ticket := a.each("s", "XADD # DELAY 3600000 * k 1")[0].Str
 	follow(a, b).catchUp()

@@ -72,6 +72,7 @@ type Progress struct {
 	LagEntries uint64 // that the last round found missing
 	Problem    string // of the last round
 	Omitted    string // a stream that belongs to those of the mirror, and that no mirror copies
+	Partial    bool   // only entries, fences and the positions of groups are copied; see state.go
 
 	since, copied time.Time
 	noted         int64 // Mirror.BehindMS, which is zero in Part
@@ -224,6 +225,7 @@ func (p *Puller) note(part Part, r *round) {
 	}
 	hadProblem := pr.Problem != "" && pr.Problem != unanswered
 	pr.Problem, pr.LagEntries, pr.Omitted, pr.copied = "", r.missing, r.omitted, r.copied
+	pr.Partial = r.partial || pr.Partial && r.err != nil // a source that is lost says nothing
 	if err := cmp.Or(r.err, r.groupsErr); err != nil {
 		pr.Problem = fmt.Sprintf("%.300s", err)
 		if !hadProblem {

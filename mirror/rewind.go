@@ -24,7 +24,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	switch {
 	case err != nil:
 		return err
-	case c.there.Number == 0 && c.here.Scheduled == 0:
+	case c.there.Number == 0 && !c.ownsDelayed(c.epoch):
 		return c.write(ctx, 0, []string{"DEL", c.name})
 	}
 	// The last ID cannot go back among cold entries. Then the stream is emptied and copied again. That loses nothing,
@@ -35,6 +35,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	if err != nil {
 		return err
 	}
+	c.progress = progress{}
 	// Only now the stream gets its origin. With a last ID that is too high, the next round would skip entries.
 	return c.write(ctx, c.there.Number, []string{"PERSIST", c.name})
 }
@@ -57,14 +58,18 @@ func (c *copier) lowerLast(ctx context.Context, last streams.ID, commands ...[]s
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
 func (c *copier) lastCommon(ctx context.Context) (streams.ID, error) {
-	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last)
+	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last, c.carries)
 	if err != nil {
 		return streams.ID{}, err
 	}
-	for page, err := range c.Feed.pages(ctx, &c.here, cmp.Or(gap, c.here.Last), streams.ID{}) {
+	upTo := c.here.Last
+	if !gap.IsZero() {
+		upTo, _ = gap.Pred()
+	}
+	for page, err := range c.Feed.pages(ctx, &c.here, upTo, streams.ID{}) {
 		var own []streams.FeedEntry
 		if err == nil {
-			own, err = c.source.lacks(ctx, &c.there, page)
+			own, err = c.source.lacks(ctx, &c.there, page, false)
 		}
 		if err != nil {
 			return streams.ID{}, err
@@ -122,17 +127,22 @@ func deletes(name string, entries []streams.FeedEntry) []string {
 
 // setAside adds the entries that the source lacks to another stream. It may be repeated, because they keep their IDs.
 func (c *copier) setAside(ctx context.Context, page []streams.FeedEntry) error {
-	own, err := c.source.lacks(ctx, &c.there, page)
+	own, err := c.source.lacks(ctx, &c.there, page, false)
 	if err != nil || len(own) == 0 {
 		return err
 	}
+	return c.addAside(ctx, c.name, own)
+}
+
+// addAside adds entries of the stream to the one that has a name after its prefix.
+func (c *copier) addAside(ctx context.Context, name string, own []streams.FeedEntry) error {
 	if err := c.write(ctx, 0); err != nil { // after a promotion, they are the entries of clients
 		return err
 	}
-	aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch, c.name)
+	aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch, name)
 	if len(aside) > keyspace.MaxKeyLen {
-		aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(c.name)))
+		aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(name)))
 	}
-	replies, err := c.Write(ctx, aside, appends(aside, own))
+	replies, err := c.Write(ctx, aside, appends(aside, own, false))
 	return cmp.Or(err, refusalIn(slices.DeleteFunc(replies, func(v resp.Value) bool { return bytes.Contains(v.Str, []byte("equal or smaller")) })))
 }

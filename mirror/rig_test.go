@@ -35,6 +35,7 @@ type site struct {
 	level  uint8
 	nowMS  int64
 	read   int // entries that the feed has returned
+	items  int // of the state, likewise
 
 	noCounts bool                       // the feed refuses COUNTS, as below level 3
 	onFeed   func(words []string) error // runs before each question
@@ -142,13 +143,21 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
 		slot = streams.CursorSlot(cursor)
 	}
-	err := json.Unmarshal(s.call(slot, append([]string{"_" + words[0]}, words[1:]...))[0].Str, result)
+	err := json.Unmarshal(s.call(slot, question(words, s.level))[0].Str, result)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if page, ok := result.(*streams.FeedEntries); ok {
 		s.read += len(page.Entries)
 	}
+	if page, ok := result.(*streams.StatePage); ok {
+		s.items += len(page.Items())
+	}
 	return err
+}
+
+// question returns the command with which a node answers a question of the feed.
+func question(words []string, active uint8) []string {
+	return append([]string{"_" + words[0]}, streams.FeedArgs(words[0], words[1:], active)...)
 }
 
 // mirror returns the only mirror of a shard.
@@ -251,7 +260,7 @@ func (l *link) wantEqual() {
 		}
 	}
 	for name, verdict := range l.verify() {
-		if verdict != Equal {
+		if verdict != Equal && (verdict != Partly || min(l.from.level, l.to.level) >= level.MirrorsCarryState) {
 			l.t.Errorf("%q is %s", name, verdict)
 		}
 	}
@@ -267,8 +276,9 @@ func (l *link) verify() map[string]string {
 	return verdicts
 }
 
-// eachLevel runs a test between two clusters at level 3, and between two at level 2.
+// eachLevel runs a test between two clusters at each of the levels 7, 3 and 2.
 func eachLevel(t *testing.T, test func(t *testing.T, a, b *site)) {
+	t.Run("level 7", func(t *testing.T) { test(t, newSite(t, level.Seven), newSite(t, level.Seven)) })
 	t.Run("level 3", func(t *testing.T) { test(t, newSite(t, level.Three), newSite(t, level.Three)) })
 	t.Run("level 2", func(t *testing.T) {
 		a := newSite(t, 2)

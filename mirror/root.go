@@ -209,12 +209,7 @@ func (c *copier) renewGroup(ctx context.Context, name []byte) error {
 
 // discard sets the entries of all partitions aside, and deletes the stream.
 func (c *copier) discard(ctx context.Context) error {
-	err := c.eachPartition(ctx, func(p pair) error {
-		if p.here.Scheduled > 0 {
-			return errDelayed
-		}
-		return nil
-	})
+	err := c.eachPartition(ctx, func(p pair) error { return c.ofPartition(p).giveUpDelayed(ctx) })
 	if err == nil {
 		err = c.eachPartition(ctx, func(p pair) error { return c.setAllAside(ctx, p) })
 	}
@@ -226,8 +221,12 @@ func (c *copier) discard(ctx context.Context) error {
 
 // setAllAside sets the entries of one partition aside. Its delayed ones stay.
 func (c *copier) setAllAside(ctx context.Context, p pair) error {
-	part := copier{pair: pair{here: p.here}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
-	return part.cut(ctx, streams.ID{}, true)
+	return c.ofPartition(p).cut(ctx, streams.ID{}, true)
+}
+
+// ofPartition returns a copier for a partition here that the source does not have in this form.
+func (c *copier) ofPartition(p pair) *copier {
+	return &copier{pair: pair{here: p.here, carries: c.carries}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
 }
 
 // scale repeats the source's next SCALE, once all partitions have reached their cuts.
@@ -239,7 +238,7 @@ func (c *copier) scale(ctx context.Context) error {
 		if isOrigin(&p.here) { // a SCALE does not cut it
 			return nil
 		}
-		if p.here.Scheduled > 0 {
+		if p.here.Scheduled > 0 && !c.carries {
 			return errDelayedScale
 		}
 		if cut, ok := p.nextCut(); !ok || !p.here.IsCopy(p.there.Number) || p.here.Part.Closed.Less(cut) {

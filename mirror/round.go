@@ -18,7 +18,7 @@ const (
 	// maxUnmatched bounds the names that a round keeps while it looks for renames in one slot, and those that it puts off to its
 	// end. Beyond it, a renamed stream may be copied anew.
 	maxUnmatched = 10_000
-	// maxRemembered bounds the streams that wait for their deletion, and the sweeps. Further ones have to wait for a later round.
+	// maxRemembered bounds the streams that wait for their deletion, the sweeps, and the progress of states. Further ones have to wait for a later round.
 	maxRemembered = 100_000
 )
 
@@ -31,6 +31,7 @@ type memory struct {
 
 	gone   map[uint64]goneStream // by the number of the copy
 	sweeps map[value]sweep
+	states map[value]progress
 }
 
 // goneStream is a copy whose original is gone. The entries may live on under another name, after a COPY or a RESTORE. So the copy
@@ -52,6 +53,7 @@ type round struct {
 	reading time.Duration // of the target's heads
 	missing uint64
 	omitted string
+	partial bool // the state of some stream cannot be copied
 	workers errgroup.Group
 	later   unmatched // strays that are in the way of other streams
 	found   map[uint64]goneStream
@@ -64,6 +66,8 @@ type round struct {
 	waits      bool       // a root or a partition waits for others
 	unfinished map[uint16]bool
 	open       map[value]sweep
+	progress   map[value]progress
+	postponed  []*copier // that have met errReceivers
 	err        error
 	groupsErr  error
 }
@@ -71,6 +75,7 @@ type round struct {
 func (r *round) run(ctx context.Context) {
 	r.began, r.later, r.unfinished = time.Now(), make(unmatched), make(map[uint16]bool)
 	r.found, r.open = make(map[uint64]goneStream), make(map[value]sweep)
+	r.progress = make(map[value]progress)
 	r.workers.SetLimit(workers)
 	err := r.walk(ctx)
 	_ = r.workers.Wait() // its functions return nil
@@ -80,6 +85,11 @@ func (r *round) run(ctx context.Context) {
 	}
 	r.replace(ctx)
 	_ = r.workers.Wait()
+	for _, c := range r.postponed {
+		c.mayCopyOthers = true
+		r.work(ctx, c, c.copyState)
+	}
+	_ = r.workers.Wait()
 	whole := r.err == nil && !r.behind && !r.waits && !r.changed
 	if r.err == nil && !r.behind && !r.waits {
 		r.copied, r.almost = r.almost, r.began
@@ -88,7 +98,7 @@ func (r *round) run(ctx context.Context) {
 		r.whole, r.copied = r.began, r.began
 	}
 	r.deleteGone(ctx)
-	r.gone, r.sweeps = r.found, r.open
+	r.gone, r.sweeps, r.states = r.found, r.open, r.progress
 	if whole && r.err == nil && r.groupsErr == nil && !r.forgot {
 		r.noteEqual()
 	}
@@ -130,6 +140,7 @@ func (r *round) walk(ctx context.Context) error {
 			return err
 		}
 		cursor = l.next
+		r.partial = r.partial || !l.carries && len(l.pairs) > 0
 		r.mention(l.tagged)
 		for name, p := range l.pairs {
 			for _, g := range p.there.Groups {
@@ -208,13 +219,32 @@ func (r *round) start(ctx context.Context, name string, p *pair) {
 	v := valueOf(&p.there, p.there.Number)
 	c := r.copier(name, p)
 	c.sweep = cmp.Or(r.sweeps[v], sweep{since: r.whole})
+	c.progress = r.states[v]
 	if c.sweep.after.IsZero() {
 		c.sweep.began = r.began
 	}
+	r.work(ctx, c, c.run)
+}
+
+// work lets a worker do a step of c, and keeps what the next round needs.
+func (r *round) work(ctx context.Context, c *copier, step func(context.Context) error) {
+	v, slot := valueOf(&c.there, c.there.Number), c.slot()
 	r.workers.Go(func() error {
-		r.failed(name, p.slot(), c.run(ctx))
+		err := step(ctx)
+		postponed := errors.Is(err, errReceivers)
+		if !postponed {
+			r.failed(c.name, slot, err)
+		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		if postponed && len(r.postponed) < maxUnmatched {
+			r.postponed = append(r.postponed, c)
+		} else if postponed {
+			r.behind = true
+		}
+		if c.progress.position.Epoch != 0 && len(r.progress) < maxRemembered {
+			r.progress[v] = c.progress
+		}
 		if c.sweep.open && len(r.open) < maxRemembered {
 			r.open[v] = c.sweep
 		} else if c.sweep.open {

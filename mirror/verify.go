@@ -17,6 +17,8 @@ const (
 	Equal     = "equal"
 	Behind    = "equal as far as it is copied"
 	Different = "different"
+	// Partly stands for Equal if one of the clusters is below level.MirrorsCarryState.
+	Partly = "equal in its entries; options, delayed entries and retries cannot be copied or compared"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 	maxSuspects = 10_000
 )
 
-// Verify checks that each copy has the same entries as its source up to its own last ID, and calls report for each stream. Clients may work meanwhile.
+// Verify checks that each copy has the same entries as its source up to its own last ID, and the same state. It calls report for each stream. Clients may work meanwhile.
 func Verify(ctx context.Context, target, source Feed, prefix string, report func(verdict, name string)) error {
 	v := verifier{target: target, source: source, report: report, grace: deletionGrace}
 	return v.run(ctx, prefix)
@@ -46,7 +48,7 @@ func (v *verifier) judge(verdict string, h *streams.FeedHead) {
 	if h.IsPartition() {
 		name, _, _ = partition.ParseName(name)
 	}
-	order := []string{Equal, Behind, Different}
+	order := []string{Equal, Behind, Partly, Different}
 	if h.Part == nil {
 		v.report(verdict, string(name))
 	} else if slices.Index(order, verdict) > slices.Index(order, v.partitioned[string(name)]) {
@@ -67,10 +69,11 @@ func (p *pair) compareRoots() string {
 	return Equal
 }
 
-// suspect is an entry that only the copy has. It is a difference unless the mirror deletes it soon.
+// suspect is an entry that only the copy has, or else some doubts. It is a difference unless the mirror mends it soon.
 type suspect struct {
-	head streams.FeedHead
-	id   streams.ID
+	head   streams.FeedHead
+	id     streams.ID
+	doubts *doubts
 }
 
 func (v *verifier) run(ctx context.Context, prefix string) error {
@@ -82,16 +85,8 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 		}
 		cursor = l.next
 		for _, p := range l.pairs {
-			verdict, surplus, err := v.compare(ctx, &p)
-			switch {
-			case err != nil && !errors.Is(err, errChanged):
+			if err := v.examine(ctx, &p); err != nil {
 				return err
-			case surplus.IsZero() && p.there.Number != 0:
-				v.judge(verdict, &p.there)
-			case surplus.IsZero():
-				v.judge(verdict, &p.here)
-			default:
-				v.suspects = append(v.suspects, suspect{streams.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}, surplus})
 			}
 		}
 		if len(v.suspects) >= maxSuspects {
@@ -109,7 +104,43 @@ func (v *verifier) run(ctx context.Context, prefix string) error {
 	return nil
 }
 
-// compare returns the verdict about one stream, or else an entry that only the copy has.
+// examine judges one stream, or makes it a suspect.
+func (v *verifier) examine(ctx context.Context, p *pair) error {
+	verdict, surplus, err := v.compare(ctx, p)
+	var d *doubts
+	sameKind := p.here.Number != 0 && p.there.Number != 0 && p.here.IsRoot() == p.there.IsRoot()
+	switch {
+	case err != nil || verdict == Different || !surplus.IsZero():
+	case p.there.MoreGroups: // no mirror copies these groups
+		verdict = Different
+	case !p.carries && p.here.Scheduled < p.there.Scheduled:
+		verdict = Different
+	case !p.carries && verdict == Equal:
+		verdict = Partly
+	case p.carries && sameKind:
+		d, err = v.compareState(ctx, p)
+	case p.there.Scheduled > 0 && verdict == Equal: // an origin that has retired here
+		verdict = Different
+	}
+	head := streams.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}
+	switch {
+	case errors.Is(err, errChanged):
+		verdict = Behind
+	case err != nil:
+		return err
+	}
+	switch {
+	case d != nil || !surplus.IsZero():
+		v.suspects = append(v.suspects, suspect{head, surplus, d})
+	case p.there.Number != 0:
+		v.judge(verdict, &p.there)
+	default:
+		v.judge(verdict, &p.here)
+	}
+	return nil
+}
+
+// compare returns the verdict about the entries of one stream, or else an entry that only the copy has.
 func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus streams.ID, err error) {
 	if p.here.IsRoot() || p.there.IsRoot() {
 		err := p.skipEmptyOrigin(ctx, v.source)
@@ -122,7 +153,7 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 		return Behind, p.here.First, nil
 	}
 	here, there := side{v.target, &p.here}, side{v.source, &p.there}
-	lacking, err := firstLacking(ctx, there, here, p.here.Last)
+	lacking, err := firstLacking(ctx, there, here, p.here.Last, p.carries)
 	if err != nil {
 		return Behind, streams.ID{}, err
 	}
@@ -133,7 +164,7 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 		}
 		return Different, streams.ID{}, nil
 	}
-	surplus, err = firstLacking(ctx, here, there, p.here.Last)
+	surplus, err = firstLacking(ctx, here, there, p.here.Last, false)
 	if err != nil || p.here.Number == 0 || p.here.Last != p.there.Last {
 		return Behind, surplus, err
 	}
@@ -146,13 +177,12 @@ func (v *verifier) judgeSuspects(ctx context.Context) error {
 		over := !time.Now().Before(end)
 		var left []suspect
 		for _, s := range v.suspects {
-			switch still, err := (side{v.target, &s.head}).has(ctx, s.id); {
+			verdict, err := v.retry(ctx, s, over)
+			switch {
 			case err != nil && !errors.Is(err, errChanged):
 				return err
-			case !still:
-				v.judge(Behind, &s.head)
-			case over:
-				v.judge(Different, &s.head)
+			case verdict != "":
+				v.judge(verdict, &s.head)
 			default:
 				left = append(left, s)
 			}
@@ -162,4 +192,23 @@ func (v *verifier) judgeSuspects(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// retry looks at a suspect again. It returns "" if the mirror still has time to mend it.
+func (v *verifier) retry(ctx context.Context, s suspect, graceIsOver bool) (verdict string, err error) {
+	var still bool
+	if s.doubts != nil {
+		still, err = v.recheck(ctx, s.doubts)
+	} else {
+		still, err = side{v.target, &s.head}.has(ctx, s.id)
+	}
+	switch {
+	case !still:
+		return Behind, err
+	case !graceIsOver:
+		return "", nil
+	case s.doubts != nil:
+		return v.verdictOnDoubts(ctx, s.doubts)
+	}
+	return Different, nil
 }

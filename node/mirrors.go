@@ -74,7 +74,7 @@ func (mr *mirrors) cluster(ctx context.Context) nodeCluster {
 // askFeed answers a question of MILLRACE FEED about this cluster.
 func (mr *mirrors) askFeed(ctx context.Context, kind string, argv []string) (resp.Value, error) {
 	if kind != "CLOSE" {
-		return mr.shards.readFeed(ctx, kind, argv)
+		return mr.shards.readFeed(ctx, kind, streams.FeedArgs(kind, argv, mr.members.level()))
 	}
 	if len(argv[0]) > keyspace.MaxKeyLen {
 		return resp.Value{}, errLongName
@@ -187,6 +187,7 @@ func mirrorRow(stored []streams.Mirror, shards []placement.Shard, progress []mir
 			row.LagMS = max(row.LagMS, p.Lag.Milliseconds()+1)
 			row.LagEntries += p.LagEntries
 			row.Omitted = cmp.Or(row.Omitted, p.Omitted)
+			row.Partial = row.Partial || p.Partial
 			if p.Stalled() && row.State == streams.MirrorFollowing {
 				row.State = admin.Stalled
 			}
@@ -400,13 +401,16 @@ func (mr *mirrors) feedID(_ context.Context, _ []string) resp.Value {
 	return operated(mr.members.dir.ClusterID(), nil)
 }
 
-// feed returns HEADS, HEAD, ENTRIES, COUNTS or CLOSE. An empty cluster at the address of a source must not make a mirror delete its streams.
+// feed returns HEADS, HEAD, ENTRIES, COUNTS, STATE or CLOSE. An empty cluster at the address of a source must not make a mirror delete its streams.
 func (mr *mirrors) feed(kind string) runFunc {
 	return func(ctx context.Context, argv []string) resp.Value {
 		if argv[0] != mr.members.dir.ClusterID() {
 			return resp.Err("ERR another cluster answers at this address")
 		}
 		if kind != "HEADS" && kind != "ENTRIES" && mr.members.level() < level.Three { // the leader may not know it
+			return resp.Err(string(mirror.ErrUnserved))
+		}
+		if kind == "STATE" && mr.members.level() < level.MirrorsCarryState {
 			return resp.Err(string(mirror.ErrUnserved))
 		}
 		v, err := mr.askFeed(ctx, kind, argv[1:])

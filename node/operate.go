@@ -57,6 +57,7 @@ func (s *services) operations() subcommands {
 		"feed close":   {usage: "FEED CLOSE cluster key", summary: "Raises the watermarks of a partitioned stream to its greatest ID.", min: 2, max: 2, run: s.mirrors.feed("CLOSE")},
 		"feed entries": {usage: "FEED ENTRIES cluster key from to", summary: "Some entries of a stream.", min: 4, max: 4, run: s.mirrors.feed("ENTRIES")},
 		"feed counts":  {usage: "FEED COUNTS cluster key after end [end ...]", summary: "The numbers of entries in some ranges of a stream.", min: 4, max: 35, run: s.mirrors.feed("COUNTS")},
+		"feed state":   {usage: "FEED STATE cluster key query", summary: "A page of the options, delayed entries, idempotent IDs and retries of a stream.", min: 3, max: 3, run: s.mirrors.feed("STATE")},
 
 		"node list":         {usage: "NODE LIST", summary: "Show the state, the leaderships and the replicas of each node.", run: s.operator.nodeList},
 		"node drain":        {usage: "NODE DRAIN node [seconds]", summary: "Move all leaderships away from a node, and keep them away, for good or for a time.", min: 1, max: 2, run: s.operator.nodeDrain},

@@ -18,7 +18,7 @@ import (
 )
 
 // groupsGoBack is the effect of each change of sides on the groups.
-const groupsGoBack = "Each group gets all entries from its oldest pending one on."
+const groupsGoBack = "A group without retries gets all entries from its oldest pending one on."
 
 func mirrorCommand() *cobra.Command {
 	var o operator
@@ -28,8 +28,8 @@ func mirrorCommand() *cobra.Command {
 		})
 	}
 	const ends = "Clients may write to its streams. Entries that it has not copied yet stay behind, and it cannot be resumed. " +
-		"Only streams are copied. The copies have no policies, filters, deadlines, idempotent IDs, or delayed or repeating entries. " +
-		"Only a partitioned stream keeps its policies. " + groupsGoBack
+		"Only streams are copied, without their local limits. Their options, deadlines and delayed entries take effect now, unless mirror list says that they are not copied. " +
+		groupsGoBack
 	return group("mirror", "Keep copies of the streams of another cluster, and take over from it",
 		mirrorCreateCommand(),
 		o.verb("list", "Show the mirrors with their lags", o.printMirrors),
@@ -52,7 +52,7 @@ func (o *operator) printMirrors(in *invocation) error {
 			lag = admin.Age(m.LagMS)
 		}
 		names := strings.Join(mirrorPrefixes(m), "*,") + "*"
-		return []any{admin.Text(m.Name), admin.Text(names), m.State, lag, int64(m.LagEntries), admin.Text(m.From), unlessEmpty(admin.Text(cmp.Or(m.Problem, omission(m))))}
+		return []any{admin.Text(m.Name), admin.Text(names), m.State, lag, int64(m.LagEntries), admin.Text(m.From), unlessEmpty(admin.Text(cmp.Or(m.Problem, omission(m), partiality(m))))}
 	}})
 }
 
@@ -66,6 +66,30 @@ func omission(m admin.Mirror) string {
 		return ""
 	}
 	return fmt.Sprintf("no mirror copies %s, which belongs to these streams", m.Omitted)
+}
+
+// partiality returns a sentence about the state that the mirror leaves out, or "".
+func partiality(m admin.Mirror) string {
+	if !m.Partial {
+		return ""
+	}
+	return "options, deadlines, delayed entries, idempotent IDs and retries are not copied until both clusters have feature level 7"
+}
+
+// failBackLosses returns sentences about the state that a failback does not keep as it is, or "".
+func failBackLosses(s mirror.Stakes) string {
+	var text string
+	if s.Groups > 0 {
+		text += fmt.Sprintf(" Groups that only this cluster has are deleted with their pending entries (%d): %s.", s.Groups, strings.Join(s.GroupNames, ", "))
+	}
+	switch {
+	case s.Partial:
+		text += fmt.Sprintf(" One cluster is below feature level 7, so the streams lose their times to live, and %d delayed or repeating entries "+
+			"stay in the other cluster until its next promotion.", s.DelayedThere)
+	case s.DelayedHere > 0:
+		text += fmt.Sprintf(" Of the %d delayed or repeating entries here, those that the other cluster lacks move to %s*:delayed:*.", s.DelayedHere, streams.Unmirrored)
+	}
+	return strings.TrimSpace(text)
 }
 
 func mirrorCreateCommand() *cobra.Command {
@@ -114,7 +138,7 @@ func (o *operator) withOther(ctx context.Context, addresses string, use func(*ad
 
 func mirrorVerifyCommand() *cobra.Command {
 	var o operator
-	return o.endless(o.verb("verify NAME", "Compare all entries with those of the source; exit code 12 if a copy lacks one, or keeps one that is deleted", func(in *invocation) error {
+	return o.endless(o.verb("verify NAME", "Compare all entries, options, delayed entries and retries with those of the source; exit code 12 if a copy differs", func(in *invocation) error {
 		var self string
 		m, err := in.Mirror(in.args[0])
 		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
@@ -151,11 +175,11 @@ func mirrorFailBackCommand() *cobra.Command {
 		}
 		return o.withOther(in.ctx, from, func(other *admin.Conn) error {
 			f := mirror.FailBack{Name: in.args[0], Here: in.Conn, There: other, From: from, Progress: occasionally()}
-			f.Confirm = func(prefix string, scheduled uint64) error {
-				if scheduled > 0 {
-					in.cmd.PrintErrf("%d delayed or repeating entries stay in the other cluster, and wait there until its next promotion.\n", scheduled)
+			f.Confirm = func(s mirror.Stakes) error {
+				if text := failBackLosses(s); text != "" { // also with --yes
+					in.cmd.PrintErrln(text)
 				}
-				return o.confirm(in.cmd, mirrorEffect(prefix)+" When all is copied, only this cluster takes writes. Its streams have no time to live then, and only the groups of the other cluster. "+groupsGoBack)
+				return o.confirm(in.cmd, mirrorEffect(s.Prefix)+" When all is copied, only this cluster takes writes. "+groupsGoBack)
 			}
 			if err := f.Run(in.ctx); err != nil {
 				return err
