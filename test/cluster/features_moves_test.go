@@ -37,10 +37,9 @@ const (
 	migrationPage   = "how-to/migration.md"
 	exportPage      = "reference/export.md"
 	becomesOrdinary = "An RDB file has a partitioned stream as one ordinary stream"
-	notMirrored     = "consumers, policies, deadlines, idempotent IDs, entries that are not due yet | are not copied"
 	notExported     = "Redis has no place for schedules, policies and fences, and the format has none for idempotent IDs"
 	notLocal        = "local limits"
-	goesBack        = "Each group gets all entries from its oldest pending one on"
+	goesBack        = "A group without retries gets all entries from its oldest pending one on"
 )
 
 var (
@@ -49,36 +48,28 @@ var (
 	// lostScripts needs no word of a tool, because clients send a script again when they get NOSCRIPT.
 	lostScripts = loss{page: "reference/scripts.md", manual: "Mirrors, exports and imports do not copy scripts"}
 
+	// lostPending is the loss of a group without retries. Nothing would take its pending entries from workers that are gone.
+	lostPending = loss{mirrorsPage, goesBack, goesBack}
+
 	lostByPromotion = map[string]loss{
-		"script":            lostScripts,
-		"pending":           {mirrorsPage, goesBack, goesBack},
-		"policy":            {mirrorsPage, notMirrored, "no policies"},
-		"retries":           {mirrorsPage, notMirrored, "no policies"},
-		"letters":           {mirrorsPage, notMirrored, "no policies"},
-		"delayed":           {mirrorsPage, notMirrored, "delayed or repeating entries"},
-		"repeating":         {mirrorsPage, notMirrored, "delayed or repeating entries"},
-		"expiry":            {mirrorsPage, notMirrored, "deadlines"},
-		"compaction":        {mirrorsPage, notMirrored, "no policies"},
-		"limits":            {mirrorsPage, notMirrored, "no policies"},
-		"filter":            {mirrorsPage, notMirrored, "filters"},
-		"idmp":              {mirrorsPage, notMirrored, "idempotent IDs"},
-		"ordered":           {mirrorsPage, goesBack, goesBack},
-		"fair":              {mirrorsPage, goesBack, goesBack},
-		"partitioned-queue": {mirrorsPage, notMirrored, "delayed or repeating entries"},
-		"local-limit":       {mirrorsPage, notMirrored, "no policies"},
-		"everything":        {mirrorsPage, notMirrored, "no policies"},
-		"sets":              {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
-		"lists":             {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
-		"cold":              {mirrorsPage, goesBack, goesBack},
-		"cold-partitions":   {mirrorsPage, notLocal, "no policies"},
+		"script":          lostScripts,
+		"pending":         lostPending,
+		"limits":          lostPending,
+		"ordered":         lostPending,
+		"fair":            lostPending,
+		"cold":            lostPending,
+		"cold-partitions": lostPending,
+		"local-limit":     {mirrorsPage, notLocal, notLocal},
+		"sets":            {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
+		"lists":           {mirrorsPage, "sorted sets, users | are not copied", "Only streams are copied"},
 	}
 	lostByFailback = map[string]loss{
-		"everything":      {mirrorsPage, goesBack, goesBack},
-		"pending":         {mirrorsPage, goesBack, goesBack},
-		"ordered":         {mirrorsPage, goesBack, goesBack},
-		"fair":            {mirrorsPage, goesBack, goesBack},
-		"cold":            {mirrorsPage, goesBack, goesBack},
-		"cold-partitions": {mirrorsPage, "so no entry stays pending there", goesBack},
+		"pending":         lostPending,
+		"limits":          lostPending,
+		"ordered":         lostPending,
+		"fair":            lostPending,
+		"cold":            lostPending,
+		"cold-partitions": lostPending,
 	}
 	lostByExport = map[string]loss{
 		"script":            lostScripts,
@@ -121,8 +112,9 @@ const (
 	inRedisFormat = `/(active-time|seen-time|lag)$`
 	// coldLag is an estimate for a stream with deleted entries, which depends on the blocks that are in the bucket or in a cache.
 	coldLag = `/lag$`
-	// ofWorkers is the state of groups beside their options.
-	ofWorkers = `CONSUMERS|XPENDING|XINFO GROUPS|/groups/`
+	// ofPlainWorkers are the consumers and pending entries of the groups reader and slow, which have no retries. A mirror
+	// also counts the lags that its source cannot.
+	ofPlainWorkers = `(CONSUMERS|XPENDING) KEY (reader|slow)|/(reader|slow)/(consumers|pending|pel-count)|/reader/lag$`
 	// counters count the entries that were lost, or that lacked a key.
 	counters = `/(trimmed|trimmed-pending|missed|keyless)$`
 )
@@ -136,8 +128,8 @@ var moves = []move{
 	{name: "snapshot", move: bySnapshot, shards: 1, args: []string{"--replicas=1"}},
 	{name: "backup", move: byBackup},
 	{name: "archive", prepare: startArchive, move: byArchive},
-	{name: "promotion", move: byPromotion, loses: lostByPromotion, differs: []string{localLimits, ofWorkers, counters}},
-	{name: "failback", move: byFailback, loses: lostByFailback, differs: []string{ofWorkers, counters}},
+	{name: "promotion", move: byPromotion, loses: lostByPromotion, differs: []string{localLimits, ofPlainWorkers}},
+	{name: "failback", move: byFailback, loses: lostByFailback, differs: []string{ofPlainWorkers}},
 	{name: "export", move: byExport, loses: lostByExport, differs: []string{localLimits, inRedisFormat, counters}},
 	{name: "lines", move: byLines, loses: lostByImport, differs: []string{localLimits}},
 	{name: "large-lines", move: byLines, large: true},

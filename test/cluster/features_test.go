@@ -257,14 +257,14 @@ var features = []feature{
 			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,3-0,[^-]*`,
 	},
 	{
-		// A failback keeps the limits, and moves the group back before its pending entry.
 		name: "limits",
 		before: `XGROUP CREATE KEY workers 0 MAX-PENDING 1 RATE 50/1h
 			XREADGROUP GROUP workers ann STREAMS KEY > => KEY,1-0,[^-]*`,
 		shows: `XINFO GROUPS KEY POLICY => .*,max-pending,1,rate,50/1h,key-pending,,held-by,max-pending,(lag-ms,\d*,)?missed,0
 			XREADGROUP GROUP workers bob STREAMS KEY > => ()`,
 		works: `XACK KEY workers 1-0 => 1
-			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,[12]-0,[^-]*`,
+			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,2-0,[^-]*`,
+		remains: `XREADGROUP GROUP workers bob STREAMS KEY > => KEY,1-0,[^-]*`,
 	},
 	{
 		// No entry has the field, so all share one key.
