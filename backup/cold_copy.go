@@ -20,6 +20,9 @@ import (
 // coldFileBytes bounds the blocks in a file, unless it has only one.
 const coldFileBytes = 2 << 20
 
+var errPlainRepository = errors.New("the bucket of the cluster is encrypted, and this repository is not: " +
+	"make one with backup init --recipient, or add --without-cold")
+
 // The objects of a moment are those in the views of its backup, and those that the records after the views commit. The
 // hold of the repository keeps both kinds in the bucket until they are copied, whatever the cluster trims or rewrites.
 
@@ -44,7 +47,8 @@ type coldCopier struct {
 	patience time.Duration
 	progress func(bytes int64) // hears of each read
 	needed   []objectRange
-	lacks    error // the first reason why the repository lacks a needed block
+	lacks    error  // the first reason why the repository lacks a needed block
+	gone     string // see Cold.Gone
 
 	mu       sync.Mutex          // guards the rest during a call of copy
 	lost     map[string][]uint32 // by object, the offsets of the blocks that the bucket has lost
@@ -88,7 +92,11 @@ func (b *run) copyCold(ctx context.Context) error {
 
 // list writes the lists of all that c has copied, or has failed to copy.
 func (c *coldCopier) list(ctx context.Context) (*Cold, error) {
-	return c.run.putCold(ctx, c.run.m.ID, c.needed, cmp.Or(c.unread, c.lacks))
+	listed, err := c.run.putCold(ctx, c.run.m.ID, c.needed, cmp.Or(c.unread, c.lacks))
+	if err == nil {
+		listed.Gone = c.gone
+	}
+	return listed, err
 }
 
 // copyView copies the objects of a view.
@@ -130,8 +138,9 @@ func (c *coldCopier) copyCommits(ctx context.Context, commits []cold.Segment) er
 	})
 	for _, s := range commits {
 		// Despite the hold, the leader deletes an object whose commit was refused, for example because its stream is gone.
-		refused := len(c.lost[s.Object]) >= len(s.Rows) && c.run.held.Load()
-		if refused {
+		mayBeRefused := len(c.lost[s.Object]) >= len(s.Rows) && c.run.held.Load()
+		if mayBeRefused {
+			c.gone = cmp.Or(c.gone, s.Object)
 			continue
 		}
 		c.needed = append(c.needed, wholeObject(&s))
@@ -192,6 +201,9 @@ func (c *coldCopier) copyRun(ctx context.Context, refs []cold.Ref) error {
 	reading, cancel := context.WithTimeout(ctx, c.patience)
 	defer cancel()
 	stored, encrypted, err := c.run.cluster.coldBlocks(reading, refs)
+	if encrypted && c.run.recipients == nil {
+		stored, err = nil, errPlainRepository
+	}
 	c.noteRead(refs, stored, err)
 	for len(stored) > 0 {
 		n := slices.IndexFunc(stored, func(block []byte) bool { return block == nil })
@@ -212,9 +224,10 @@ func (c *coldCopier) copyRun(ctx context.Context, refs []cold.Ref) error {
 func (c *coldCopier) noteRead(refs []cold.Ref, stored [][]byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err != nil && c.unread == nil {
-		c.unread = fmt.Errorf("no node has read %s from the bucket: %w", refs[0].Object, err)
+	if err != nil && !errors.Is(err, errPlainRepository) {
+		err = fmt.Errorf("no node has read %s from the bucket: %w", refs[0].Object, err)
 	}
+	c.unread = cmp.Or(c.unread, err)
 	for i, block := range stored {
 		c.newBytes += int64(len(block))
 		if block == nil {

@@ -34,6 +34,9 @@ type Cold struct {
 	Bytes int64   `json:"bytes"`           // of all ranges
 	// Lacks says why some ranges could not be copied. It is empty if all were.
 	Lacks string `json:"lacks,omitempty"`
+	// Gone names an object that a record tries to commit, and that the bucket did not have. It is in no list, because the commit was
+	// probably refused. Only the rebuilt state tells whether the object is needed, and so lost.
+	Gone string `json:"gone,omitempty"`
 }
 
 // An objectRange is a range of whole blocks in an object.

@@ -249,3 +249,42 @@ func TestBackupOfDamagedSegment(t *testing.T) {
 		t.Errorf("%+v, %v", done, err)
 	}
 }
+
+// An object vanishes before the archive has copied it. That looks like a refused commit, but the state needs the object.
+func TestArchiveOfVanishedSegment(t *testing.T) {
+	t.Parallel()
+	ctx, bucket := t.Context(), t.TempDir()
+	n, source := tieredNode(t, bucket)
+	c, r := n.start(), must(Init(ctx, directory(t.TempDir()), nil))
+	addRandomCold(t, c, "earlier", 1)
+	var base *run
+	must(r.create(ctx, source, func(b *run) { base, b.m.Archived = b, true }))
+	publish := func(n int) *Point {
+		add(c, "b")
+		cluster := must(base.clusterTime(ctx))
+		s := must(base.nextSegment(ctx, cluster, cluster.nowMS, false))
+		must(base.publishSegment(ctx, n, &s, nil))
+		return must(r.Find(ctx, "latest"))
+	}
+	addRandomCold(t, c, "a", 1)
+	for _, object := range must(filepath.Glob(filepath.Join(bucket, strings.Repeat("?", 40), "*"))) {
+		must(0, os.Remove(object))
+	}
+	if err := r.Verify(ctx, publish(1)); !errors.Is(err, ErrColdUnsure) || !strings.Contains(err.Error(), "the bucket did not have") {
+		t.Errorf("while the stream needs the object: %v", err)
+	}
+	must(c.Do("DEL", "a"))
+	must(0, r.Verify(ctx, publish(2)))
+}
+
+func TestEncryptedBucketNeedsEncryptedRepository(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), directory(t.TempDir())
+	n, source := tieredNode(t, t.TempDir())
+	n.config.TierIdentityFile = identityFile(t)
+	addRandomCold(t, n.start(), "a", 1)
+	m := must(must(Init(ctx, store, nil)).Create(ctx, source))
+	if copies := copiesIn(t, store); len(copies) > 0 || m.Cold.Lacks != errPlainRepository.Error() {
+		t.Errorf("the repository has %q, and lacks cold entries because %q", copies, m.Cold.Lacks)
+	}
+}

@@ -28,6 +28,8 @@ type coldCheck struct {
 	listed     []Piece // those of the files that the backup and its archive have listed
 	// copied says that the files have all that the backup and its archive have listed.
 	copied bool
+	// gone is the first Cold.Gone of the point.
+	gone string
 	// uncopied says that the state has live blocks which the files lack.
 	uncopied bool
 	read     int64 // bytes
@@ -48,11 +50,13 @@ func (r *Repository) newColdCheck(ctx context.Context, p *Point) (*coldCheck, er
 	c.files = coldFilesOf(listed)
 	var promised, others []Piece
 	for _, s := range p.segments {
-		switch {
-		case s.Cold == nil:
-		case s.Cold.Lacks == "":
+		if s.Cold == nil {
+			continue
+		}
+		c.gone = cmp.Or(c.gone, s.Cold.Gone)
+		if s.Cold.Lacks == "" {
 			promised = append(promised, s.Cold.Lists...)
-		default:
+		} else {
 			others = append(others, s.Cold.Lists...)
 		}
 	}
@@ -90,16 +94,19 @@ func (r *Repository) verifyColdFiles(ctx context.Context, p *Point) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkSums(ctx, distinct(c.listed)); err != nil || c.copied {
+	if err := r.checkSums(ctx, distinct(c.listed)); err != nil {
 		return err
+	}
+	if c.copied && c.gone == "" {
+		return nil
 	}
 	switch tiered, err := r.mayHaveTier(ctx, p); {
 	case err != nil || !tiered:
 		return err
-	case r.Tier == nil:
+	case r.Tier == nil && !c.copied:
 		return c.unsure("--tier checks them in the bucket of the cluster")
 	case !r.Readable():
-		return c.unsure("the repository is encrypted, so a check in the bucket needs --identity")
+		return c.unsure("the repository is encrypted, so a further check needs --identity")
 	}
 	if err := c.findObjects(ctx); err != nil {
 		return err
@@ -120,17 +127,20 @@ func (r *Repository) mayHaveTier(ctx context.Context, p *Point) (bool, error) {
 }
 
 func (c *coldCheck) unsure(remedy string) error {
-	return fmt.Errorf("%w: they were not copied, because %s; %s", ErrColdUnsure,
-		cmp.Or(c.point.coldLack(), "it was taken with --without-cold, or with a tool or a node of release 1.2 or earlier"), remedy)
+	why := "it was taken with --without-cold, or with a tool or a node of release 1.2 or earlier"
+	if c.gone != "" {
+		why = "the bucket did not have " + c.gone
+	}
+	return fmt.Errorf("%w: they were not copied, because %s; %s", ErrColdUnsure, cmp.Or(c.point.coldLack(), why), remedy)
 }
 
-// findObjects returns an ErrDamaged unless Tier has each object that the files lack. It rebuilds the point, because only the state names them.
+// findObjects notes the objects that the files lack, and returns an ErrDamaged if Tier lacks one too. It rebuilds the point, because only the state names them.
 func (c *coldCheck) findObjects(ctx context.Context) error {
 	r, p := c.repository, c.point
 	var n ColdObjects
 	var have map[string]tier.Object
 	err := r.Visit(ctx, p, func(view kv.Reader, first, last uint16) (err error) {
-		if have == nil { // only now, because Visit has told the bucket its marker
+		if have == nil && r.Tier != nil { // only now, because Visit has told the bucket its marker
 			if have, err = r.Tier.List(ctx); err != nil {
 				return fmt.Errorf("--tier: %w", err)
 			}
@@ -146,7 +156,7 @@ func (c *coldCheck) findObjects(ctx context.Context) error {
 			return ctx.Err()
 		})
 	})
-	if err == nil && n.Missing > 0 {
+	if err == nil && n.Missing > 0 && r.Tier != nil {
 		return bucketDamage{fmt.Errorf("the bucket %s lacks %d of %d objects that backup %s needs, such as %s", r.Tier.Address(), n.Missing, n.Needed, p.Backup.ID, n.FirstMissing)}
 	}
 	return err
