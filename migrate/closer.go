@@ -47,7 +47,7 @@ func findCloser(m *master, watchedBySentinel bool) (closer, error) {
 	c, err := closerByReplicas(m, addr)
 	if admin.Refused(err, "ERR", "NOPERM") {
 		return c, fmt.Errorf("the source can be closed to writes neither with CLIENT PAUSE WRITE nor with CONFIG SET: %w; "+
-			"give its user +client|pause, or +config under Sentinel and before Redis 6.2, or use --leave-source-open and stop Redis yourself", err)
+			"give its user +client|pause and +pubsub|numsub, or +config under Sentinel and before Redis 6.2, or use --leave-source-open and stop Redis yourself", err)
 	}
 	return c, err
 }

@@ -110,15 +110,19 @@ func (c *cut) prepare() error {
 		return nil
 	}
 	watched, err := c.watchedBySentinel()
+	untold := admin.Refused(err, "ERR", "NOPERM")
 	switch {
-	case err != nil:
+	case untold && c.options.Pause > 0:
+		return fmt.Errorf("the source does not tell whether Sentinel watches it, which would take the pause for a failure: %w; "+
+			"give its user +pubsub|numsub, or stop the writers and leave out --pause-source", err)
+	case err != nil && !untold:
 		return err
 	case watched && c.options.Pause > 0:
 		return errSentinel
 	case c.options.LeaveOpen:
 		return nil
 	}
-	c.closer, err = findCloser(c.source, watched)
+	c.closer, err = findCloser(c.source, watched || untold)
 	return err
 }
 
@@ -126,10 +130,6 @@ func (c *cut) prepare() error {
 // PUBLISH of a Sentinel, and the PINGs behind it on the same connection.
 func (c *cut) watchedBySentinel() (bool, error) {
 	listeners, err := c.source.do("PUBSUB", "NUMSUB", "__sentinel__:hello")
-	if admin.Refused(err, "ERR", "NOPERM") {
-		c.Log.Warn("the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause", "error", err)
-		return false, nil
-	}
 	return admin.Field(listeners, "__sentinel__:hello").Int > 0, err
 }
 

@@ -111,8 +111,22 @@ func (d *drafts) adopt(k *rdb.Key) error {
 		case !admin.Refused(err, "ERR the draft is missing"):
 			return err
 		case repeats:
-			return nil
+			return checkAdopted(c, d.key, k.Stream)
 		}
-		return errors.New("its draft is no longer in the cluster; repeat the import")
+		return errDraftGone
 	})
+}
+
+var errDraftGone = errors.New("its draft is no longer in the cluster; repeat the import")
+
+// checkAdopted returns errDraftGone unless key has the counters of s. An XPART ADOPT whose reply was lost has then been done.
+func checkAdopted(c *admin.Conn, key string, s *rdb.Stream) error {
+	about, err := c.Do("XINFO", "STREAM", key)
+	if err != nil && !admin.Refused(err, "ERR", "WRONGTYPE") {
+		return err
+	}
+	if err != nil || field(about, "last-generated-id") != s.Last.String() || uint64(admin.Field(about, "entries-added").Int) != s.Added {
+		return errDraftGone
+	}
+	return nil
 }

@@ -83,7 +83,6 @@ log:
   "the file may be cut off: it ends with a stream that lacks its last entry": "An export of release 0.1 or 0.2 has no end mark. Compare the size of the file with the original. XSETID or a trim can leave such a stream too."
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the cut-over has failed at its end, and the source stays paused: "With `import_ended=true`, point the clients to Millrace, and run the cut-over again, which deletes the import's positions. Otherwise run it again, or take the way back that the tool has printed. That is usually CLIENT UNPAUSE, which also ends the pauses of others."
-  the source does not tell whether Sentinel watches it; Sentinel would promote a replica during the pause: "Stop all Sentinels before the cut-over. Give the source's user `+pubsub\\|numsub`, so that the tool can check that."
   "the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are":
     "A node with the same text in a plain file has another secret. Give all nodes the same bytes, or [replace the secret](../how-to/cluster-secret.md)."
   "the setting stream-policies is ignored, because the cluster has other rules: millrace config set stream-policies changes them":
