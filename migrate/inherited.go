@@ -1,9 +1,6 @@
 package migrate
 
 import (
-	"cmp"
-	"slices"
-
 	"millrace/internal/format/database"
 	"millrace/internal/state/streams"
 	"millrace/stream/rdb"
@@ -25,14 +22,6 @@ func (im *Import) targetPolicies() (text string, known bool) {
 // storedName returns the name that stream-policies see for a key of the target.
 func (im *Import) storedName(key []byte) []byte { return database.Number(im.Into).Key(key) }
 
-// needsAcked reports whether an inherited TRIM-REFS ACKED must become the own option of a stream that gets the options of rule.
-// Otherwise a limit would delete the entries that its groups still need.
-func needsAcked(own, rule streams.Options) bool {
-	return rule["trim-refs"] != "ACKED" && slices.ContainsFunc(trimOptions, func(option string) bool {
-		return cmp.Or(own[option], rule[option], "OFF") != "OFF"
-	})
-}
-
 // ownAcked adds TRIM-REFS ACKED to the options of s.
 func ownAcked(s *rdb.Stream) error {
 	own := streams.RetentionOf(s)
@@ -43,7 +32,7 @@ func ownAcked(s *rdb.Stream) error {
 // inherit prepares the stream s for a cluster that gives it the options of rule, and reports whether these lack one that s has inherited.
 func inherit(s *rdb.Stream, rule streams.Options) (lacks bool, err error) {
 	inherited := streams.InheritedBy(s)
-	if inherited["trim-refs"] == "ACKED" && needsAcked(streams.RetentionOf(s), rule) {
+	if inherited["trim-refs"] == "ACKED" && streams.NeedsAcked(streams.RetentionOf(s), rule) {
 		delete(inherited, "trim-refs")
 		if err := ownAcked(s); err != nil {
 			return false, err
@@ -64,11 +53,11 @@ func (s settings) inheritsAcked() bool {
 // keepingAcked is inherit for the settings of a stream that inheritsAcked.
 func (s settings) keepingAcked(rule streams.Options) settings {
 	own := streams.Options{}
-	for _, option := range trimOptions {
+	for _, option := range streams.TrimOptions {
 		if value := s.own(option); value != "DEFAULT" {
 			own[option] = value
 		}
 	}
-	s.keepsAcked = needsAcked(own, rule)
+	s.keepsAcked = streams.NeedsAcked(own, rule)
 	return s
 }

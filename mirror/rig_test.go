@@ -150,7 +150,7 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 		s.read += len(page.Entries)
 	}
 	if page, ok := result.(*streams.StatePage); ok {
-		s.items += len(page.Items())
+		s.items += len(page.Items(nil))
 	}
 	return err
 }

@@ -259,7 +259,7 @@ func (c *copier) scale(ctx context.Context) error {
 
 // define gives the root here the options and the groups of the source's. The partitions set the positions of the groups.
 func (c *copier) define(ctx context.Context) error {
-	want := sharedOptions(c.there.Part.Options)
+	want := c.rootOptions()
 	if c.mustScale() {
 		delete(want, "compact") // it would forbid the SCALE
 	}
@@ -287,6 +287,19 @@ func (c *copier) define(ctx context.Context) error {
 		}
 	}
 	return waits
+}
+
+// rootOptions returns the options of XCFGSET that the root here must have.
+func (c *copier) rootOptions() streams.FeedOptions {
+	want := sharedOptions(c.there.Part.Options)
+	if !c.carries {
+		return want
+	}
+	own := make(streams.Options, len(want))
+	for name, value := range want {
+		own[name] = string(value)
+	}
+	return streams.MirroredOptions(own, c.there.State.Rule, c.here.State.Rule).ForFeed()
 }
 
 // defineGroup creates the copy of g unless it exists, and gives it the options of g.

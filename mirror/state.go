@@ -200,7 +200,7 @@ func (c *copier) setDelayedAside(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		theirs, err := c.source.items(ctx, &c.there, ours.Spans, true)
+		theirs, err := c.source.items(ctx, &c.there, ours.Spans, true, nil)
 		if err != nil {
 			return err
 		}
@@ -296,14 +296,14 @@ func (c *copier) cancelDelayed(ctx context.Context, own []streams.FeedEntry) err
 }
 
 // items returns the base of a stream and all its items in some spans; see StatePage.Items.
-func (f Feed) items(ctx context.Context, h *streams.FeedHead, spans []streams.StateSpan, noGroups bool) (map[streams.StateItem]string, error) {
+func (f Feed) items(ctx context.Context, h *streams.FeedHead, spans []streams.StateSpan, noGroups bool, rule streams.Options) (map[streams.StateItem]string, error) {
 	all := make(map[streams.StateItem]string)
 	for {
 		page, err := f.state(ctx, h, streams.StateQuery{Spans: spans, NoGroups: noGroups})
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(all, page.Items())
+		maps.Copy(all, page.Items(rule))
 		if spans = page.Rest; len(spans) == 0 {
 			return all, nil
 		}

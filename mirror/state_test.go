@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state"
@@ -376,4 +377,58 @@ func workAtRandom(r *rand.Rand, a, b *site) {
 		line = strings.Replace(line, "#", fmt.Sprint(r.IntN(4)), 1)
 	}
 	a.try(strings.Fields(strings.ReplaceAll(line, "@", id))...)
+}
+
+func TestAPromotionKeepsWhatTheSourceWouldKeep(t *testing.T) {
+	for _, tc := range []struct{ source, own, target, pinned string }{
+		{"q TRIM-REFS ACKED", "TRIM-MAXLEN 2", "", "trim-maxlen,trim-refs"},
+		{"q TRIM-REFS ACKED", "COMPACT of", "", "trim-refs"},
+		{"q TRIM-REFS ACKED TRIM-MAXLEN 2", "", "q TRIM-MAXLEN 2", "trim-refs"},
+		{"", "", "q TRIM-MAXLEN 2", "trim-maxlen"},
+		{"q TRIM-MAXLEN 10", "", "q TRIM-MAXLEN 2", "trim-maxlen"},
+		{"q TRIM-MAXLEN 10", "", "q TRIM-MAXLEN 20", ""},
+		{"q TRIM-REFS ACKED TRIM-MAXLEN 2", "", "q TRIM-REFS ACKED TRIM-MAXLEN 2", ""},
+	} {
+		t.Run(fmt.Sprint(tc), func(t *testing.T) {
+			a, b := newSites(t)
+			a.fill("q", 9)
+			a.do("XGROUP CREATE q g 0; XCFGSET q IDMP-MAXSIZE 5 %s", tc.own)
+			l := newLink(a, b, "")
+			l.catchUp()
+			a.try("_SETTING", "stream-policies", tc.source)
+			l.catchUp()
+			b.try("_SETTING", "stream-policies", tc.target)
+			l.catchUp()
+			l.wantEqual()
+			b.do("_MIRROR m promoted")
+			pass(60_000, b)
+			b.want("XLEN q", "9")
+			if own := admin.Plain(admin.Field(b.do("XINFO STREAM q POLICY"), "own")); own != tc.pinned {
+				t.Errorf("its own options are %q, want %q", own, tc.pinned)
+			}
+		})
+	}
+}
+
+func TestAPromotionKeepsTheJobsOfPartitions(t *testing.T) {
+	a, b := newCluster(t, 1, 1000), newCluster(t, 2, 1000)
+	for c, rule := range map[*cluster]string{a: "s TRIM-REFS ACKED", b: "s TRIM-MAXAGE 1s"} {
+		for _, shard := range c.Shards {
+			c.ok(c.send(shard.First, call.Write, []string{"_SETTING", "stream-policies", rule}))
+		}
+	}
+	a.grow("s", 2)
+	a.change("s", "XGROUP CREATE s g 0")
+	a.change("s", "XCFGSET s TRIM-MAXLEN 1")
+	a.add("s", 12)
+	f := follow(a, b)
+	f.catchUp()
+	if got := f.verify(); got != "map[s:equal]" {
+		t.Errorf("verify says %s", got)
+	}
+	b.everywhere("_MIRROR m promoted")
+	b.Sleep(time.Minute)
+	if got := b.consume("s", "g"); len(got) != 12 {
+		t.Errorf("the jobs are %v", got)
+	}
 }

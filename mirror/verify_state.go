@@ -27,12 +27,12 @@ func (v *verifier) compareState(ctx context.Context, p *pair) (*doubts, error) {
 		if err != nil {
 			return nil, err
 		}
-		ours, err := v.target.items(ctx, &p.here, page.Spans, q.NoGroups)
+		ours, err := v.target.items(ctx, &p.here, page.Spans, q.NoGroups, d.here.State.Rule)
 		if err != nil {
 			return nil, err
 		}
 		d.last = page.Last
-		d.add(ours, page.Items())
+		d.add(ours, page.Items(d.here.State.Rule))
 		if q.Whole, q.Spans = false, page.Rest; len(q.Spans) == 0 || len(d.items) >= maxDoubts {
 			break
 		}
@@ -64,11 +64,11 @@ func (v *verifier) recheck(ctx context.Context, d *doubts) (bool, error) {
 			spans = append(spans, item.Span())
 		}
 	}
-	ours, err := v.target.items(ctx, &d.here, spans, d.noGroups())
+	ours, err := v.target.items(ctx, &d.here, spans, d.noGroups(), d.here.State.Rule)
 	if err != nil {
 		return false, err
 	}
-	theirs, err := v.source.items(ctx, &d.there, spans, d.noGroups())
+	theirs, err := v.source.items(ctx, &d.there, spans, d.noGroups(), d.here.State.Rule)
 	if err != nil {
 		return false, err
 	}

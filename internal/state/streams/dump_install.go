@@ -119,7 +119,8 @@ func decodePage(text []byte, records [][]byte) (*StatePage, bool) {
 	}
 	bare := *s
 	bare.Groups = nil // a source may have more filters than one RESTORE compiles, and parked entries after a position
-	return page, restorable(&bare) && restoredRecords(s) <= keyspace.MaxRestoreRecords
+	validRule := SetRetention(new(rdb.Stream), page.Base.Rule) == nil
+	return page, validRule && restorable(&bare) && restoredRecords(s) <= keyspace.MaxRestoreRecords
 }
 
 // WellFormed reports whether the parts of a page that has come from another cluster fit together.
@@ -264,10 +265,15 @@ func (in *installer) options() error {
 	if h.isPartition() {
 		return nil
 	}
+	rule, err := tx.ruleOf(h)
+	if err != nil {
+		return err
+	}
+	s, _ := in.page.Base.under(rule) // decodePage has checked the options
 	o, own := streamOptions{idmpSeconds: in.s.IDMP.Seconds, idmpSize: in.s.IDMP.MaxSize}, optionsOf(h).rules
-	o.rules, _ = parseRules(in.s.Policy) // restorable has checked it
+	o.rules, _ = parseRules(s.Policy)
 	o.rules.localBytes, o.rules.localAgeMS = own.localBytes, own.localAgeMS
-	if err := tx.setOptionsBy(h, o, string(in.s.Compact)); err != nil {
+	if err := tx.setOptionsBy(h, o, string(s.Compact)); err != nil {
 		return err
 	}
 	return tx.SetDeadline(&h.Key, in.page.Base.ExpireAtMS)

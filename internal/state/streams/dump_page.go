@@ -106,6 +106,7 @@ type StatePage struct {
 // StateBase is the state of a stream apart from its entries. In a page, Stream has the items of the spans too.
 type StateBase struct {
 	Stream     *rdb.Stream
+	Rule       Options `json:",omitempty"` // from stream-policies; see MirroredOptions
 	ExpireAtMS int64
 	NoGroups   bool
 	Scheduled  uint64
@@ -150,13 +151,17 @@ type pager struct {
 
 // newPager reads the base of h.
 func (tx *Tx) newPager(h *Head, noGroups bool) (*pager, error) {
+	rule, err := tx.ruleOf(h)
+	if err != nil {
+		return nil, err
+	}
 	d := tx.newDumper(h, rdb.Budget{Left: math.MaxInt})
 	d.forMirror = true
 	d.room = pageRoom{items: pageItems, bytes: feedBytes}
 	s := d.out
 	s.Length, s.Added, s.Last, s.MaxDeleted = 0, 0, rdb.ID{}, rdb.ID{} // these follow the entries
 	s.IDMP = d.idmpHead()
-	p := &pager{dumper: d, base: StateBase{Stream: s, ExpireAtMS: h.ExpireAtMS, Scheduled: h.sched.count, Tokens: h.IDMP.IIDs}}
+	p := &pager{dumper: d, base: StateBase{Stream: s, Rule: rule, ExpireAtMS: h.ExpireAtMS, Scheduled: h.sched.count, Tokens: h.IDMP.IIDs}}
 	if p.base.NoGroups = noGroups || h.GroupCount > feedGroups; p.base.NoGroups {
 		return p, nil
 	}
@@ -335,13 +340,14 @@ func (i StateItem) Span() StateSpan {
 	return StateSpan{Section: i.Section, Group: []byte(i.Group), From: i.ID, To: i.ID}
 }
 
-// Items returns the base and the items of a page, each as a text that is equal in a stream and its copy.
-func (p *StatePage) Items() map[StateItem]string {
+// Items returns the base and the items of a page, each as a text that is equal in a stream and its copy. rule is
+// the FeedState.Rule of the copy.
+func (p *StatePage) Items(rule Options) map[StateItem]string {
 	items := make(map[StateItem]string)
 	if p.Number == 0 {
 		return items
 	}
-	s := *p.Base.Stream
+	s, _ := p.Base.under(rule) // options that XCFGSET refuses show as a difference
 	for _, e := range s.Scheduled {
 		items[StateItem{Section: SectionScheduled, ID: ID(e.Ticket)}] = string(e.Record)
 	}

@@ -61,8 +61,9 @@ type FeedHead struct {
 
 // FeedState tells a mirror whether it has to read a StatePage.
 type FeedState struct {
-	Digest  uint64 // of the StateBase
-	Items   uint64 `json:",omitempty"`
+	Digest  uint64  // of the StateBase
+	Items   uint64  `json:",omitempty"`
+	Rule    Options `json:",omitempty"` // see StateBase
 	Journal changes.JournalMark
 	Changed uint64 // no note about the stream has a greater number
 	Ends    bool   `json:",omitempty"` // entries may have deadlines
@@ -206,7 +207,7 @@ func (tx *Tx) feedState(h *Head, noGroups bool) (*FeedState, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Ends: h.ends.count > 0, Carried: h.carried}
+	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Rule: p.base.Rule, Ends: h.ends.count > 0, Carried: h.carried}
 	s.Holds = slices.ContainsFunc(p.groups, func(g *groupDump) bool { return !g.from.copiedExactly() && g.from.pending+g.from.parked() > 0 })
 	s.Journal = tx.Journal.Watch()
 	s.Changed = tx.Journal.Newest(h.Number) // after the mark, so that it counts all notes up to that
@@ -228,7 +229,7 @@ func (c *censusWalk) feedGroups(h *Head, withState bool) (rows []FeedGroup, err 
 			row.DeadLetter = []byte(g.retry.deadLetter)
 		}
 		if g.retry != nil && (h.isRoot() || g.ordered() && h.part == nil) {
-			row.Options = feedOptions(g.retry.options())
+			row.Options = g.retry.options().ForFeed()
 			c.work += len(g.retry.filter) >> 10
 		}
 		first, ok, err := c.tx.firstUnacked(h, g)

@@ -37,7 +37,8 @@ type FeedPart struct {
 // FeedOptions is Options with values that JSON leaves intact.
 type FeedOptions map[string][]byte
 
-func feedOptions(o Options) FeedOptions {
+// ForFeed returns o as FeedOptions.
+func (o Options) ForFeed() FeedOptions {
 	out := make(FeedOptions, len(o))
 	for name, value := range o {
 		out[name] = []byte(value)
@@ -72,7 +73,7 @@ func (tx *Tx) feedPart(h *Head) (*FeedPart, error) {
 	own := optionsOf(h)
 	o := RetentionOf(&rdb.Stream{Policy: own.rules.append(nil), Compact: []byte(h.compaction.field)})
 	o["idmp-duration"], o["idmp-maxsize"] = strconv.FormatUint(own.idmpSeconds, 10), strconv.FormatUint(own.idmpSize, 10)
-	p.Options = feedOptions(o)
+	p.Options = o.ForFeed()
 	source, err := tx.letterSource(h)
 	if source != nil {
 		p.Source = source.Name
