@@ -62,8 +62,6 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 		return cmp.Or(c.rewind(ctx, true), errBehind)
 	case c.there.Last.Less(c.here.Last): // XSETID has taken IDs back, or the source has lost entries
 		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
-	case c.lacksDeadlines():
-		return cmp.Or(c.rewind(ctx, false), errBehind)
 	}
 	if err = c.copyEntries(ctx); err == nil && c.there.IsPartition() {
 		err = c.raiseWatermark(ctx, c.there.Part.Closed)

@@ -57,8 +57,9 @@ func (c *copier) lowerLast(ctx context.Context, last streams.ID, commands ...[]s
 }
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
+// Deadlines do not count, because an entry without its deadline is better than none.
 func (c *copier) lastCommon(ctx context.Context) (streams.ID, error) {
-	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last, c.carries)
+	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last, false)
 	if err != nil {
 		return streams.ID{}, err
 	}

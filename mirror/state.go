@@ -186,11 +186,6 @@ func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
 	return err
 }
 
-// lacksDeadlines reports whether the entries here may have been copied without their deadlines, by a mirror that carried no state.
-func (c *copier) lacksDeadlines() bool {
-	return c.carries && c.there.State.Ends && c.here.Length > 0 && !carried(&c.here, c.epoch)
-}
-
 // setDelayedAside moves the stream's own delayed entries and schedules to another stream, unless the source has them too. The ID of
 // each one there is its ticket, so it tells the time, and the move may be repeated.
 func (c *copier) setDelayedAside(ctx context.Context) error {

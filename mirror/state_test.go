@@ -262,12 +262,21 @@ func TestAnOldCopyGainsItsState(t *testing.T) {
 	for _, shard := range b.shards {
 		shard.SetLevel(level.Seven)
 	}
-	l.catchUp()
-	l.wantEqual()
+	wantWhole := func() { b.want("XLEN q", "3") }
+	l.catchUp(wantWhole)
 	wantSameViews(t, a, b, views...)
 	if aside := fmt.Sprint(b.streams("unmirrored:")); !strings.Contains(aside, "behind") {
 		t.Errorf("its own delayed entry is not set aside: %s", aside)
 	}
+	b.do("_MIRROR m dropped")
+	l = newLink(a, b, "") // a new mirror compares all entries
+	l.catchUp(wantWhole)
+	if got := l.verify()["q"]; !strings.Contains(got, "lack their deadlines") {
+		t.Errorf("with an entry that lacks its deadline, the copy is %s", got)
+	}
+	pass(51_000, a, b)
+	l.catchUp()
+	l.wantEqual()
 }
 
 func TestAFailbackKeepsTheState(t *testing.T) {

@@ -19,6 +19,8 @@ const (
 	Different = "different"
 	// Partly stands for Equal if one of the clusters is below level.MirrorsCarryState.
 	Partly = "equal in its entries; options, delayed entries and retries cannot be copied or compared"
+	// Undated stands for Equal if entries were copied below that level, and still have a deadline at the source.
+	Undated = "equal, but some entries lack their deadlines"
 )
 
 const (
@@ -48,7 +50,7 @@ func (v *verifier) judge(verdict string, h *streams.FeedHead) {
 	if h.IsPartition() {
 		name, _, _ = partition.ParseName(name)
 	}
-	order := []string{Equal, Behind, Partly, Different}
+	order := []string{Equal, Behind, Partly, Undated, Different}
 	if h.Part == nil {
 		v.report(verdict, string(name))
 	} else if slices.Index(order, verdict) > slices.Index(order, v.partitioned[string(name)]) {
@@ -153,22 +155,38 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 		return Behind, p.here.First, nil
 	}
 	here, there := side{v.target, &p.here}, side{v.source, &p.there}
-	lacking, err := firstLacking(ctx, there, here, p.here.Last, p.carries)
-	if err != nil {
-		return Behind, streams.ID{}, err
-	}
-	if !lacking.IsZero() {
-		// Both sides may have trimmed the entry since the source was read. It is missing only if the source still has it.
-		if still, err := there.has(ctx, lacking); !still {
-			return Behind, streams.ID{}, err
+	verdict, err = compareEntries(ctx, there, here, p.carries)
+	if verdict == Different && p.carries { // only deadlines may be missing
+		verdict, err = compareEntries(ctx, there, here, false)
+		if verdict == Equal {
+			verdict = Undated
 		}
-		return Different, streams.ID{}, nil
+	}
+	if err != nil || verdict == Behind || verdict == Different {
+		return verdict, streams.ID{}, err
 	}
 	surplus, err = firstLacking(ctx, here, there, p.here.Last, false)
-	if err != nil || p.here.Number == 0 || p.here.Last != p.there.Last {
+	isBehind := p.here.Number == 0 || p.here.Last != p.there.Last
+	if err != nil || isBehind && verdict == Equal {
 		return Behind, surplus, err
 	}
-	return Equal, surplus, nil
+	return verdict, surplus, nil
+}
+
+// compareEntries returns Equal if the copy has all entries of the source up to its own last ID.
+func compareEntries(ctx context.Context, source, copied side, deadlines bool) (verdict string, err error) {
+	lacking, err := firstLacking(ctx, source, copied, copied.head.Last, deadlines)
+	if err != nil {
+		return Behind, err
+	}
+	if lacking.IsZero() {
+		return Equal, nil
+	}
+	// Both sides may have trimmed the entry since the source was read. It is missing only if the source still has it.
+	if still, err := source.has(ctx, lacking); !still {
+		return Behind, err
+	}
+	return Different, nil
 }
 
 // judgeSuspects reports the suspects as their entries go, and the rest as different when the grace is over.

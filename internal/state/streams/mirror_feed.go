@@ -66,7 +66,6 @@ type FeedState struct {
 	Rule    Options `json:",omitempty"` // see StateBase
 	Journal changes.JournalMark
 	Changed uint64 // no note about the stream has a greater number
-	Ends    bool   `json:",omitempty"` // entries may have deadlines
 	Carried bool   `json:",omitempty"` // see Head.carried
 	// Holds says that a group without retries has pending or parked entries. In a copy they are left from before a failback.
 	Holds bool `json:",omitempty"`
@@ -207,7 +206,7 @@ func (tx *Tx) feedState(h *Head, noGroups bool) (*FeedState, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Rule: p.base.Rule, Ends: h.ends.count > 0, Carried: h.carried}
+	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Rule: p.base.Rule, Carried: h.carried}
 	s.Holds = slices.ContainsFunc(p.groups, func(g *groupDump) bool { return !g.from.copiedExactly() && g.from.pending+g.from.parked() > 0 })
 	s.Journal = tx.Journal.Watch()
 	s.Changed = tx.Journal.Newest(h.Number) // after the mark, so that it counts all notes up to that
