@@ -2,9 +2,9 @@ package mirror
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -135,15 +135,43 @@ func (c *copier) setAside(ctx context.Context, page []streams.FeedEntry) error {
 	return c.addAside(ctx, c.name, own)
 }
 
-// addAside adds entries of the stream to the one that has a name after its prefix.
-func (c *copier) addAside(ctx context.Context, name string, own []streams.FeedEntry) error {
+// maxAsides bounds the streams to which a mirror moves the entries of one name.
+const maxAsides = 100
+
+var errAsides = errors.New("too many unmirrored: streams have its name; delete some")
+
+// addAside adds entries of the stream to the one that has a name after its prefix. That one may have greater IDs from an earlier
+// time. The entries that it refuses then go to the next one, whose time is a millisecond later.
+func (c *copier) addAside(ctx context.Context, name string, own []streams.FeedEntry) (err error) {
 	if err := c.write(ctx, 0); err != nil { // after a promotion, they are the entries of clients
 		return err
 	}
-	aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch, name)
-	if len(aside) > keyspace.MaxKeyLen {
-		aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(name)))
+	for i := range uint64(maxAsides) {
+		aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch+i, name)
+		if len(aside) > keyspace.MaxKeyLen {
+			aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(name)))
+		}
+		if own, err = c.addTo(ctx, aside, own); err != nil || len(own) == 0 {
+			return err
+		}
 	}
-	replies, err := c.Write(ctx, aside, appends(aside, own, false))
-	return cmp.Or(err, refusalIn(slices.DeleteFunc(replies, func(v resp.Value) bool { return bytes.Contains(v.Str, []byte("equal or smaller")) })))
+	return errAsides
+}
+
+// addTo adds entries to a stream of no mirror. It returns those that the stream still lacks, because it has greater IDs.
+func (c *copier) addTo(ctx context.Context, name string, entries []streams.FeedEntry) ([]streams.FeedEntry, error) {
+	replies, err := c.Write(ctx, name, appends(name, entries, false))
+	if err != nil || refusalIn(replies) == nil {
+		return nil, err
+	}
+	tooSmall := func(v resp.Value) bool { return bytes.Contains(v.Str, []byte("equal or smaller")) }
+	if err := refusalIn(slices.DeleteFunc(replies, tooSmall)); err != nil {
+		return nil, err
+	}
+	var first streams.FeedEntries // for the number of the stream; HEAD needs level 3
+	id := entries[0].ID.String()
+	if err := c.Feed(ctx, &first, "ENTRIES", name, id, id); err != nil {
+		return nil, err
+	}
+	return c.Feed.lacks(ctx, &streams.FeedHead{Name: []byte(name), Number: first.Number}, entries, false)
 }

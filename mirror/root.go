@@ -224,9 +224,10 @@ func (c *copier) setAllAside(ctx context.Context, p pair) error {
 	return c.ofPartition(p).cut(ctx, streams.ID{}, true)
 }
 
-// ofPartition returns a copier for a partition here that the source does not have in this form.
+// ofPartition returns a copier for a partition here that the source does not have in this form. So it counts as forgotten.
 func (c *copier) ofPartition(p pair) *copier {
-	return &copier{pair: pair{here: p.here, carries: c.carries}, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
+	p = pair{here: p.here, forgotten: true, carries: c.carries}
+	return &copier{pair: p, Target: c.Target, source: c.source, name: string(p.here.Name), epoch: p.here.Part.Epoch}
 }
 
 // scale repeats the source's next SCALE, once all partitions have reached their cuts.

@@ -58,7 +58,21 @@ func carried(h *streams.FeedHead, epoch uint64) bool {
 
 // ownsDelayed reports whether the stream here has delayed entries that may exist nowhere else.
 func (p *pair) ownsDelayed(epoch uint64) bool {
-	return p.here.Scheduled > 0 && !carried(&p.here, epoch)
+	return p.here.Scheduled > 0 && (!carried(&p.here, epoch) || p.setBack())
+}
+
+// setBack reports whether the source has an earlier state of the stream than its copy. A delayed entry that it lacks may then be
+// forgotten, and not run or cancelled.
+func (p *pair) setBack() bool {
+	if p.forgotten {
+		return true
+	}
+	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number {
+		return false
+	}
+	lostEntries := p.there.Last.Less(p.here.Last) && p.there.Added < p.here.Added
+	lostTickets := p.carries && p.there.State.Tickets < p.here.State.Tickets
+	return lostEntries || lostTickets
 }
 
 // stateIsCopied reports whether the heads show that no page is needed.
@@ -122,7 +136,8 @@ func (c *copier) copyState(ctx context.Context) error {
 
 // install copies the entries that the source had when it read a page, and then the page.
 func (c *copier) install(ctx context.Context, page *streams.StatePage) (receipt streams.StateReceipt, err error) {
-	if page.Last.Less(c.here.Last) { // the next round rewinds
+	lostTickets := page.Base.Stream.Tickets < c.there.State.Tickets
+	if page.Last.Less(c.here.Last) || lostTickets { // the next round sets aside what the source has lost
 		return receipt, errChanged
 	}
 	if err := c.copyUpTo(ctx, page.Last); err != nil {

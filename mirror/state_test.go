@@ -12,6 +12,7 @@ import (
 	"millrace/admin"
 	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/internal/service/fanout/fanouttest"
 	"millrace/internal/state"
 	"millrace/kv"
@@ -440,4 +441,74 @@ func TestAPromotionKeepsTheJobsOfPartitions(t *testing.T) {
 	if got := b.consume("s", "g"); len(got) != 12 {
 		t.Errorf("the jobs are %v", got)
 	}
+}
+
+// A source whose disks were set back has neither run nor cancelled the delayed entries that it lacks.
+func TestForgottenDelayedEntriesAreSetAside(t *testing.T) {
+	const before = "XADD q 1-1 k v; XADD q DELAY 5000 * k kept"
+	for name, tc := range map[string]struct {
+		after string
+		lost  int
+	}{
+		"tickets":    {"XADD q DELAY 9000 * k lost; XSCHED SET q beat EVERY 70000 * k lost", 2},
+		"and entry":  {"XADD q 1-2 k v; XADD q DELAY 9000 * k lost", 1},
+		"its stream": {"XADD {q}later DELAY 9000 * k lost", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newSites(t)
+			a.do(before + "; XSCHED SET q cancelled EVERY 1000 * k v")
+			l := newLink(a, b, "")
+			l.catchUp()
+			a.do("XSCHED CANCEL q cancelled; %s", tc.after)
+			l.catchUp()
+			l.from = newSite(t, level.Seven)
+			l.from.do(before)
+			l.catchUp()
+			l.wantEqual()
+			aside := fmt.Sprint(b.streams("unmirrored:"))
+			if strings.Count(aside, "lost") != tc.lost || strings.Contains(aside, "kept") || strings.Contains(aside, "cancelled") {
+				t.Errorf("set aside: %s", aside)
+			}
+			b.check()
+		})
+	}
+}
+
+// The second ticket is before the first one, so it cannot go to the same stream.
+func TestASourceGoesBackTwice(t *testing.T) {
+	b := newSite(t, level.Seven)
+	l := newLink(nil, b, "")
+	for _, commands := range []string{"XADD q DELAY 9000 * k lost", "XLEN q", "XADD q DELAY 5000 * k lost", "XLEN q"} {
+		l.from = newSite(t, level.Seven)
+		l.from.do("XADD q 1-1 k v; %s", commands)
+		l.catchUp()
+	}
+	if aside := fmt.Sprint(b.streams("unmirrored:")); strings.Count(aside, "lost") != 2 {
+		t.Errorf("set aside: %s", aside)
+	}
+}
+
+func TestASourceGoesBackBeforeAScale(t *testing.T) {
+	a, earlier, b := newCluster(t, 1, 1000), newCluster(t, 1, 1000), newCluster(t, 2, 1000)
+	earlier.grow("s", 1)
+	a.grow("s", 1)
+	a.grow("s", 2)
+	a.add("s", 4)
+	a.ok(a.Run(fmt.Sprintf("XADD %s DELAY 3600000 * k %s", a.layout("s").NameOf(1), keyIn(a.layout("s"), 1))))
+	f := follow(a, b)
+	f.catchUp("s")
+	aside := fmt.Sprintf("XLEN unmirrored:1000:delayed:%s", a.layout("s").NameOf(1))
+	f.from = earlier
+	f.catchUp("s")
+	if got := b.Run(aside); got.Int != 1 {
+		t.Errorf("%s answers %v", aside, got)
+	}
+}
+
+// keyIn returns a key of a partition.
+func keyIn(l *partition.Layout, p int) (key []byte) {
+	for i := 0; key == nil || l.OfKey(key) != p; i++ {
+		key = fmt.Append(nil, i)
+	}
+	return key
 }

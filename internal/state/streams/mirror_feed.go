@@ -64,6 +64,7 @@ type FeedState struct {
 	Digest  uint64  // of the StateBase
 	Items   uint64  `json:",omitempty"`
 	Rule    Options `json:",omitempty"` // see StateBase
+	Tickets uint64  `json:",omitempty"` // the number of the last ticket that the stream has given
 	Journal changes.JournalMark
 	Changed uint64 // no note about the stream has a greater number
 	Carried bool   `json:",omitempty"` // see Head.carried
@@ -206,7 +207,7 @@ func (tx *Tx) feedState(h *Head, noGroups bool) (*FeedState, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Rule: p.base.Rule, Carried: h.carried}
+	s := &FeedState{Digest: p.base.digest(), Items: p.base.items(), Tickets: h.sched.last, Rule: p.base.Rule, Carried: h.carried}
 	s.Holds = slices.ContainsFunc(p.groups, func(g *groupDump) bool { return !g.from.copiedExactly() && g.from.pending+g.from.parked() > 0 })
 	s.Journal = tx.Journal.Watch()
 	s.Changed = tx.Journal.Newest(h.Number) // after the mark, so that it counts all notes up to that
