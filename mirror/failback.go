@@ -109,8 +109,15 @@ func (f *FailBack) mirrors() (here, there admin.Mirror, err error) {
 		return here, there, err
 	}
 	var self string
-	if err = f.Here.Operate(&self, "FEED", "ID"); err == nil && there.Cluster != self {
-		err = fmt.Errorf("the other cluster has no mirror %q of this one", f.Name)
+	if err := f.Here.Operate(&self, "FEED", "ID"); err != nil {
+		return here, there, err
+	}
+	switch {
+	case there.State == "":
+		err = fmt.Errorf("the other cluster has no mirror %q", f.Name)
+	case there.Cluster != self:
+		err = fmt.Errorf("the source of the mirror %q was another cluster than this one. To fill a new or restored cluster, "+
+			"create a mirror in it and promote that; see docs/how-to/mirrors.md", f.Name)
 	}
 	return here, there, err
 }

@@ -132,13 +132,13 @@ func (o *operator) withOther(ctx context.Context, addresses string, use func(*ad
 		}
 		hosts = append(hosts, server.HostPort)
 	}
-	other.addr = strings.Join(hosts, ",")
+	other.addr, other.addrName = strings.Join(hosts, ","), "the addresses of the other cluster"
 	return other.with(ctx, use)
 }
 
 func mirrorVerifyCommand() *cobra.Command {
 	var o operator
-	return o.endless(o.verb("verify NAME", "Compare all entries, options, delayed entries and retries with those of the source; exit code 12 if a copy differs", func(in *invocation) error {
+	return o.endless(o.verb("verify NAME", "Compare all entries, options, delayed entries and retries with those of the source; exit code 12 if a copy differs, or 10 if it stays behind", func(in *invocation) error {
 		var self string
 		m, err := in.Mirror(in.args[0])
 		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
@@ -156,8 +156,14 @@ func mirrorVerifyCommand() *cobra.Command {
 		if m.Omitted != "" {
 			t.Add("not mirrored", m.Omitted)
 		}
-		if slices.ContainsFunc(t.Counts(), func(c migrate.Count) bool { return c.Kind == mirror.Different }) {
+		found := func(verdict string) bool {
+			return slices.ContainsFunc(t.Counts(), func(c migrate.Count) bool { return c.Kind == verdict })
+		}
+		switch {
+		case found(mirror.Different):
 			err = cmp.Or(err, migrate.ErrDiffers)
+		case found(mirror.Behind) && m.State != streams.MirrorFollowing:
+			err = cmp.Or(err, incomplete("the copy is behind its source and does not catch up, because the mirror is "+m.State))
 		}
 		return cmp.Or(o.printCounts(in.out, t.Counts()), err)
 	}))

@@ -33,6 +33,7 @@ type operator struct {
 	addr, user, password, output string
 	passwordFile                 textfile.Secret
 	passwordFrom                 string // the file or the variable, for errors
+	addrName                     string // where addr comes from, for errors; empty: --addr
 	timeout                      time.Duration
 	yes, dryRun                  bool
 	watch                        time.Duration
@@ -295,7 +296,7 @@ func (o *operator) dial(ctx context.Context) (nc net.Conn, err error) {
 	if slices.Contains(away, err) {
 		err = &net.OpError{Op: "handshake", Net: "tcp", Err: err}
 	}
-	return nil, fmt.Errorf("no node at --addr: %w", err)
+	return nil, fmt.Errorf("no node at %s: %w", cmp.Or(o.addrName, "--addr"), err)
 }
 
 // at returns an operator for another node of the cluster.

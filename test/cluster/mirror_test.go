@@ -74,8 +74,9 @@ func TestMirror(t *testing.T) {
 	same(append(l.streams, jobs)...)
 
 	mustExec(t, 0, "mirror", "pause", "dc", "--addr", addrB)
-	must(do(nodeA, "XTRIM %s MAXLEN 1; XADD %[1]s 3 f lost; XADD %[1]s 4 f new; XADD %[1]s 9 f lost", jobs))
 	must(do(nodeA, "XADD eu:late 1 f lost"))
+	mustExec(t, 10, "mirror", "verify", "dc", "--addr", addrB)
+	must(do(nodeA, "XTRIM %s MAXLEN 1; XADD %[1]s 3 f lost; XADD %[1]s 4 f new; XADD %[1]s 9 f lost", jobs))
 	if _, err := adminConn(t, nodeB).Do("XADD", "", "*", "f", "v"); err != nil { // not to be taken for eu:late, which b lacks
 		t.Fatal(err)
 	}
