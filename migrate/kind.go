@@ -34,7 +34,7 @@ func KindOf(path string) (string, error) {
 	switch {
 	case err != nil:
 		return "", err
-	case has("REDIS0"), has("VALKEY0"):
+	case has("REDIS0"), has("VALKEY"):
 		// The snapshot at the start of an append-only file has one of these remarks, with the value 1.
 		if bytes.Contains(head, []byte("aof-base\xc0\x01")) || bytes.Contains(head, []byte("aof-preamble\xc0\x01")) {
 			return KindAOF, nil

@@ -17,13 +17,16 @@ import (
 //
 //	"REDIS", version: 4 digits, { opcode, its data | type, key, value } …, 0xFF, checksum u64 LE
 //
-// Valkey 9 begins with "VALKEY080" instead. The numbers from 22 to 243 mean other things in its files than in those of Redis.
+// Valkey 9 begins with "VALKEY" and three digits instead. The numbers from 22 to 243 mean other things in its files than in those of Redis.
+// Types and opcodes keep their numbers in later versions, so a file of any version is read up to the first unknown number.
 const (
 	fileHeaderBytes = 9
 	oldestVersion   = 1
 	checksumVersion = 5
-	valkeyHeader    = "VALKEY080"
-	valkeyVersion   = 80
+	valkeyVersion   = 80 // the first with that header
+
+	// Types are numbered from 0 up, and opcodes from 255 down.
+	lowestOpcode = 128
 
 	opTemplate  = 242 // Redis 8.10: see template.go
 	opExtra     = 243 // Redis 8.6: data that modules attach to the next key; Valkey 9: slots that are moving
@@ -40,7 +43,7 @@ const (
 	opLast      = 255
 )
 
-// ErrUnknown is wrapped by the error for a version of the format, or a type of value, that this package does not know.
+// ErrUnknown is wrapped by the error for a type of value, or an opcode, that this package does not know.
 // A value does not state its size, so no key after such a one can be found. It is an ErrFormat too.
 var ErrUnknown = badFormat("unknown to this version of millrace")
 
@@ -117,6 +120,9 @@ func ReadFile(file []byte, from Place, visit func(*Key) error) (rest []byte, err
 			continue
 		}
 		offset := len(file) - len(r.b) - 1
+		if op >= lowestOpcode && r.err == nil {
+			return nil, fmt.Errorf("at byte %d of a file that begins with %.9s: %w: the opcode %d", offset, file, ErrUnknown, op)
+		}
 		if k.Name = r.string(); r.err == nil {
 			r.value(op, k)
 		}
@@ -133,17 +139,14 @@ func ReadFile(file []byte, from Place, visit func(*Key) error) (rest []byte, err
 // openFile returns a reader that has read the header of a file.
 func openFile(file []byte) *reader {
 	r := &reader{b: file, budget: Budget{Left: math.MaxInt}, inFile: true}
-	magic := "REDIS"
+	magic, oldest := "REDIS", oldestVersion
 	if r.valkey = bytes.HasPrefix(file, []byte("VALKEY")); r.valkey {
-		magic = "VALKEY"
+		magic, oldest = "VALKEY", valkeyVersion
 	}
 	digits, found := bytes.CutPrefix(file[:min(len(file), fileHeaderBytes)], []byte(magic))
 	r.version, _ = strconv.Atoi(string(digits)) // 0 for other bytes than digits
-	switch {
-	case !found || r.version < oldestVersion:
-		r.fail("a file begins with %.9q, and not with REDIS%04d to REDIS%04d, or %s", file, oldestVersion, maxVersion, valkeyHeader)
-	case r.valkey && r.version != valkeyVersion, !r.valkey && r.version > maxVersion:
-		r.stop(fmt.Errorf("%w: the file begins with %.9q, and the newest formats are REDIS%04d and %s", ErrUnknown, file, maxVersion, valkeyHeader))
+	if !found || r.version < oldest {
+		r.fail("a file begins with %.9q, and not with REDIS%04d, VALKEY%03d or a later version", file, oldestVersion, valkeyVersion)
 	}
 	r.next(fileHeaderBytes)
 	return r

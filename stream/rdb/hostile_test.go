@@ -64,7 +64,7 @@ func goodParts() *parts {
 			released:  []ID{{5, 2}},
 		}},
 		seconds:   100,
-		producers: []Producer{{Name: []byte("p"), IIDs: []IID{{[]byte("i"), ID{5, 1}}}}},
+		producers: []Producer{{Name: []byte("p"), IIDs: []IID{{Text: []byte("i"), Entry: ID{5, 1}}}}},
 	}
 }
 

@@ -243,7 +243,7 @@ func TestStreamTypes(t *testing.T) {
 		{"fenced and idempotent", func(s *Stream) { s.Fence, s.IDMP = 1, &IDMP{Seconds: 1, MaxSize: 2} }, typeStream4, versionStream4},
 		{"idempotent", func(s *Stream) {
 			s.IDMP = &IDMP{Seconds: 1, MaxSize: 2, Added: 3, Duplicates: 4, Producers: []Producer{
-				{Name: []byte("p"), IIDs: []IID{{[]byte("1"), ID{1, 1}}, {[]byte("x"), ID{2, 0}}}},
+				{Name: []byte("p"), IIDs: []IID{{Text: []byte("1"), Entry: ID{1, 1}}, {Text: []byte("x"), Entry: ID{2, 0}}}},
 				{Name: []byte("q")},
 			}}
 		}, typeStream4, versionStream4},

@@ -114,12 +114,26 @@ func TestRareValues(t *testing.T) {
 	}
 }
 
+func TestLaterVersions(t *testing.T) {
+	for _, header := range []string{"REDIS0016", "REDIS0099", "VALKEY081", "VALKEY100"} {
+		var got string
+		_, err := ReadFile([]byte(header+"\x00\x01k\x01v"+noChecksum), Place{}, func(k *Key) error {
+			got += string(k.Name) + "=" + string(k.String)
+			return nil
+		})
+		if err != nil || got != "k=v" {
+			t.Errorf("%s: %q, %v", header, got, err)
+		}
+	}
+}
+
 func TestUnknownFormats(t *testing.T) {
 	for file, want := range map[string]string{
 		"REDIS0012\xfe\x03\x63\x03new": `key "new" of database 3, at byte 11`,
 		"VALKEY080\x18\x03new":         "type 24",
-		"REDIS0099":                    "REDIS0099",
-		"VALKEY081":                    "VALKEY081",
+		"VALKEY081\x17\x03new":         "type 23",
+		"REDIS0016\xf1\xff\xff":        "the opcode 241",
+		"VALKEY081\xf2":                "the opcode 242",
 	} {
 		if err := CheckFile([]byte(file+noChecksum), Checked{}, nil); !errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", file, err)
