@@ -133,7 +133,7 @@ func (c *Config) check(ctx context.Context) (addresses, error) {
 	}
 	p := addresses{bind: net.IPv4zero, port: int(port)}
 	if host != "" {
-		if p.bind, err = resolve(ctx, host); err != nil {
+		if p.bind, err = resolve(ctx, host, net.IPv4zero); err != nil {
 			return addresses{}, fmt.Errorf("gossip: bind address: %w", err)
 		}
 	}
@@ -153,14 +153,18 @@ func (c *Config) check(ctx context.Context) (addresses, error) {
 	if len(p.host) > maxHostLen {
 		return addresses{}, fmt.Errorf("%w: the advertised host has %d bytes, allowed are %d", ErrConfig, len(p.host), maxHostLen)
 	}
-	if p.advertise, err = resolve(ctx, p.host); err != nil {
+	like := p.bind
+	if like.IsUnspecified() { // which listens on both families
+		like = net.IPv4zero
+	}
+	if p.advertise, err = resolve(ctx, p.host, like); err != nil {
 		return addresses{}, fmt.Errorf("%w: %w", ErrHost, err)
 	}
 	return p, nil
 }
 
-// resolve returns an IP address of host, of version 4 if there is one.
-func resolve(ctx context.Context, host string) (net.IP, error) {
+// resolve returns an IP address of host, of the family of like if there is one. A socket of one family sends no packet to the other.
+func resolve(ctx context.Context, host string, like net.IP) (net.IP, error) {
 	if ip := net.ParseIP(host); ip != nil {
 		return ip, nil
 	}
@@ -170,15 +174,20 @@ func resolve(ctx context.Context, host string) (net.IP, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, ip := range ips {
-		if ip.IP.To4() != nil {
-			return ip.IP, nil
-		}
-	}
 	if len(ips) == 0 {
 		return nil, fmt.Errorf("host %q has no address", host)
 	}
-	return ips[0].IP, nil
+	return preferFamily(ips, like), nil
+}
+
+// preferFamily returns the first of ips that has the family of like, or else the first one.
+func preferFamily(ips []net.IPAddr, like net.IP) net.IP {
+	for _, ip := range ips {
+		if (ip.IP.To4() == nil) == (like.To4() == nil) {
+			return ip.IP
+		}
+	}
+	return ips[0].IP
 }
 
 const resolveTimeout = 3 * time.Second

@@ -127,7 +127,7 @@ func (g *Gossip) rejoin(ctx context.Context, known peers) {
 	for addr := range wanted {
 		asks.Go(func() error {
 			isSeed := slices.Contains(g.cfg.Seeds, addr)
-			at, err := dialable(ctx, addr)
+			at, err := g.dialable(ctx, addr)
 			if err == nil {
 				if isSeed {
 					g.strangers.seedAt(at)
@@ -154,13 +154,13 @@ func (g *Gossip) rejoin(ctx context.Context, known peers) {
 }
 
 // dialable returns addr with an IP in place of its host, and with DefaultPort if it has
-// no port.
-func dialable(ctx context.Context, addr string) (string, error) {
+// no port. It prefers the family of this node's own address, because the others most likely listen as this one does.
+func (g *Gossip) dialable(ctx context.Context, addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		host, port = addr, strconv.Itoa(DefaultPort)
 	}
-	ip, err := resolve(ctx, host)
+	ip, err := resolve(ctx, host, g.addrs.advertise)
 	if err != nil {
 		return "", err
 	}
