@@ -113,6 +113,79 @@ func TestKeptClauseDecides(t *testing.T) {
 	}
 }
 
+// writtenBy returns a log with one record of term 1, and two of term 2 that this process has written.
+func writtenBy(author uint64) epoch.List {
+	l := logOf(1)
+	l.Append(at(2, 2), author)
+	l.Append(at(2, 3), author)
+	return l
+}
+
+// haltsFor reports whether a replica halts when it meets the leader of a term with the log theirs.
+func haltsFor(r Rules, own Log, term uint64, theirs epoch.List) bool {
+	return r.Compare(own, witness.View{Term: term, Log: &theirs}).Halt
+}
+
+// direct has facts for each clause that only a deep search needs. As in kept, the function is true with the clause, and false without it.
+var direct = map[Clause]func(Rules) bool{
+	"forgotten-vote": func(r Rules) bool {
+		all := surveyOf("ABC", answer("A", "ABC", at(2, 5)), answer("B", "ABC", at(2, 5)), answer("C", "ABC", at(2, 5)))
+		me := Voter{Node: "B", Doubt: witness.Crashed, Floor: Floor{Term: 3}}
+		return r.Vote(me, Ballot{Candidate: "A", Term: 3, End: at(2, 5)}, Poll{Voters: all}) != None
+	},
+	"outdated-candidate": func(r Rules) bool {
+		a, b := answer("A", "AB", at(2, 5)), answer("B", "AB", at(2, 5))
+		circle := Inquiry{Survey: surveyOf("ABC", a, b, answer("C", "ABC", at(2, 9)))}
+		p := Poll{Candidate: a.View, Voters: surveyOf("AB", a, b), Circle: circle}
+		return r.Vote(Voter{Node: "B", Doubt: witness.Crashed}, Ballot{Candidate: "A", Term: 3, End: at(2, 5)}, p) != None
+	},
+	"pair-waits": func(r Rules) bool {
+		a, b := answer("A", "AB", at(2, 5)), answer("B", "AB", at(2, 5))
+		p := Poll{Candidate: a.View, Voters: surveyOf("AB", a, b), Circle: Inquiry{Survey: surveyOf("ABC", a, b)}}
+		return r.Vote(Voter{Node: "B", Doubt: witness.Crashed}, Ballot{Candidate: "A", Term: 3, End: at(2, 5)}, p) != None
+	},
+	"served-alone": func(r Rules) bool {
+		own, theirs := Log{Node: "A", List: logOf(1, 3), Committed: at(3, 2), Voters: []string{"A"}}, logOf(1, 2, 2)
+		b := answer("B", "ABC", at(2, 3), func(a *Answer) { a.Log, a.Applied = &theirs, 3 })
+		_, f := r.Superseded(own, answer("A", "A", at(3, 2)).View, Inquiry{Survey: surveyOf("ABC", b)})
+		return f.Halt
+	},
+	"confirm-other-records": func(r Rules) bool { return !r.Confirmed(at(2, 9), false, at(3, 9)) },
+	"state-has-later-term": func(r Rules) bool {
+		return !haltsFor(r, Log{Term: 2, List: logOf(1, 2), Committed: at(3, 3)}, 2, logOf(1, 2))
+	},
+	"lacks-committed": func(r Rules) bool {
+		return haltsFor(r, Log{Term: 2, List: logOf(1, 2), Committed: at(2, 2)}, 3, logOf(1, 3))
+	},
+	"two-authors": func(r Rules) bool { return haltsFor(r, Log{Term: 2, List: writtenBy(7)}, 2, writtenBy(8)) },
+	"logs-rejoin": func(r Rules) bool { return haltsFor(r, Log{Term: 3, List: logOf(1, 1, 3)}, 3, logOf(1, 2, 3)) },
+	"leader-lost-own-records": func(r Rules) bool {
+		return haltsFor(r, Log{Term: 2, List: logOf(1, 2, 2)}, 2, logOf(1, 2))
+	},
+	"outdated-leader": func(r Rules) bool {
+		own := Log{Node: "B", Term: 2, List: logOf(1, 2), Committed: at(2, 2), Voters: []string{"A", "B", "C"}, Config: 2}
+		theirs := logOf(1, 3)
+		f := r.Compare(own, witness.View{Term: 3, Log: &theirs, Voters: []string{"A"}, Config: 1})
+		return f.Clause != None && !f.Halt
+	},
+}
+
+// The gate leaves the deep searches out, so each of their clauses has a direct case.
+func TestDeepClauseDecides(t *testing.T) {
+	for c, n := range needed {
+		holds, ok := direct[c]
+		if ok != n.deep {
+			t.Errorf("%s: deep %v, with a direct case %v", c, n.deep, ok)
+		}
+		if !ok {
+			continue
+		}
+		if with, without := holds(Rules{}), holds(Rules{without: []Clause{c}}); !with || without {
+			t.Errorf("%s: its case is %v with it and %v without", c, with, without)
+		}
+	}
+}
+
 // A node that has yet to join gets a replica only from a leader, so a voter must not wait for that replica.
 func TestNodeWithoutReplicaStopsNoElection(t *testing.T) {
 	q := Inquiry{Survey: surveyOf("ABC", answer("A", "AB", at(2, 5), forgetful), answer("B", "AB", at(2, 5))), WaitOver: true}
