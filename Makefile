@@ -323,12 +323,12 @@ release-notes: ## Print the notes of the release; fails without a clean tree, th
 	@./tools/release-notes.sh
 
 # vulncheck is no prerequisite, because `make check release` would then run it only once, and as optional.
-release: release-notes ## Test the tag of this commit, and write its files to bin/dist; uploads nothing (VULNCHECK=optional: even if that check cannot run)
+release: release-notes ## Test the tag of this commit, and write its files to bin/dist; uploads nothing (VULNCHECK=optional: even if that check cannot run; OLD_GO=allowed: even with an outdated Go)
+	@./tools/go-patch.sh
 	$(MAKE) vulncheck VULNCHECK=$(or $(VULNCHECK),required)
 	$(MAKE) test
 	$(DIST) $(VERSION) all
 	./tools/release-notes.sh >bin/dist/NOTES.md
-	@./tools/go-patch.sh
 
 include test/drills.mk
 

@@ -60,16 +60,25 @@ func TestReleaseNeedsVulncheck(t *testing.T) {
 	sh.fails(`VULNCHECK=optional "$TOOLS/vulncheck.sh" v1`, "Vulnerability #1")
 }
 
-func TestReleaseNamesOldGo(t *testing.T) {
+func TestReleaseRefusesOldGo(t *testing.T) {
 	sh := withGo(t, `[ "$1" = env ] && echo "$OWN" && exit; [ "$5" = go@1.26 ] && [ -n "$NEWEST" ] && echo "$NEWEST"`)
-	for _, c := range []struct{ own, newest, want string }{
-		{"go1.26.9", "1.26.10", "WARNING: Go 1.26.9 is not the newest patch release; GOTOOLCHAIN=go1.26.10"},
-		{"go1.26rc1", "1.26.0", "WARNING: Go 1.26rc1 is not the newest"},
-		{"go1.26.10 X:nodwarf5", "1.26.10", "Go 1.26.10 is the newest"},
-		{"go1.26.10", "1.26.9", "Go 1.26.10 is the newest"}, // the list may lag
-		{"go1.26.9", "", "WARNING: cannot tell"},
+	for _, c := range []struct {
+		own, newest, want string
+		refused           bool
+	}{
+		{"go1.26.9", "1.26.10", "Go 1.26.9 is not the newest patch release; GOTOOLCHAIN=go1.26.10", true},
+		{"go1.26rc1", "1.26.0", "Go 1.26rc1 is not the newest", true},
+		{"go1.26.10 X:nodwarf5", "1.26.10", "Go 1.26.10 is the newest", false},
+		{"go1.26.10", "1.26.9", "Go 1.26.10 is the newest", false}, // the list may lag
+		{"go1.26.9", "", "cannot tell", true},
 	} {
-		sh.run(fmt.Sprintf(`OWN=%q NEWEST=%q "$TOOLS/go-patch.sh"`, c.own, c.newest), c.want)
+		check := fmt.Sprintf(`OWN=%q NEWEST=%q "$TOOLS/go-patch.sh"`, c.own, c.newest)
+		if c.refused {
+			sh.fails("OLD_GO= "+check, c.want)
+			sh.run("OLD_GO=allowed "+check, "WARNING: "+c.want)
+		} else {
+			sh.run("OLD_GO= "+check, c.want)
+		}
 	}
 }
 
