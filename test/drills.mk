@@ -9,6 +9,9 @@ cluster-test: build ## Kill nodes for two minutes under load and check every inv
 busy-drill: ## Write to three nodes beside busy processors and a busy disk; fails at a needless election (DURATION=10m)
 	$(GO) test ./test/cluster -run TestBusyMachineKeepsLeaders -count=1 -v -timeout 0 -busy-for=$(or $(DURATION),10m)
 
+stops-drill: ## Restart nodes under the pipelines and transactions of go-redis and redis-py; needs redis-py 8 in PYTHONPATH (STOPS=30)
+	$(GO) test ./test/compat/clients -run TestPlannedStops -count=1 -v -timeout 0 -stops=$(or $(STOPS),30)
+
 regions-drill: ## Latency and rate of three regions at round trips of 2, 30 and 60 ms, and the loss of one; needs namespaces (TURN=2s for each figure)
 	$(GO) test ./test/cluster -run TestRegionsDrill -count=1 -v -timeout 1h -lab -regions-turn=$(or $(TURN),2s) $(ARGS)
 

@@ -30,6 +30,9 @@
 // TestOutages takes a producer and a waiting consumer of each library through a rolling restart, a kill
 // and a cut-off node, in network namespaces (outage_test.go). It needs -installed, and make test leaves it out.
 //
+// TestPlannedStops restarts nodes under the pipelines and transactions of go-redis and a current
+// redis-py (stops_test.go). It runs only with -stops, as in `make stops-drill`.
+//
 // The Go libraries run with every `go test`. The others come from Debian's packages and run
 // only with -installed, as in `make clients`. With it, a missing package is a failure.
 // Watermill too needs -installed, because its modules must be downloaded.
