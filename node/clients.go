@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync"
+	"time"
 
 	"millrace/placement"
 	"millrace/resp"
@@ -46,4 +49,37 @@ func reviewPart(r *router.Router) runFunc {
 // reviewOthers implements router.Config.ReviewOthers.
 func (g *gatherer) reviewOthers(ctx context.Context, version uint64, users []string) {
 	g.arrays(ctx, g.others(), "review", append([]string{strconv.FormatUint(version, 10)}, users...))
+}
+
+const (
+	askersPart = "slotaskers"
+	// askersTimeout limits the exchange of shareSlotAskers, because it delays a stop.
+	askersTimeout = 400 * time.Millisecond
+)
+
+// slotAskersPart returns the function that answers the request of shareSlotAskers.
+func slotAskersPart(r *router.Router) runFunc {
+	return func(_ context.Context, words []string) resp.Value {
+		var theirs map[string]time.Time
+		if err := json.Unmarshal([]byte(words[0]), &theirs); err != nil {
+			return errSyntax
+		}
+		return operated(r.ShareSlotAskers(theirs), nil)
+	}
+}
+
+// shareSlotAskers exchanges the programs that have asked for the slots with all other nodes; see Router.ShareSlotAskers.
+func (g *gatherer) shareSlotAskers(r *router.Router) {
+	ctx, cancel := context.WithTimeout(context.Background(), askersTimeout)
+	defer cancel()
+	request := []string{askersPart, string(operated(r.ShareSlotAskers(nil), nil).Str)}
+	var wg sync.WaitGroup
+	for _, node := range g.others() {
+		wg.Go(func() {
+			var theirs map[string]time.Time
+			_ = json.Unmarshal(g.askPart(ctx, node.ID, request).Str, &theirs) // a node that is late, or of 1.2, adds none
+			r.ShareSlotAskers(theirs)
+		})
+	}
+	wg.Wait()
 }

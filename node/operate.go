@@ -67,7 +67,7 @@ func (s *services) operations() subcommands {
 		"node canleave":     {usage: "NODE CANLEAVE node [FEWER] [FORCE]", summary: "Tell which replicas and leaderships DECOMMISSION would move, or why it would be refused.", min: 1, max: 3, run: s.operator.nodeCanLeave},
 		"node replace":      {usage: "NODE REPLACE node heir [FORCE]", summary: "The same, and another node gets the replicas.", min: 2, max: 3, run: s.operator.nodeReplace},
 		"node forget":       {usage: "NODE FORGET node [LOST]", summary: "Remove a dead node that holds no replicas, or whose replicas are lost for good.", min: 1, max: 2, run: s.operator.nodeForget},
-		"node close":        {usage: "NODE CLOSE number", summary: "Close so many client connections of this node, which must be drained, once their commands are answered.", min: 1, max: 1, run: s.operator.nodeClose},
+		"node close":        {usage: "NODE CLOSE number", summary: "Close so many client connections of this node, which must be drained, once their commands are answered. Connections that have come after the last CLOSE 0 stay.", min: 1, max: 1, run: s.operator.nodeClose},
 
 		"cluster show":       {usage: "CLUSTER SHOW", summary: "Show the settings of the cluster, and what it waits for.", run: s.operator.clusterShow},
 		"cluster set":        {usage: "CLUSTER SET replicas|balance|auto-split|snapshot-rate|moves|tier-grace|leader-locality value [FEWER]", summary: "Change a setting of the whole cluster.", min: 2, max: 3, run: s.operator.clusterSet},
@@ -155,6 +155,7 @@ func (s *services) parts() subcommands {
 		"fitness":      {min: 2, max: 2, run: s.health.fitness.part},
 		"greet":        {min: 1, max: 1, run: s.name.part},
 		sentinelPart:   {min: 1, max: 1, run: s.sentinels.part},
+		askersPart:     {min: 1, max: 1, run: slotAskersPart(s.exporter.router)},
 		"review":       {min: 2, max: 1 + placement.MaxUsers, run: reviewPart(s.exporter.router)},
 		"pubsub":       {min: 1, max: 1 + router.MaxPubSubWords, run: pubsubPart(s.exporter.router)},
 

@@ -129,7 +129,7 @@ func (o *operator) nodeReplace(ctx context.Context, argv []string) resp.Value {
 }
 
 // nodeClose closes some client connections of this node, so that these clients go to other nodes, and answers how many
-// are left.
+// are left; see Router.CloseSome. The answer includes the connection that asks.
 func (o *operator) nodeClose(_ context.Context, argv []string) resp.Value {
 	most, err := strconv.Atoi(argv[0])
 	switch {
@@ -138,7 +138,7 @@ func (o *operator) nodeClose(_ context.Context, argv []string) resp.Value {
 	case !o.members.drained():
 		return operated(nil, fmt.Errorf("%w: node %.8s is not drained, so that clients would come back; millrace node drain does both", ErrUnsafe, o.members.id))
 	}
-	return operated(o.closeClients(most), nil)
+	return operated(o.closeClients(most)+1, nil)
 }
 
 // nodeForget removes a node that holds no replica any more, such as one that died long ago. The word LOST accepts

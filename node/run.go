@@ -114,6 +114,7 @@ func (n *Node) drain() {
 	n.leaderships.handOver(ctx)
 	cancel()
 	n.sentinels.handOver()
+	n.sentinels.gatherer.shareSlotAskers(n.router)
 	ctx, cancel = context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if err := n.router.Drain(ctx); err != nil {

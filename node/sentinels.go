@@ -134,6 +134,9 @@ func (s *sentinels) handOver() {
 // closeSome is Router.CloseSome after handOver.
 func (s *sentinels) closeSome(most int) (left int) {
 	s.handOver()
+	if most == 0 {
+		s.gatherer.shareSlotAskers(s.router)
+	}
 	return s.router.CloseSome(most)
 }
 

@@ -169,7 +169,7 @@ func (x *xread) blockEnd() int64 {
 func (b *blockedRead) step() (reply []byte, err error) {
 	defer func() {
 		if errors.Is(err, errDismissed) {
-			reply, err = b.q.c.endWait(b.q)
+			reply, err = b.dismissed()
 		}
 		if b.isFinal && isNull(reply) { // its BLOCK time is not over, so neither null nor the commands behind it may follow
 			b.q.c.pipe.locked(b.q.c.pipe.drainLocked)
@@ -318,14 +318,6 @@ func (b *blockedRead) interrupted() ending {
 	return endUnblocked
 }
 
-// isSentAway reports whether a planned closing ends the wait. One that is about to end by itself gets its null, because it
-// belongs to a worker that polls, and expects no close.
-func (b *blockedRead) isSentAway() bool {
-	at := b.q.c.pipe.stage.Load()
-	mustEnd := at == closing || at == stopsTaking && b.takes()
-	return mustEnd && b.end-b.r.now() > int64(silentTime)
-}
-
 // endReply returns the reply of a read that has ended without entries.
 func (b *blockedRead) endReply(why ending) ([]byte, error) {
 	if why.byUnblock() {
@@ -377,7 +369,7 @@ func (b *blockedRead) onOneShard() ([]byte, error) {
 	case j.done && j.res.Err == nil, errors.Is(j.res.Err, errOutput): // the shard has answered
 		return j.res.Reply, err
 	case b.takes() && j.MayHaveRun(): // entries may have been delivered
-		if b.stopped == endDrained { // after a close, too, the outcome is unknown, but libraries go on
+		if b.stopped == endDrained && !p.habits.before.Wrote { // after a close, too, the outcome is unknown, but libraries go on
 			p.drainLocked()
 			return nil, errGone
 		}

@@ -92,7 +92,7 @@ func nextError(b []byte) (text, rest []byte) {
 
 // halt begins the close in place of the error that q has got: no more commands are read, and no more calls are sent.
 func (p *pipeline) halt(q *request, text []byte) {
-	if !q.refusesTake() {
+	if !q.isTried() {
 		p.stats.closedOnError.Add(1)
 		p.log.Warn("client closed in place of an error reply", "client", p.sock.addr, "user", q.c.session.userName(), "error", string(cut(text, maxEcho)))
 	}

@@ -146,7 +146,7 @@ func runAuth(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, refusal)
 		return
 	}
-	q.withNext = q.closes && c.in.rd.Buffered() > len("\r\n") // more than an empty line
+	q.withNext = q.closes && c.in.hasMore()
 	c.answer(q, resp.OK)
 }
 

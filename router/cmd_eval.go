@@ -12,6 +12,7 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/lang/lua"
 	"millrace/internal/state/script"
+	"millrace/router/internal/stop"
 )
 
 // evalLines are the commands that run a script.
@@ -102,7 +103,7 @@ func (c *conn) scriptCall(q *request, cmd *command.Command, argv [][]byte) (_ []
 	if refusal != "" {
 		return nil, refusal
 	}
-	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: q.closes && c.taking == takesInScript}
+	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: q.closes && c.pipe.habits.action == stop.Try}
 	u := c.session.user
 	context.LimitMS = u.Quota.ScriptMS()
 	if !u.Unlimited() {

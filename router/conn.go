@@ -30,7 +30,6 @@ type conn struct {
 	out     *writer
 	blocked *blockedRead   // the one that has yet to end; nil: none
 	arrival database.Reach // how it has come to its database; zero in database 0, and after its first write
-	taking  taking         // of the last command, while the connection is being closed; guarded by the gate of routes
 	stay    stay           // at one partition; only handlers use it
 }
 
@@ -89,7 +88,7 @@ func (c *conn) logPanic(p any) {
 // machine must have shown a certificate. Router.admit refuses such a client without TLS.
 //
 // alone is read while the gate is held, because afterwards the rerouter may launch q.
-func (c *conn) handle(argv [][]byte) (q *request, alone bool) {
+func (c *conn) handle(argv [][]byte, beginsBatch bool) (q *request, alone bool) {
 	if c.session.unverified {
 		if !c.sock.tls.Certified() {
 			c.r.stats.rejected.Add(1)
@@ -104,6 +103,9 @@ func (c *conn) handle(argv [][]byte) (q *request, alone bool) {
 		c.pace(argv)
 		c.routes.enter(argv)
 		defer c.routes.gate.Unlock() // not before complete, because the rerouter may replace q
+	}
+	if beginsBatch {
+		c.pipe.habits.beginBatch(time.Duration(c.r.now() - c.pipe.lastSeen.Load()))
 	}
 	q = c.start(argv)
 	if c.in.admitted && !c.queues(q) {

@@ -5,31 +5,25 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"millrace/kv"
+	"millrace/router/internal/stop"
 )
 
 // A cluster-aware client sends each command to the leader that its map of slots names. Some reload that map only after an error
 // that says so, and would go on calling a node that has stopped. So a connection that is being closed gets such an error,
 // if the leader is elsewhere. A plain client cannot follow MOVED, so only a client that is known to route gets that.
 
-// routing says what is known about the way in which a client chooses its nodes.
-type routing uint8
-
+// textReload is for go-redis. Both its clients repeat the command, and the cluster client first reloads its map, because it
+// searches each error for the words in brackets.
 const (
-	routesNothing routing = iota // it is plain, or nothing is known
-	routesBySlot                 // it has asked for the slots
-	saidToRoute                  // keyspace-scope node says so, which may not be true of each client
-	// mayRoute is go-redis, whose plain and cluster clients look alike on all connections but the one that asks for the slots.
-	mayRoute
+	textReadOnly = "(-READONLY You can't write against a read only replica)"
+	textReload   = textStopping + " " + textReadOnly
 )
 
-// textReload is for go-redis. Both its clients repeat the command, and the cluster client first reloads its map, because it
-// searches each error for the words in brackets. Programs that sort errors by their first word see one that they know.
-const textReload = textStopping + " (-READONLY You can't write against a read only replica)"
-
-// routing returns what is known about the client. Any goroutine may call it.
-func (c *conn) routing() routing {
+// kind returns what is known about the way in which the client chooses its nodes. Any goroutine may call it.
+func (c *conn) kind() stop.Client {
 	s := c.session
 	s.mu.Lock()
 	db, askedSlots, library, isGuest := s.db, s.askedSlots, s.libName, s.guest != nil
@@ -38,21 +32,23 @@ func (c *conn) routing() routing {
 	declared := c.r.settings.scope.Load() != 0 && library != "" && !c.r.sentinel.InUse()
 	switch {
 	case db != 0, isGuest, len(c.r.topology().Nodes()) < 2:
-		return routesNothing
+		return stop.Plain
 	case askedSlots:
-		return routesBySlot
+		return stop.Routes
 	case declared:
-		return saidToRoute
-	case strings.HasPrefix(library, "go-redis"):
-		return mayRoute
+		return stop.SaidToRoute
+	case !strings.HasPrefix(library, goRedis):
+		return stop.Plain
+	case c.r.slotAskers.has(c.program(), time.Now()):
+		return stop.GoRedisCluster
 	}
-	return routesNothing
+	return stop.GoRedis
 }
 
 // prepareRedirects waits until all leaders are known, at most for findTime, if a client may need a redirection.
 // A node that has just handed a leadership over does not know the winner of the election yet, and a waiting read gets only one answer.
 func (r *Router) prepareRedirects(ctx context.Context, conns []*conn) {
-	if !slices.ContainsFunc(conns, func(c *conn) bool { return c.routing() != routesNothing }) {
+	if !slices.ContainsFunc(conns, func(c *conn) bool { return c.kind() != stop.Plain }) {
 		return
 	}
 	var missing []uint32
@@ -64,26 +60,36 @@ func (r *Router) prepareRedirects(ctx context.Context, conns []*conn) {
 	r.calls.Resolve(ctx, findTime, missing)
 }
 
-// redirection returns the error that sends the client of q to another node, or "" if there is none. closes says that the
-// connection ends with the error. A client that may be plain only gets one if it is about to be closed anyway.
-func (c *conn) redirection(q *request, aboutToClose bool) (text string, closes bool) {
-	how := c.routing()
+// A redirection names the leader of a slot. The zero redirection names none.
+type redirection struct {
+	slot uint16
+	addr string
+}
+
+// redirectionOf returns the way to the leader for q, if that is on another node, and a client could follow.
+func (c *conn) redirectionOf(q *request) redirection {
 	keys := q.cmd.KeyIndexes(q.argv)
 	watches := len(c.session.watched.list) > 0 // libraries follow no redirection after a WATCH
-	if how == routesNothing || c.scope.standalone() || len(keys) == 0 || watches {
-		return "", false
+	if c.scope.standalone() || len(keys) == 0 || watches {
+		return redirection{}
 	}
 	slot := kv.Slot(q.argv[keys[0]])
 	leader, elsewhere := c.otherLeader(slot)
-	switch {
-	case !elsewhere:
-	case how == routesBySlot, how == saidToRoute && aboutToClose:
-		// The connection stays, because the client may have sent further commands.
-		return fmt.Sprintf("MOVED %d %s:%d", slot, leader.Host, leader.Port), false
-	case how == mayRoute && aboutToClose && c.session.tx == nil:
-		return textReload, true
+	if !elsewhere {
+		return redirection{}
 	}
-	return "", false
+	return redirection{slot, fmt.Sprintf("%s:%d", leader.Host, leader.Port)}
+}
+
+func (r redirection) text() string { return fmt.Sprintf("MOVED %d %s", r.slot, r.addr) }
+
+// textRepeat returns the error for stop.Repeat. In a pipeline, the cluster client of go-redis reloads only after MOVED, whose
+// last word it takes for the address.
+func (r redirection) textRepeat() string {
+	if r == (redirection{}) {
+		return textReload
+	}
+	return fmt.Sprintf("MOVED %d %s %s", r.slot, textReadOnly, r.addr)
 }
 
 // otherLeader returns the leader of a slot with the address for this client, if that is known to be another node's.

@@ -2,86 +2,96 @@ package router
 
 import (
 	"bytes"
-	"strings"
+	"slices"
 
 	"millrace/command"
-	"millrace/internal/state/keyspace"
+	"millrace/internal/service/room"
+	"millrace/resp"
 )
-
-// handsOutJobs reports whether a command gives its client jobs, which that has to keep or to acknowledge.
-func handsOutJobs(cmd *command.Command) bool {
-	switch cmd.Name {
-	case "xreadgroup", "xautoclaim", "xclaim":
-		return true
-	}
-	return keyspace.Pops(cmd)
-}
 
 // repliesWithJobs reports whether a string in the reply to a command may be a job. cmd may be nil.
 func repliesWithJobs(cmd *command.Command) bool {
-	return cmd != nil && (handsOutJobs(cmd) || runsScript(cmd))
+	return cmd != nil && (room.HandsOut(cmd) || runsScript(cmd))
 }
-
-// taking says whether a command or a transaction takes jobs.
-type taking uint8
-
-const (
-	takesNothing  taking = iota
-	takesOnly            // it keeps none, so it can be turned away
-	takesInScript        // only its scripts may take a job
-	takesOrKeeps         // it must run, and the client may have a job afterwards. ZREM claims a job for some clients, and ends one for others
-)
 
 // takingOf judges the session's next command.
-func (s *session) takingOf(cmd *command.Command) taking {
+func (s *session) takingOf(q *request) room.Taking {
 	switch {
-	case s.tx != nil && cmd.Name == "exec":
-		return s.tx.taking()
-	case s.tx != nil:
-		return takesNothing // it is only queued
-	case handsOutJobs(cmd):
-		return takesOnly
-	case runsScript(cmd):
-		return takesInScript
-	case keyspace.Claims(cmd):
-		return takesOrKeeps
+	case s.tx == nil:
+		return takingOf([]queued{{cmd: q.cmd, argv: q.argv}})
+	case q.cmd.Name == "exec":
+		return takingOf(s.tx.queue)
 	}
-	return takesNothing
+	return room.Taking{} // it is only queued
 }
 
-// taking judges a transaction. It takes with a pop, or by reading and then removing, as with LRANGE and LTRIM.
-func (tx *transaction) taking() taking {
-	var reads, takes, keeps, claims, hasScript bool
-	for _, it := range tx.queue {
-		cmd := it.cmd
-		if runsScript(cmd) {
-			hasScript = true
-			continue
+func takingOf(cmds []queued) (t room.Taking) {
+	for _, it := range cmds {
+		switch {
+		case runsScript(it.cmd):
+			t.Script = true
+		case it.readsHistory():
+			t.Claims = true // its entries are the consumer's already, and an empty reply would tell it that they are done
+		default:
+			t.Add(it.cmd)
 		}
-		readsAndRemoves := reads && keyspace.Removes(cmd)
-		isRead := !cmd.Is(command.Write) && strings.Contains(cmd.Keys.Access, "access")
-		addsToQueue := cmd.NeedsRoom() && cmd.Group != "string" // a counter keeps no job
-		takes = takes || handsOutJobs(cmd) || readsAndRemoves
-		reads = reads || isRead
-		keeps = keeps || addsToQueue
-		claims = claims || keyspace.Claims(cmd)
 	}
-	switch {
-	case takes && !keeps && !hasScript:
-		return takesOnly
-	case takes, claims:
-		return takesOrKeeps
-	case hasScript:
-		return takesInScript
+	return t
+}
+
+// readsHistory reports whether the command is an XREADGROUP that asks for pending entries, or one that will be refused.
+func (it *queued) readsHistory() bool {
+	if it.cmd.Name != "xreadgroup" {
+		return false
 	}
-	return takesNothing
+	read, refusal := command.ParseRead(it.argv, true)
+	return refusal != nil || slices.ContainsFunc(read.IDs, func(id []byte) bool { return !isNew(id) })
+}
+
+// answerEmpty answers a take as if there were no job, and reports whether it did. An EXEC still has to run, without its takes.
+func (c *conn) answerEmpty(q *request) bool {
+	if tx := c.session.tx; tx != nil {
+		for i := range tx.queue {
+			tx.queue[i].empty = takingOf(tx.queue[i : i+1]).HandsOut
+		}
+		return false
+	}
+	if refusal := refusalOf(q.cmd, q.argv); refusal != nil {
+		c.answer(q, *refusal)
+	} else {
+		c.answer(q, noJob(q.cmd, q.argv))
+	}
+	return true
+}
+
+// noJob returns the reply of a command that hands out jobs, and has found none without waiting.
+func noJob(cmd *command.Command, argv [][]byte) resp.Value {
+	hasCount := len(argv) > 2
+	switch cmd.Name {
+	case "lpop", "rpop":
+		if !hasCount {
+			return resp.Null()
+		}
+	case "spop":
+		if hasCount {
+			return resp.Set()
+		}
+		return resp.Null()
+	case "lmove", "blmove", "rpoplpush", "brpoplpush", "getdel":
+		return resp.Null()
+	case "zpopmin", "zpopmax", "xclaim":
+		return resp.Array()
+	case "xautoclaim":
+		return resp.Array(resp.BulkString("0-0"), resp.Array(), resp.Array())
+	}
+	return resp.NullArray()
 }
 
 // noteTake notes the time if the reply to q may have a job. So may one that the writer has yet to join from several shards.
 func (p *pipeline) noteTake(q *request) {
 	if repliesWithJobs(q.cmd) && (q.join != nil || hasJob(q.cmd, q.reply)) {
 		p.lastTake.Store(q.end)
-		p.poller.hasJob.Store(true)
+		p.habits.hasJob.Store(true)
 	}
 }
 

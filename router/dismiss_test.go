@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/kv"
+	"millrace/router/internal/stop"
 )
 
 // plannedClosings are the ways in which a node sends all its clients away.
@@ -80,7 +81,7 @@ func TestTakingStopsBeforeKeeping(t *testing.T) {
 					await := g.sendAway(closing)
 					take(late)
 					late.ended()
-					time.Sleep(keepTime * 3 / 4)
+					time.Sleep(stop.KeepTime * 3 / 4)
 					subscriber.want("PING", `["pong", ""]`)
 					worker.want("SADD kept 1-1", ":1")
 					worker.eval("return redis.call('LPUSH', KEYS[1], 'retry')")
@@ -93,7 +94,7 @@ func TestTakingStopsBeforeKeeping(t *testing.T) {
 					if got := worker.do("XPENDING s g"); strings.Contains(got, "2-1") {
 						t.Errorf("the second entry was delivered: %s", got)
 					}
-					if took := await(); took > keepTime+closingTime+silentTime {
+					if took := await(); took > stop.KeepTime+stop.StageTime+stop.SilentTime {
 						t.Errorf("the closing took %v", took)
 					}
 					worker.ended()
@@ -115,12 +116,12 @@ func testLateTakeIsKept(t *testing.T) {
 	worker.send("LPOP jobs")
 	g.underWay(1)
 	await := g.sendAway(plannedClosings["stop"])
-	time.Sleep(keepTime)
+	time.Sleep(stop.KeepTime)
 	g.cl.hold(0, false)
 	if got := worker.recv(); got != `"a"` {
 		t.Fatalf("got %s", got)
 	}
-	time.Sleep(keepTime / 2)
+	time.Sleep(stop.KeepTime / 2)
 	worker.want("SADD kept a", ":1")
 	await()
 }
@@ -133,7 +134,7 @@ func TestNoWaitWithoutTakes(t *testing.T) {
 			c := g.dial()
 			c.want("RPUSH jobs old", ":1")
 			c.want("LPOP jobs", `"old"`)
-			time.Sleep(keepTime)
+			time.Sleep(stop.KeepTime)
 			c.want("XGROUP CREATE "+a+" g 0 MKSTREAM", "+OK")
 			c.want("XGROUP CREATE "+b+" g 0 MKSTREAM", "+OK")
 			for _, fruitless := range []string{"LPOP jobs", "XAUTOCLAIM " + a + " g c 0 0", "XREADGROUP GROUP g c STREAMS " + a + " >"} {
@@ -149,7 +150,7 @@ func TestNoWaitWithoutTakes(t *testing.T) {
 				waiting = append(waiting, w)
 			}
 			synctest.Wait()
-			if took := g.sendAway(closing)(); took > 2*silentTime {
+			if took := g.sendAway(closing)(); took > 2*stop.SilentTime {
 				t.Errorf("the closing took %v", took)
 			}
 			for _, w := range waiting {
@@ -172,7 +173,7 @@ func testBusyClientClosesWithReply(t *testing.T) {
 	c.want("INCR n", "+QUEUED")
 	c.want("EXEC", "[:1]")
 	c.ended()
-	if took := await(); took >= silentTime {
+	if took := await(); took >= 2*stop.SilentTime {
 		t.Errorf("the closing took %v", took)
 	}
 }
@@ -186,7 +187,7 @@ func testPollerFinishesItsRound(t *testing.T) {
 	c.want("RPUSH jobs a b c d", ":4")
 	slow.want("LLEN jobs", ":4")
 	slow.want("LPOP jobs", `"a"`)
-	time.Sleep(roundTime)
+	time.Sleep(stop.StageTime)
 	c.want("LLEN jobs", ":3")
 	c.want("LPOP jobs", `"b"`)
 	c.want("SADD kept b", ":1")
@@ -199,7 +200,7 @@ func testPollerFinishesItsRound(t *testing.T) {
 	c.want("SADD kept c", ":1")
 	c.want("LLEN jobs", ":1")
 	c.ended()
-	if took := await(); took > silentTime {
+	if took := await(); took > stop.SilentTime {
 		t.Errorf("the closing took %v", took)
 	}
 }
@@ -213,14 +214,14 @@ func testSchedulerClosesInItsSleep(t *testing.T) {
 	worker.want("RPUSH jobs a", ":1")
 	worker.want("LPOP jobs", `"a"`)
 	await := g.sendAway(plannedClosings["stop"])
-	for range 3 { // the last time just after keepTime
-		time.Sleep(keepTime/3 + 2*dismissTick)
+	for range 3 { // the last time just after stop.KeepTime
+		time.Sleep(stop.KeepTime/3 + 2*dismissTick)
 		scheduler.want("ZRANGEBYSCORE due 0 1", "[]")
 		scheduler.want("EXPIRE lock 60", ":0")
 	}
 	asleep := time.Now()
 	scheduler.ended()
-	if after := time.Since(asleep); after > 2*silentTime {
+	if after := time.Since(asleep); after > 2*stop.SilentTime {
 		t.Errorf("it was closed after %v", after)
 	}
 	await()
@@ -241,7 +242,7 @@ func testClosingInRounds(t *testing.T) {
 	g.sendAway(closeOne)()
 	clients[0].ended()
 	g.dial().want("LPOP jobs", `"a"`) // a worker has come back
-	if took := g.sendAway(closeOne)(); took >= keepTime {
+	if took := g.sendAway(closeOne)(); took >= stop.KeepTime {
 		t.Errorf("the second round took %v", took)
 	}
 	clients[1].ended()
@@ -262,7 +263,7 @@ func TestRedirectsOfPlannedClosing(t *testing.T) {
 		"asked for the slots":    {[]string{"CLUSTER SLOTS"}, 1, moved},
 		"the node still leads":   {[]string{"CLUSTER SLOTS"}, 0, ""},
 		"numbered database":      {[]string{goRedis, "CLUSTER SLOTS", "SELECT 1"}, 1, ""},
-		"go-redis":               {[]string{goRedis}, 1, "-" + textReload},
+		"go-redis":               {[]string{goRedis}, 1, "-" + redirection{kv.Slot([]byte("s")), "127.0.0.1:7001"}.textRepeat()},
 		"scope node":             {[]string{"CONFIG SET keyspace-scope node", goRedis}, 1, moved},
 		"a tool with scope node": {[]string{"CONFIG SET keyspace-scope node"}, 1, ""},
 	} {

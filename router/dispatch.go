@@ -63,7 +63,21 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
 		c.reject(q, []byte(textSelectInMulti))
-	case c.turnsAway(q):
+	default:
+		c.accept(q, argv)
+	}
+	return q
+}
+
+// accept queues or runs a command that has passed all checks, unless a planned stop turns it away.
+func (c *conn) accept(q *request, argv [][]byte) {
+	cmd := q.cmd
+	answered, last := c.turnsAway(q)
+	if last {
+		defer c.pipe.drain()
+	}
+	switch {
+	case answered:
 	case c.session.tx != nil && !runsInMulti[cmd.Name]:
 		c.session.lastCmd.Store(cmd)
 		c.noteWrite(cmd)
@@ -71,11 +85,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case c.session.wasToBeCached(cmd):
 		c.refuseCached(q, argv)
 	default:
-		if c.closesWithReply(q) {
-			cork(c.sock.nc)
-			defer c.pipe.drain()
-		}
-		c.pipe.poller.note(c.session.lastCmd.Swap(cmd), cmd, q.start)
+		c.pipe.habits.notePolling(c.session.lastCmd.Swap(cmd), cmd, q.start)
 		c.noteWrite(cmd)
 		c.awaitPause(cmd, argv)
 		if c.r.trace != nil {
@@ -86,7 +96,6 @@ func (c *conn) dispatch(argv [][]byte) *request {
 		}
 		c.route(q, argv)
 	}
-	return q
 }
 
 // route runs the handler of a command that has passed all checks.

@@ -191,7 +191,7 @@ func refusalKind(reply []byte) ownerror.Kind {
 // kind in a minute, because a client that swallows the error leaves no other trace of it.
 func (q *request) noteRefusal(reply []byte) {
 	kind := refusalKind(reply)
-	if q.db == 0 || q.inExec || kind == ownerror.None || q.refusesTake() {
+	if q.db == 0 || q.inExec || kind == ownerror.None || q.isTried() {
 		return
 	}
 	r, name := q.c.r, ""

@@ -39,6 +39,8 @@ type queued struct {
 	sealed call.Kind
 	// slot is where a sealed command goes if no command of the transaction has a key.
 	slot uint16
+	// empty says that a planned stop answers this take as if there were no job.
+	empty bool
 }
 
 // queuedBytes is the approximate memory of a queued command without its arguments, until its EXEC is answered.
@@ -168,7 +170,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		c.refuse(q, "EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	if tx.taking() != takesNothing {
+	if takingOf(tx.queue).MayTake() {
 		c.r.lastTake.Store(q.start)
 	}
 	c.r.sealMessages(q.db, tx.queue)
@@ -330,6 +332,9 @@ func (it *queued) refusal() *resp.Value {
 
 // forShard reports whether the shard runs a queued command, if it is not refused.
 func (it *queued) forShard() bool {
+	if it.empty {
+		return false
+	}
 	key, many := onlyKey(it.cmd, it.argv)
 	return it.sealed != 0 || state.Runs(it.cmd) && (key > 0 || many && len(it.cmd.KeyIndexes(it.argv)) > 0)
 }
@@ -339,6 +344,9 @@ func (it *queued) forShard() bool {
 func (c *conn) runLocally(q *request, it queued) []byte {
 	if e := it.refusal(); e != nil {
 		return encode(*e, q.proto)
+	}
+	if it.empty {
+		return encode(noJob(it.cmd, it.sent), q.proto)
 	}
 	if it.forShard() {
 		return nil

@@ -22,8 +22,9 @@ type pipeline struct {
 	sock *socket
 
 	lastSeen atomic.Int64  // now() of the last command or reply
-	stage    atomic.Uint32 // of the planned closing; rises under mu
-	poller   poller
+	stage    atomic.Uint32 // a stop.Stage; rises under mu
+	midBatch atomic.Bool   // a command is being dispatched, or further input has been read; set under mu
+	habits   habits
 	// recentReply is the size of the latest replies that have ended by themselves. A large one counts half as much with each later one.
 	recentReply atomic.Int64
 	unblock     atomic.Pointer[unblocker] // of the blocking call that runs
@@ -253,7 +254,7 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 	}
 	q.reply = reply
 	q.done = true
-	if q.code != nil && q.closesFor(*q.code) {
+	if q.code != nil && q.closesFor(*q.code) || q.isTried() && q.withheld(reply) != nil {
 		p.drainLocked() // the replies to further commands would never be sent
 	}
 	q.end = p.now()

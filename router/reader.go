@@ -40,14 +40,24 @@ const maxHeld = 64
 // that was too large to be kept, and reports whether the request runs alone.
 //
 // The end of the reader ends all serial work. So run first waits for the answers to pipelined requests, which may be redirected.
-func (r *reader) run(handle func(argv [][]byte) (q *request, alone bool)) error {
+func (r *reader) run(handle func(argv [][]byte, beginsBatch bool) (q *request, alone bool)) error {
 	held := 0
 	for r.pipe.waitRoom() {
 		argv, err := r.rd.ReadCommand()
 		switch {
 		case err == nil, errors.Is(err, resp.ErrTooLarge):
 			r.tooManyArgs = errors.Is(err, resp.ErrTooManyArgs)
-			q, alone := handle(argv)
+			open, beginsBatch := true, false
+			if !r.pipe.midBatch.Load() {
+				open, beginsBatch = r.pipe.enterBatch()
+			}
+			if !open {
+				continue
+			}
+			q, alone := handle(argv, beginsBatch)
+			if !r.hasMore() {
+				r.pipe.midBatch.Store(false)
+			}
 			if held++; held == maxHeld || !r.rd.HasCommand() {
 				r.pipe.submit()
 				held = 0
@@ -59,6 +69,9 @@ func (r *reader) run(handle func(argv [][]byte) (q *request, alone bool)) error 
 				r.pipe.awaitAnswers()
 				return nil
 			}
+			if q.isTried() { // if its script is undone, the commands behind it must not run
+				r.pipe.awaitAnswers()
+			}
 		case !errors.Is(err, os.ErrDeadlineExceeded): // waitRoom knows the reason for an interrupt
 			r.pipe.awaitAnswers()
 			return err
@@ -66,6 +79,30 @@ func (r *reader) run(handle func(argv [][]byte) (q *request, alone bool)) error 
 	}
 	r.pipe.awaitAnswers()
 	return nil
+}
+
+// hasMore reports whether input has been read behind the last command. An empty line does not count.
+func (r *reader) hasMore() bool { return r.rd.Buffered() > len("\r\n") }
+
+// awaitMore reports whether further input arrives within a time. Earlier commands go on meanwhile.
+func (r *reader) awaitMore(limit time.Duration) bool {
+	p := r.pipe
+	p.submit()
+	readUntil := func(deadline time.Time) {
+		p.locked(func() {
+			if !p.draining { // otherwise reads stay interrupted
+				p.sock.nc.SetReadDeadline(deadline)
+			}
+		})
+	}
+	readUntil(time.Now().Add(limit))
+	defer readUntil(time.Time{})
+	for !r.hasMore() {
+		if _, err := r.rd.Fill(sizes.Large); err != nil {
+			return false // the next read meets a lasting error again
+		}
+	}
+	return true
 }
 
 // reserve accounts for the memory of the commands that are being read, and reports whether the reader
@@ -139,6 +176,7 @@ func (r *reader) guard(q *request) bool {
 		p.mu.Unlock()
 		_, err := r.rd.Fill(r.readsAhead())
 		p.mu.Lock()
+		p.midBatch.Store(r.hasMore())
 		switch {
 		case err == nil, errors.Is(err, os.ErrDeadlineExceeded):
 		case r.mayGoOn(err):

@@ -108,8 +108,8 @@ type Router struct {
 
 	reviewOthers func(context.Context, uint64, []string) // see Config; may be nil
 
-	lastClosing atomic.Int64 // now() of the last CloseSome; zero: none, or it was undone
-	hadWorkers  atomic.Bool  // jobs had lately been taken when taking was last stopped
+	closing    closingSeries
+	slotAskers slotAskers
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper

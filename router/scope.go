@@ -110,6 +110,7 @@ func asksTopology(run handler) handler {
 	return func(c *conn, q *request, argv [][]byte) {
 		c.session.update(func(s *session) { s.askedSlots = true })
 		c.scope.asCluster.Store(true)
+		c.noteSlotAsker()
 		run(c, q, argv)
 	}
 }

@@ -113,12 +113,32 @@ func (s *socket) sayGoodbye() {
 	}
 }
 
-// withDescriptor calls f with the descriptor of a TCP connection, which stays open meanwhile.
-func withDescriptor(nc net.Conn, f func(fd uintptr)) {
+// linger ends the output, and discards input until the client closes or pauses, at most for a time. A close with unread input
+// would reset the connection, and destroy the replies that are on their way. Nobody else may read meanwhile.
+func (s *socket) linger(pause, most time.Duration) {
+	t, ok := tcpOf(s.nc)
+	if !ok {
+		return
+	}
+	err, buf := t.CloseWrite(), make([]byte, 4<<10)
+	for end := time.Now().Add(most); err == nil && time.Now().Before(end); {
+		t.SetReadDeadline(time.Now().Add(pause))
+		_, err = t.Read(buf)
+	}
+}
+
+// tcpOf returns the TCP connection that nc is, or that carries its TLS.
+func tcpOf(nc net.Conn) (*net.TCPConn, bool) {
 	if t, ok := nc.(TLSConn); ok {
 		nc = t.NetConn()
 	}
-	if t, ok := nc.(*net.TCPConn); ok {
+	t, ok := nc.(*net.TCPConn)
+	return t, ok
+}
+
+// withDescriptor calls f with the descriptor of a TCP connection, which stays open meanwhile.
+func withDescriptor(nc net.Conn, f func(fd uintptr)) {
+	if t, ok := tcpOf(nc); ok {
 		if raw, err := t.SyscallConn(); err == nil {
 			_ = raw.Control(f)
 		}

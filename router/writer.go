@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/base/sizes"
+	"millrace/router/internal/stop"
 )
 
 const (
@@ -47,6 +48,9 @@ func (w *writer) run() {
 		w.drain(goesOn)
 	} else if orderly {
 		w.pipe.sock.sayGoodbye()
+		if w.pipe.stopStage() != stop.Serving {
+			w.pipe.sock.linger(stop.SilentTime, stop.StageTime)
+		}
 	}
 	w.pipe.kill() // not deferred, because a panic may hold the mutex
 	w.routes.reopen(true)

@@ -88,7 +88,7 @@ func nodeDrainCommand() *cobra.Command {
 			if err == nil && closing > 0 {
 				ctx, cancel := context.WithTimeout(cmd.Context(), closing+o.timeout)
 				defer cancel()
-				err = o.closeClients(ctx, nodes, closing)
+				err = o.closeClients(ctx, cmd.ErrOrStderr(), nodes, closing)
 			}
 			if err != nil {
 				return err
@@ -98,7 +98,7 @@ func nodeDrainCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&check, "check", false, "change nothing, and only tell whether the node can be drained, as can-stop does")
 	cmd.Flags().BoolVar(&wait, "wait", false, "while a shard needs the node or another node is drained, try again until --timeout")
 	cmd.Flags().DurationVar(&lasts, "for", 0, "end the drain after this `time`; without it, millrace node undrain does")
-	cmd.Flags().DurationVar(&closing, "close-clients", 0, "then close the node's client connections one after the other within this `time`, so that clients go to other nodes")
+	cmd.Flags().DurationVar(&closing, "close-clients", 0, "then close the node's present client connections one after the other within this `time`, so that clients go to other nodes; those that come back are served")
 	return cmd
 }
 
@@ -221,32 +221,44 @@ func bar(done, all uint64) string {
 	return fmt.Sprintf("[%s%s] %3d %%", strings.Repeat("=", full), strings.Repeat(" ", width-full), 100*done/all)
 }
 
-// closeClients closes the client connections of the drained node evenly over a time. It asks that node itself.
-func (o *operator) closeClients(ctx context.Context, nodes []admin.NodeStatus, over time.Duration) error {
+// closeClients closes the present client connections of the drained node evenly over a time, and tells log how many have come since.
+// It asks that node itself.
+func (o *operator) closeClients(ctx context.Context, log io.Writer, nodes []admin.NodeStatus, over time.Duration) error {
 	i := slices.IndexFunc(nodes, func(n admin.NodeStatus) bool { return n.Drained })
 	if over <= 0 || i < 0 {
 		return nil
 	}
 	there := o.at(&nodes[i])
+	closeSome := func(most int) (left int, err error) {
+		err = there.do(ctx, &left, "NODE", "CLOSE", fmt.Sprint(most))
+		return max(left-1, 0), err // without the connection that asks
+	}
 	end := time.Now().Add(over)
-	all, left := -1, 0
-	return o.wait(ctx, func() (string, error) {
+	all, err := closeSome(0)
+	if err != nil || all == 0 {
+		return err
+	}
+	left := all
+	err = o.wait(ctx, func() (string, error) {
 		// A round takes a second, or longer if the node waits for workers. Later rounds make up for that.
 		rounds := int(max(time.Until(end).Round(time.Second)/time.Second, 0)) + 1
 		most := (left + rounds - 1) / rounds
-		err := there.do(ctx, &left, "NODE", "CLOSE", fmt.Sprint(most))
-		left-- // the connection that asks
-		if all < 0 {
-			all = max(left, 0)
-			if all > 0 {
-				return fmt.Sprintf("%d clients are connected", all), err
-			}
-		}
-		if err != nil || left <= 0 {
+		reported, err := closeSome(most)
+		left = min(reported, left-most) // a node of 1.2 also counts the clients that have come back
+		if err != nil || left == 0 {
 			return "", err
 		}
-		return fmt.Sprintf("%s %d of %d clients are connected", bar(uint64(max(all-left, 0)), uint64(all)), left, all), nil
+		return fmt.Sprintf("%s %d of %d clients are connected", bar(uint64(all-left), uint64(all)), left, all), nil
 	})
+	if err != nil {
+		return err
+	}
+	since, err := closeSome(0)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(log, "The %d client connections that the node had are closed. %d have come since, and stay open.\n", all, since)
+	return err
 }
 
 // awaitNodes runs an action of MILLRACE NODE, waits until busy returns "" for each node, and shows

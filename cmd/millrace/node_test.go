@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -105,22 +104,21 @@ func TestNodeDrainWaits(t *testing.T) {
 	}
 }
 
-// TestNodeDrainCloses drains a node with five clients, and closes them within two seconds: three, and then the others.
+// TestNodeDrainCloses drains a node with five clients, and closes them within a second: three, and then the others.
+// They all come back, and the node counts them again, as one of 1.2 does.
 func TestNodeDrainCloses(t *testing.T) {
 	var asked []string
-	left := 6 // with the connection that asks
 	addr := ""
 	addr = clientPort(t, "", func(words string) resp.Value { // the commands come one after the other
 		asked = append(asked, strings.TrimPrefix(words, "MILLRACE NODE "))
-		if most, ok := strings.CutPrefix(words, "MILLRACE NODE CLOSE "); ok {
-			n, _ := strconv.Atoi(most)
-			left -= n
-			return resp.BulkString(fmt.Sprint(left))
+		if strings.HasPrefix(words, "MILLRACE NODE CLOSE ") {
+			return resp.BulkString("6") // with the connection that asks
 		}
 		return resp.BulkString(fmt.Sprintf(`[{"id":"abcdabcdabcd","drained":true,"client_addr":%q}]`, addr))
 	})
-	code, stdout, stderr := execute(t, "node", "drain", "abcd", "--close-clients", "2s", "--addr", addr)
-	if got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 2"; code != 0 || got != want {
+	code, stdout, stderr := execute(t, "node", "drain", "abcd", "--close-clients", "1400ms", "--addr", addr)
+	got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 2, CLOSE 0"
+	if code != 0 || got != want || !strings.Contains(stderr, "5 have come since") {
 		t.Errorf("code %d after %s, want %s: %q %q", code, got, want, stdout, stderr)
 	}
 }

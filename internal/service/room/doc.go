@@ -6,6 +6,7 @@
 //
 //	verdict.go    the table of all verdicts; begin there
 //	profile.go    finds the kind of a call from its commands
+//	taking.go     says whether a call takes a job, also for a planned stop
 //	ledger.go     has the facts: the takes, the free bytes, and what calls have written
 //	allowance.go  divides the room among the connections
 //	hold.go       says when taking stops, and when it resumes

@@ -191,7 +191,7 @@ func (l *Ledger) waitsForWorkers(p *Profile) bool {
 	credit, _ := l.takesFor(p.db)
 	hadWorkers := credit > 0 && kind != Cache
 	resumed := Facts{Stage: Low, Kind: kind, JobOut: l.jobOut(p.db, kind) || hadWorkers, FitsDisk: true, FitsShare: true}
-	return !p.takes && Decide(resumed).charges()
+	return !p.taking.HandsOut && Decide(resumed).charges()
 }
 
 // lend returns the limit of a call whose result is not known yet: its own bytes, and a loan from a pool. l.mu is held.

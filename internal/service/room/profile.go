@@ -35,9 +35,9 @@ type Profile struct {
 	group string // the data type whose share it takes: the command.Command.Group of its last script or command that adds
 
 	// Whether any command does so.
-	internal, scripted, declares, publishes, reads bool
-	takes, claims, removes                         bool
-	pushes, derives                                bool
+	internal, declares, publishes, removes, pushes, derives bool
+
+	taking Taking
 
 	// How many commands add, and how many of those are of each sort.
 	adds, xadds, notes, strings int
@@ -59,7 +59,7 @@ func ProfileOf(cmds [][][]byte) Profile {
 			p.noteCommand(&c.Command, argv)
 		}
 	}
-	if p.derives && !p.scripted {
+	if p.derives && !p.taking.Script {
 		p.group = derivedGroup
 	}
 	return p
@@ -76,23 +76,22 @@ func (p *Profile) noteChange(change [][]byte) {
 }
 
 func (p *Profile) noteCommand(c *command.Command, argv [][]byte) {
+	if script.IsEval(argv) {
+		p.taking.Script, p.group = true, c.Group
+		return
+	}
+	p.taking.Add(c)
 	switch {
-	case script.IsEval(argv):
-		p.scripted, p.group = true, c.Group
 	case command.Delivers[c.Name]:
-		p.takes = true
+		p.taking.HandsOut = true // also for XNACK, which needs the room of a delivery
 	case keyspace.Removes(c):
 		p.removes = true
-		p.takes = p.takes || keyspace.Pops(c)
-		p.claims = p.claims || keyspace.Claims(c)
 	case generic.Publishes(c):
 		p.publishes = true
 	case c.Declares(argv):
 		p.declares = true
 	case c.NeedsRoom():
 		p.noteAdd(c, argv)
-	case !c.Is(command.Write):
-		p.reads = p.reads || strings.Contains(c.Keys.Access, "access")
 	}
 }
 
@@ -115,15 +114,15 @@ func (p *Profile) noteAdd(c *command.Command, argv [][]byte) {
 
 // kind returns the first Kind that describes the call.
 func (p *Profile) kind() Kind {
-	grows := p.adds > 0 || p.scripted
-	plainScript := p.scripted && !p.claims
-	floods := p.pushes || p.derives || p.scripted
+	grows := p.adds > 0 || p.taking.Script
+	plainScript := p.taking.Script && !p.taking.Claims
+	floods := p.pushes || p.derives || p.taking.Script
 	switch {
 	case p.internal:
 		return Internal
-	case p.takes && grows:
+	case p.taking.HandsOut && grows:
 		return TakeAndAdd
-	case p.takes, p.removes && p.reads && !grows:
+	case p.taking.Takes() && !grows:
 		return Take
 	case plainScript && p.bytes > maxSmallScript:
 		return LargeScript
@@ -137,7 +136,7 @@ func (p *Profile) kind() Kind {
 		return p.kindOfAdds()
 	case p.declares:
 		return Declare
-	case p.claims:
+	case p.taking.Claims:
 		return Claim
 	}
 	return Free
@@ -161,7 +160,7 @@ func (p *Profile) kindOfAdds() Kind {
 }
 
 // unbounded reports whether only the run of the call shows how much it writes.
-func (p *Profile) unbounded() bool { return p.scripted || p.derives }
+func (p *Profile) unbounded() bool { return p.taking.Script || p.derives }
 
 // ownBytes returns what the call may write without a loan. That is enough to store its arguments, so a limit never refuses
 // the job that a client hands over: a sorted set stores a member twice, and each record has a key.
