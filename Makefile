@@ -272,7 +272,8 @@ VERSION  = $(shell cat internal/base/version/VERSION)
 SNAPSHOT = $(firstword $(subst -, ,$(VERSION)))-snapshot$(addprefix .g,$(shell git rev-parse --short HEAD 2>/dev/null))
 
 DIST  = NFPM=$(NFPM) CYCLONEDX=$(CYCLONEDX) VCS=$(VCS) ./tools/release.sh
-IMAGE = $(GO) run -C deploy/image . -version $(SNAPSHOT) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
+IMAGE = GO=$(GO) ./deploy/image/zoneinfo.sh bin/image/zoneinfo && $(GO) run -C deploy/image . -zoneinfo $(CURDIR)/bin/image/zoneinfo \
+	-version $(SNAPSHOT) -license $(CURDIR)/LICENSE -license $(CURDIR)/THIRD_PARTY_LICENSES.md
 
 image: ## Build the image millrace:dev for this processor, and load it into Docker; pulls no other image
 	GOOS=linux $(GO) build -buildvcs=$(VCS) -o bin/image/millrace ./cmd/millrace

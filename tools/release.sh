@@ -15,6 +15,7 @@ export SOURCE_DATE_EPOCH
 umask 022
 rm -rf "$dist" "$files"
 mkdir -p "$dist"
+[ -z "$all" ] || ./deploy/image/zoneinfo.sh "$files/zoneinfo"
 
 GOBIN=$PWD/bin/tools go install "github.com/goreleaser/nfpm/v2/cmd/nfpm@$NFPM"
 for ARCH in $archs; do
@@ -39,7 +40,7 @@ if [ -n "$all" ]; then
     bin/tools/cyclonedx-gomod bin -json -std -noserial -notimestamp -version "v$VERSION" \
       -output "$dist/millrace_${VERSION}_linux_$ARCH.cdx.json" "$files/$ARCH/millrace"
   done
-  go run -C deploy/image . -oci "$dist/millrace_$VERSION.oci.tar" -version "$VERSION" \
+  go run -C deploy/image . -oci "$dist/millrace_$VERSION.oci.tar" -version "$VERSION" -zoneinfo "$files/zoneinfo" \
     -license "$files/archive/LICENSE" -license "$files/archive/THIRD_PARTY_NOTICES" \
     "$files"/{amd64,arm64}/millrace >"$dist/image-digest.txt"
 fi

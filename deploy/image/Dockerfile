@@ -12,9 +12,12 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN make build && mkdir /data
+# The base image may be older than the latest rules of the time zones.
+RUN apt-get update && apt-get install -y --no-install-recommends tzdata && deploy/image/zoneinfo.sh /zoneinfo
 
 FROM scratch
 COPY --from=build /src/bin/millrace /millrace
+COPY --from=build /zoneinfo /usr/share/zoneinfo
 COPY LICENSE THIRD_PARTY_LICENSES.md /licenses/
 # The empty directory belongs to the user below, so that a new volume mounted on it does, too.
 COPY --from=build --chown=65532:65532 /data /data

@@ -44,8 +44,8 @@ func runConfig() v1.Config {
 }
 
 // newImage returns the image for one processor.
-func newImage(b binary, licenses []string) (v1.Image, error) {
-	layer, err := newLayer(b, licenses)
+func newImage(b binary, licenses []string, zones []member) (v1.Image, error) {
+	layer, err := newLayer(b, licenses, zones)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func newImage(b binary, licenses []string) (v1.Image, error) {
 
 // newLayer returns the only layer. The process owns nothing in it but the empty /data, so that
 // a new volume that is mounted there belongs to the process too.
-func newLayer(b binary, licenses []string) (v1.Layer, error) {
+func newLayer(b binary, licenses []string, zones []member) (v1.Layer, error) {
 	program, err := os.ReadFile(b.path)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func newLayer(b binary, licenses []string) (v1.Layer, error) {
 		}
 		members = append(members, member{name: "licenses/" + filepath.Base(file), mode: 0o644, content: text})
 	}
-	archive, err := pack(members, b.time)
+	archive, err := pack(append(members, zones...), b.time)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -40,10 +41,40 @@ func copyOfSelf(t *testing.T, mode os.FileMode, modified time.Time) string {
 	return path
 }
 
+// compileZones runs zoneinfo.sh on a tzdata.zi with one zone. It returns the directory of the zone files, and the output.
+func compileZones(t *testing.T, firstLine string) (dir, output string, err error) {
+	source, dir := t.TempDir(), t.TempDir()
+	if firstLine != "" {
+		if err := os.WriteFile(filepath.Join(source, "tzdata.zi"), []byte(firstLine+"\nZ Etc/Some 1 - ONE\nL Etc/Some Link\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.CommandContext(t.Context(), "./zoneinfo.sh", dir)
+	cmd.Env = append(os.Environ(), "ZONEINFO="+source)
+	out, err := cmd.CombinedOutput()
+	return dir, string(out), err
+}
+
+func someZones(t *testing.T) string {
+	dir, output, err := compileZones(t, "# version 2999a")
+	if err != nil {
+		t.Fatal(err, output)
+	}
+	return dir
+}
+
+func TestOutdatedZonesAreRefused(t *testing.T) {
+	for firstLine, want := range map[string]string{"": "is missing", "# version unknown": "names no version", "# version 2025b": "has version 2025b, and Go has 20"} {
+		if _, output, err := compileZones(t, firstLine); err == nil || !strings.Contains(output, want) {
+			t.Errorf("%q: error %v and output %q, want %q", firstLine, err, output, want)
+		}
+	}
+}
+
 func TestOnlyContentCounts(t *testing.T) {
 	archive := func(binary string, licenses ...string) []byte {
 		file := filepath.Join(t.TempDir(), "image.tar")
-		must(write(options{oci: file, binaries: []string{binary}, licenses: licenses}))
+		must(write(options{oci: file, binaries: []string{binary}, licenses: licenses, zoneinfo: someZones(t)}))
 		return must(os.ReadFile(file))
 	}
 	one, other := copyOfSelf(t, 0o755, time.Now()), copyOfSelf(t, 0o600, time.Unix(1e9, 0))
@@ -58,7 +89,7 @@ func TestOnlyContentCounts(t *testing.T) {
 
 func TestFiles(t *testing.T) {
 	b := must(readBinary(copyOfSelf(t, 0o600, time.Now())))
-	files := mutate.Extract(must(newImage(b, []string{"../../LICENSE"})))
+	files := mutate.Extract(must(newImage(b, []string{"../../LICENSE"}, must(readZones(someZones(t))))))
 	defer files.Close()
 	var got []string
 	for r := tar.NewReader(files); ; {
@@ -69,7 +100,11 @@ func TestFiles(t *testing.T) {
 		h = must(h, err)
 		got = append(got, fmt.Sprintf("%s %v %d:%d", h.Name, h.FileInfo().Mode(), h.Uid, h.Gid))
 	}
-	want := []string{"data drwxr-xr-x 65532:65532", "licenses drwxr-xr-x 0:0", "licenses/LICENSE -rw-r--r-- 0:0", "millrace -rwxr-xr-x 0:0"}
+	want := []string{
+		"data drwxr-xr-x 65532:65532", "licenses drwxr-xr-x 0:0", "licenses/LICENSE -rw-r--r-- 0:0", "millrace -rwxr-xr-x 0:0",
+		"usr drwxr-xr-x 0:0", "usr/share drwxr-xr-x 0:0", "usr/share/zoneinfo drwxr-xr-x 0:0", "usr/share/zoneinfo/Etc drwxr-xr-x 0:0",
+		"usr/share/zoneinfo/Etc/Some -rw-r--r-- 0:0", "usr/share/zoneinfo/Link -rw-r--r-- 0:0", "usr/share/zoneinfo/tzdata.zi -rw-r--r-- 0:0",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the image holds %q, want %q", got, want)
 	}
@@ -82,6 +117,7 @@ func TestRefusals(t *testing.T) {
 		"name a binary":          {oci: out},
 		"holds one platform":     {docker: out, binaries: []string{self, self}},
 		"are both for":           {oci: out, binaries: []string{self, self}},
+		"-zoneinfo must name":    {oci: out, binaries: []string{self}},
 		"go.mod":                 {oci: out, binaries: []string{"go.mod"}},
 	} {
 		if _, err := write(o); err == nil || !strings.Contains(err.Error(), want) {

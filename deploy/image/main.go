@@ -1,11 +1,11 @@
 // Command image writes the container image of Millrace from binaries that were built before, one for
 // each processor. It needs neither Docker nor a network.
 //
-//	image -oci millrace.oci.tar amd64/millrace arm64/millrace    all platforms, for a registry
-//	image -docker millrace.tar -name millrace:dev millrace       one platform, for "docker load"
+//	image -zoneinfo zones -oci millrace.oci.tar amd64/millrace arm64/millrace    all platforms, for a registry
+//	image -zoneinfo zones -docker millrace.tar -name millrace:dev millrace       one platform, for "docker load"
 //
 // The output depends on the content of the input files alone: not on the clock, the user or the
-// paths. So the same binaries give the same digest, which the command prints.
+// paths. So the same binaries and zone files give the same digest, which the command prints.
 package main
 
 import (
@@ -27,6 +27,7 @@ type options struct {
 	name        string   // of the image; empty means millrace:VERSION
 	version     string   // replaces the version that the go command wrote into the binaries
 	licenses    []string // files for /licenses
+	zoneinfo    string   // the directory that zoneinfo.sh has written
 	binaries    []string
 }
 
@@ -36,6 +37,7 @@ func main() {
 	flag.StringVar(&o.docker, "docker", "", "write an archive for \"docker load\" with one platform to this `file`")
 	flag.StringVar(&o.name, "name", "", "`name:tag` of the image (default: millrace:VERSION)")
 	flag.StringVar(&o.version, "version", "", "`version` for the label and the tag (default: that of the binaries)")
+	flag.StringVar(&o.zoneinfo, "zoneinfo", "", "`directory` with the zone files, as zoneinfo.sh writes it")
 	flag.Func("license", "`file` to put into /licenses; may be repeated", func(file string) error {
 		o.licenses = append(o.licenses, file)
 		return nil
@@ -68,9 +70,13 @@ func write(o options) (v1.Hash, error) {
 	if err != nil {
 		return v1.Hash{}, err
 	}
+	zones, err := readZones(o.zoneinfo)
+	if err != nil {
+		return v1.Hash{}, err
+	}
 	var images []v1.Image
 	for _, b := range binaries {
-		image, err := newImage(b, o.licenses)
+		image, err := newImage(b, o.licenses, zones)
 		if err != nil {
 			return v1.Hash{}, err
 		}

@@ -13,8 +13,8 @@ description: |-
   disks of a majority of the replicas.
 rpm: {buildhost: localhost}
 overrides:
-  deb: {depends: [init-system-helpers (>= 1.56), systemd (>= 248) | systemd-sysusers]}
-  rpm: {depends: [systemd >= 248]}
+  deb: {depends: [init-system-helpers (>= 1.56), systemd (>= 248) | systemd-sysusers, tzdata], recommends: [tzdata-legacy]}
+  rpm: {depends: [systemd >= 248, tzdata]}
 scripts:
   postinstall: deploy/nfpm/postinst
   preremove: deploy/nfpm/prerm
