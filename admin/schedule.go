@@ -18,8 +18,10 @@ type Scheduled struct {
 	DueMS   int64  `json:"due_ms"`
 	EveryMS int64  `json:"every_ms,omitempty"`
 	Cron    string `json:"cron,omitempty"` // has the times of the expression that was set, but may spell them differently
-	// UTCOffsetMinutes is the offset of the zone of Cron at DueMS. A node does not keep the name of the zone.
+	// UTCOffsetMinutes is the offset of the zone of Cron at DueMS.
 	UTCOffsetMinutes int64     `json:"utc_offset_minutes,omitempty"`
+	Zone             string    `json:"tz,omitempty"`           // the name of that zone; empty for UTC, and if it was set below feature level 7
+	ZoneRules        string    `json:"tz_rules,omitempty"`     // the version of the zone's rules, such as "2026b"; empty if it is not known
 	UntilMS          int64     `json:"until_ms,omitempty"`     // when it stops to repeat
 	TTLMS            int64     `json:"ttl_ms,omitempty"`       // how long an entry lives after it is added
 	ExpireAtMS       int64     `json:"expire_at_ms,omitempty"` // or when it ends
@@ -33,6 +35,7 @@ func scheduledOf(v resp.Value) Scheduled {
 	return Scheduled{
 		Ticket: e.ID, DueMS: at(v, 1).Int, Name: Text(at(v, 2).Str), Fields: e.Fields, Cut: e.Cut || at(v, 2).Int > 0,
 		EveryMS: n("every-ms"), Cron: Plain(Field(rule, "cron")), UTCOffsetMinutes: n("utc-offset-minutes"),
+		Zone: Plain(Field(rule, "tz")), ZoneRules: Plain(Field(rule, "tz-rules")),
 		UntilMS: n("until-ms"), TTLMS: n("ttl-ms"), ExpireAtMS: n("expire-at-ms"),
 	}
 }

@@ -106,6 +106,8 @@ type Command struct {
 	// the offsets of a time zone. It also rewrites values into the forms that every release reads, such as
 	// 1h30m into 90m. Check refuses its result whenever it refuses argv. Nil for most commands.
 	Resolve func(argv [][]byte) [][]byte
+	// ResolveAt is Resolve for a cluster that is known to be at a feature level, if later levels read more. Nil for most commands.
+	ResolveAt func(featureLevel uint8, argv [][]byte) [][]byte
 	// IDs finds the entry IDs in argv, for a command that may name thousands. Nil for other
 	// commands.
 	IDs func(argv [][]byte) IDs

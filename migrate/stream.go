@@ -172,6 +172,9 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 	if err := l.fitCounts(&l.Tally, string(k.Name), parts...); err != nil {
 		return err
 	}
+	if err := l.fitZones(&l.Tally, string(k.Name), k.Stream); err != nil {
+		return err
+	}
 	if k.Stream.Inherited == nil {
 		return nil
 	}

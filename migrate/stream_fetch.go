@@ -312,6 +312,9 @@ func (c *comparer) fitPayload(t *Tally, key string, payload []byte, s settings) 
 			return nil, err
 		}
 	}
+	if err := c.fitZones(t, key, v.Stream); err != nil {
+		return nil, err
+	}
 	err = c.fitCounts(t, key, v.Stream)
 	return rdb.EncodeStream(v.Stream), err
 }

@@ -228,7 +228,7 @@ func (c *copier) setDelayedAside(ctx context.Context) error {
 				if err != nil {
 					return err
 				}
-				if byName[string(s.Name)] == string(e.Record) {
+				if streams.SameSchedule([]byte(byName[string(s.Name)]), e.Record) {
 					continue
 				}
 			}

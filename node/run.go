@@ -59,6 +59,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.parts) })
 	}
 	tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.quickParts) })
+	tasks = append(tasks, zoneCorrector{n.log, n.shards}.run)
 	tasks = append(tasks, succession{s.health, newOwnAudit(&n.cfg, n.members.id), n.cfg.AutoReplace}.run)
 	if n.cfg.StreamPoliciesGiven {
 		tasks = append(tasks, newStartPolicies(&n.cfg, n.log, n.shards, s.health.policies).run)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"millrace/command"
+	"millrace/internal/lang/cron"
 	"millrace/internal/service/pubsub"
 	"millrace/resp"
 )
@@ -335,6 +336,7 @@ func infoServer(r *Router, f *infoFields) {
 	f.add("multiplexing_api", "Go runtime")
 	f.add("atomicvar_api", "Go runtime")
 	f.add("go_version", runtime.Version())
+	f.add("tz_rules", cron.ShownRules())
 	f.add("process_id", os.Getpid())
 	f.add("process_supervised", "no")
 	f.add("run_id", r.self)

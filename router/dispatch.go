@@ -172,7 +172,7 @@ func (c *conn) runKeyed(q *request, argv [][]byte) {
 		c.fail(q, err)
 		return
 	}
-	argv = cmd.Resolved(argv)
+	argv = c.r.resolved(cmd, argv)
 	if c.runPartitioned(q, argv, key) {
 		return
 	}
@@ -346,3 +346,11 @@ func unknownCommand(argv [][]byte) string {
 
 // cut returns at most n bytes of b.
 func cut(b []byte, n int) []byte { return b[:min(len(b), n)] }
+
+// resolved returns the words that the shard gets for argv, in the newest form that the cluster reads.
+func (r *Router) resolved(cmd *command.Command, argv [][]byte) [][]byte {
+	if cmd.ResolveAt == nil || r.level == nil {
+		return cmd.Resolved(argv)
+	}
+	return cmd.ResolveAt(r.level(), argv)
+}

@@ -117,7 +117,7 @@ func runDiscard(c *conn, q *request, _ [][]byte) {
 // words are checked before.
 func (c *conn) enqueue(q *request, argv [][]byte) {
 	tx, lim := c.session.tx, c.r.sizeLimits()
-	argv = q.cmd.Resolved(q.db.Qualify(q.cmd, argv))
+	argv = c.r.resolved(q.cmd, q.db.Qualify(q.cmd, argv))
 	size := words(argv)
 	memory := queuedBytes + len(argv)*wordBytes + size
 	if &argv[0] != &q.argv[0] {

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/version"
+	"millrace/internal/lang/cron"
 )
 
 // versionReport is the output of "version -o json".
@@ -17,6 +18,8 @@ type versionReport struct {
 	// cluster map, the log, the state and the protocol between nodes. Two binaries can work in one
 	// cluster if both serve its level.
 	Formats levelRange `json:"formats"`
+	// ZoneRules is the version of the zone files on this machine, or "unknown".
+	ZoneRules string `json:"tz_rules"`
 }
 
 type levelRange struct {
@@ -35,9 +38,10 @@ func versionCommand() *cobra.Command {
 			case "json":
 				enc := json.NewEncoder(out)
 				enc.SetIndent("", "  ")
-				return enc.Encode(versionReport{v, levelRange(level.Served)})
+				return enc.Encode(versionReport{v, levelRange(level.Served), cron.ShownRules()})
 			case "text":
-				_, err := fmt.Fprintf(out, "millrace %s\ncommit %s %s\n%s %s\n", v.Version, v.Revision(), orDash(v.CommitTime), v.Go, v.Platform)
+				_, err := fmt.Fprintf(out, "millrace %s\ncommit %s %s\n%s %s\ntime zone rules %s\n",
+					v.Version, v.Revision(), orDash(v.CommitTime), v.Go, v.Platform, cron.ShownRules())
 				return err
 			}
 			return usageError("--output: %q is not text or json", output)

@@ -70,6 +70,12 @@ var workLines = map[string][]string{
 	"_xadopt":  {"_XADOPT " + wholeDraft + " s 1 0 {options} REPLACE"},
 	"_cleanup": {"_CLEANUP"},
 	"_due":     {"_DUE"},
+	"_rezone":  {"_REZONE zoned report " + zoneRules("2026b")},
+}
+
+// zoneRules returns a cron.Times of a zone Z under some rules. It has no byte that would end a word.
+func zoneRules(rules string) string {
+	return "\x02\x01Z\x05" + rules + "\x01\x02\x02\x04\x04\x02\x00\x00"
 }
 
 // lostRead is the words of an XREADGROUP that workRig has run on a copy of s.
@@ -91,6 +97,7 @@ func workRig(t *testing.T, n int) *statetest.Rig {
 	}
 	lines := []string{
 		"COPY s gone", "XGROUP CREATE gone g 0", "READ g gone", "XTRIM gone MAXLEN 1",
+		"COPY s zoned", "XSCHED SET zoned report CRON @daily _TIMES " + zoneRules("2026a") + " * f v",
 		"COPY s lost", "XGROUP CREATE lost g 0",
 		"COPY s held", "XGROUP CREATE held first $", "XGROUP CREATE held last 0", "READ last held",
 	}

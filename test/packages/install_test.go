@@ -16,7 +16,7 @@ func boot(t *testing.T) shell {
 	need(t, "docker", "docker.io")
 	if _, err := host.try(`docker image inspect ` + debianImage); err != nil {
 		need(t, "debootstrap", "debootstrap")
-		host.run(`debootstrap --variant=minbase --include=systemd,dbus,rpm,redis-tools bookworm $DIR/debian
+		host.run(`debootstrap --variant=minbase --include=systemd,dbus,rpm,redis-tools,tzdata bookworm $DIR/debian
 			tar -c -C $DIR/debian --exclude=./var/cache/apt . | docker import - ` + debianImage)
 	}
 	name := fmt.Sprintf("millrace-%s-%d", t.Name(), os.Getpid())

@@ -2,6 +2,9 @@
 //
 // [Compile] needs a parser and a table of time zones, which differ between versions and machines. One node runs it, and
 // writes the result into a record. [Times] computes from these bytes alone, so that all replicas agree. Neither reads a clock.
+//
+// Countries change their rules. So Times may name its zone and the version of the rules (rules.go), and a due time can be moved
+// from old rules to new ones (move.go).
 package cron
 
 import (
@@ -13,7 +16,7 @@ import (
 	"sort"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without a table of their own, such as a container
+	_ "time/tzdata" // for machines without zone files
 
 	parser "github.com/netresearch/go-cron"
 )
@@ -24,8 +27,15 @@ import (
 //	| u8 = 1 | minutes, hours, days, months, weekdays: varints  | of each period: start, offset: varints   |
 //	+--------+--------------------------------------------------+------------------------------------------+
 //
-// The start of a period is counted from that of the period before.
+// The start of a period is counted from that of the period before. If the times name their zone, this comes first:
+//
+//	+--------+-------------------------------+
+//	| u8 = 2 | Zone, Rules: length u8, bytes |
+//	+--------+-------------------------------+
 type Times struct {
+	Zone  string // an IANA name; empty: UTC, or not known
+	Rules string // the version of the rules that the offsets are from, such as "2026b"; empty: not known
+
 	minutes, hours, days, months, weekdays uint64 // a bit for each number that matches, and anyDay
 	periods                                []period
 }
@@ -37,7 +47,8 @@ type period struct {
 }
 
 const (
-	version = 1
+	version      = 1
+	versionNamed = 2
 	// anyDay is set in days and in weekdays if the field is a star. If neither has it, one of the two has to match, as in a crontab.
 	// A star with a step, such as */2, is no star here. Vixie cron takes it for one.
 	anyDay    = 1 << 63
@@ -57,6 +68,25 @@ const (
 // Compile returns the encoded Times of an expression with five fields, such as "0 2 * * MON-FRI", or of a word such as
 // "@daily". zone is an IANA name; empty means UTC. The text of an error is meant for the user.
 func Compile(expression, zone string) ([]byte, error) {
+	t, err := compile(expression, zone)
+	if err != nil {
+		return nil, err
+	}
+	return t.Encode(), nil
+}
+
+// CompileNamed is Compile, and the result also names the zone and the version of its rules. Release 1.2 cannot read that.
+func CompileNamed(expression, zone string) ([]byte, error) {
+	rules := rulesOf(zone) // first, so that an update of the files cannot give old offsets the new version
+	t, err := compile(expression, zone)
+	if err != nil {
+		return nil, err
+	}
+	t.Zone, t.Rules = zone, rules
+	return t.Encode(), nil
+}
+
+func compile(expression, zone string) (*Times, error) {
 	if len(expression) > maxText || strings.Contains(expression, "=") {
 		return nil, errors.New("CRON: expected five fields of at most 256 bytes; TZ names the time zone")
 	}
@@ -71,39 +101,79 @@ func Compile(expression, zone string) ([]byte, error) {
 		return nil, errors.New("CRON: expected five fields; EVERY names a period")
 	}
 	place, err := time.LoadLocation(zone)
-	if err != nil || place == time.Local {
+	if err != nil || place == time.Local || len(zone) > math.MaxUint8 {
 		return nil, fmt.Errorf("unknown time zone '%.64s'", zone)
 	}
-	b := []byte{version}
-	for _, field := range []uint64{s.Minute &^ anyDay, s.Hour &^ anyDay, s.Dom, s.Month &^ anyDay, s.Dow} {
-		b = binary.AppendVarint(b, int64(field))
-	}
-	last := period{offset: math.MinInt64}
+	return &Times{minutes: s.Minute &^ anyDay, hours: s.Hour &^ anyDay, days: s.Dom, months: s.Month &^ anyDay, weekdays: s.Dow, periods: periodsOf(place)}, nil
+}
+
+func periodsOf(place *time.Location) (periods []period) {
 	for t := time.Date(firstYear, 1, 1, 0, 0, 0, 0, place); t.Year() < lastYear; {
 		_, seconds := t.Zone()
-		if p := (period{t.Unix() / 60, int64(seconds / 60)}); p.offset != last.offset {
-			if last.offset == math.MinInt64 {
-				p.start = 0
-			}
-			b, last = binary.AppendVarint(binary.AppendVarint(b, p.start-last.start), p.offset), p
+		switch offset := int64(seconds / 60); {
+		case len(periods) == 0:
+			periods = []period{{0, offset}}
+		case offset != periods[len(periods)-1].offset:
+			periods = append(periods, period{t.Unix() / 60, offset})
 		}
 		switch _, end := t.ZoneBounds(); {
 		case end.IsZero():
-			return b, nil
+			return periods
 		case end.After(t):
 			t = end
 		default: // ZoneBounds ends a leap year a day early
 			t = t.Add(24 * time.Hour)
 		}
 	}
-	return b, nil
+	return periods
+}
+
+// Encode is the reverse of Decode.
+func (t *Times) Encode() (b []byte) {
+	if t.Zone != "" {
+		b = append(b, versionNamed)
+		for _, name := range []string{t.Zone, t.Rules} {
+			b = append(append(b, byte(len(name))), name...)
+		}
+	}
+	b = append(b, version)
+	for _, field := range t.fields() {
+		b = binary.AppendVarint(b, int64(field))
+	}
+	lastStart := int64(0)
+	for _, p := range t.periods {
+		b = binary.AppendVarint(binary.AppendVarint(b, p.start-lastStart), p.offset)
+		lastStart = p.start
+	}
+	return b
+}
+
+func (t *Times) fields() [5]uint64 {
+	return [...]uint64{t.minutes, t.hours, t.days, t.months, t.weekdays}
+}
+
+// IsNamed reports whether encoded times name their zone.
+func IsNamed(b []byte) bool { return len(b) > 0 && b[0] == versionNamed }
+
+// cutName reads a length and so many bytes. If they are not there, rest is empty.
+func cutName(b []byte) (name string, rest []byte) {
+	if len(b) == 0 || len(b) <= int(b[0]) {
+		return "", nil
+	}
+	end := 1 + int(b[0])
+	return string(b[1:end]), b[end:]
 }
 
 // ErrFormat is the error of Decode.
 var ErrFormat = errors.New("cron: the bytes are no times")
 
-// Decode reads the result of Compile. Any bytes that it accepts are safe to compute with.
+// Decode reads the result of Compile or CompileNamed. Any bytes that it accepts are safe to compute with.
 func Decode(b []byte) (*Times, error) {
+	var zone, rules string
+	if IsNamed(b) {
+		zone, b = cutName(b[1:])
+		rules, b = cutName(b)
+	}
 	if len(b) == 0 || b[0] != version {
 		return nil, ErrFormat
 	}
@@ -118,7 +188,7 @@ func Decode(b []byte) (*Times, error) {
 	if len(n) < 7 || len(n)%2 == 0 || n[0] <= 0 || n[0] >= 1<<60 || n[1] <= 0 || n[1] > everyHour || n[5] != 0 {
 		return nil, ErrFormat
 	}
-	t := &Times{minutes: uint64(n[0]), hours: uint64(n[1]), days: uint64(n[2]), months: uint64(n[3]), weekdays: uint64(n[4])}
+	t := &Times{Zone: zone, Rules: rules, minutes: uint64(n[0]), hours: uint64(n[1]), days: uint64(n[2]), months: uint64(n[3]), weekdays: uint64(n[4])}
 	start := int64(0)
 	for n = n[5:]; len(n) > 0; n = n[2:] {
 		if n[0] < 0 || n[0] > math.MaxInt32 || n[1] < -day || n[1] > day {

@@ -40,7 +40,7 @@ var commands = []*keyspace.Command{
 	&dueCmd, &lastID, &lateCmd,
 	// groups and queues
 	&xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
-	&xrecall, &xreviewed, &xweigh, &xsched, &cleanupCmd,
+	&xrecall, &xreviewed, &xweigh, &xsched, &outdatedCmd, &rezoneCmd, &cleanupCmd,
 	// partitions
 	&xadopt, &xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions, &xready, &xretake,
 	&xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold,

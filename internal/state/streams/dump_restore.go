@@ -95,7 +95,7 @@ func (tx *Tx) admitRestored(name []byte, s *rdb.Stream, checked *resp.Value) (re
 	if tx.InScript && tx.Level < level.Four && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
 		checked = &keyspace.ErrRestoreFormat
 	}
-	if tx.lacksLevelFor(s) {
+	if tx.lacksLevelFor(s) || tx.lacksLevelForZones(s) {
 		checked = &keyspace.ErrRestoreFormat
 	}
 	if refusal = checked; refusal == nil {

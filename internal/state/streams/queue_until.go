@@ -10,8 +10,11 @@ import (
 
 // hasEnded reports whether s only waits for a reset under this ticket.
 func (tx *Tx) hasEnded(ticket ID, s *scheduled) bool {
-	return tx.Level >= level.AgesOutlastSteps && s.untilMS != 0 && ticket.MS > s.untilMS
+	return tx.Level >= level.AgesOutlastSteps && s.isOverAt(int64(ticket.MS))
 }
+
+// isOverAt reports whether a time is after the UNTIL of s.
+func (s *scheduled) isOverAt(atMS int64) bool { return s.untilMS != 0 && uint64(atMS) > s.untilMS }
 
 // keptUntilMS returns the time of that ticket for a repeating entry that has no further run, or zero if it is over by any clock.
 func (tx *Tx) keptUntilMS(s *scheduled) int64 {

@@ -59,6 +59,10 @@ var xschedSet = keyspace.Command{
 		Complexity: "O(N) for an entry of N bytes.",
 		Check:      checkSchedSet,
 		Resolve:    resolver(resolveSchedSet).resolve,
+		ResolveAt: func(featureLevel uint8, argv [][]byte) [][]byte {
+			argv, _ = resolveSchedSetAt(featureLevel, argv)
+			return argv
+		},
 	},
 	Work: trimWork,
 	Run:  withTx(runXSchedSet),
@@ -91,7 +95,10 @@ type schedArgs struct {
 // timesWord is the option that resolveCron adds. Its value is a cron.Times.
 const timesWord = "_TIMES"
 
-func resolveSchedSet(argv [][]byte) ([][]byte, *resp.Value) {
+// resolveSchedSet returns words that every level reads.
+func resolveSchedSet(argv [][]byte) ([][]byte, *resp.Value) { return resolveSchedSetAt(0, argv) }
+
+func resolveSchedSetAt(featureLevel uint8, argv [][]byte) ([][]byte, *resp.Value) {
 	id := 4
 	for id < len(argv) && string(argv[id]) != "*" {
 		id += 2
@@ -100,17 +107,21 @@ func resolveSchedSet(argv [][]byte) ([][]byte, *resp.Value) {
 	if refusal != nil {
 		return argv, refusal
 	}
-	return resolveCron(argv)
+	return resolveCron(featureLevel, argv)
 }
 
 // resolveCron adds the times of a cron expression to the words of an XSCHED SET. So only one node needs the parser and the table of
 // time zones, and replicas with other versions of them compute the same. After a refusal the words are unchanged.
-func resolveCron(argv [][]byte) ([][]byte, *resp.Value) {
+func resolveCron(featureLevel uint8, argv [][]byte) ([][]byte, *resp.Value) {
 	a, refusal := parseSchedSet(argv)
 	if refusal != nil || !a.cron || a.times != nil {
 		return argv, refusal
 	}
-	times, err := cron.Compile(string(argv[5]), string(a.zone))
+	compile := cron.Compile
+	if featureLevel >= level.SchedulesNameZones {
+		compile = cron.CompileNamed
+	}
+	times, err := compile(string(argv[5]), string(a.zone))
 	if err != nil {
 		return argv, new(resp.Err("ERR " + command.Printable([]byte(err.Error()), 256)))
 	}
@@ -176,7 +187,7 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if !a.valid() { // the times are missing, or a client has made them up
+	if !a.valid() || tx.lacksLevelForZone(&a.scheduled) { // the times are missing, or a client has made them up
 		return command.ErrSyntax, nil
 	}
 	h, refusal, err := tx.namedStream(argv[2])
@@ -190,13 +201,17 @@ func runXSchedSet(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err = keyspace.FirstError(err, tx.Step(repeatUnits)); err != nil {
 		return resp.Value{}, err
 	}
-	if h != nil && h.Fence != 0 { // it has passed the fence, so it is the same
+	keptMS, rezoned := int64(ticket.MS), false
+	if old != nil && !tx.hasEnded(ticket, old) {
+		keptMS, rezoned = a.succeed(old, keptMS, tx.NowMS)
+	}
+	if h != nil && h.Fence != 0 && !rezoned { // it has passed the fence, so it is the same
 		return resp.Int(int64(ticket.MS)), nil
 	}
 	_, dueMS, err := a.runs(tx.NowMS, tx.NowMS)
 	sameRhythm := old != nil && old.everyMS == a.everyMS && bytes.Equal(old.times, a.times) && !tx.hasEnded(ticket, old)
-	if sameRhythm && (a.untilMS == 0 || ticket.MS <= a.untilMS) {
-		dueMS = int64(ticket.MS)
+	if (sameRhythm || rezoned) && !a.isOverAt(keptMS) {
+		dueMS = keptMS
 	}
 	endedLongAgo := a.untilMS != 0 && int64(a.untilMS) < tx.NowMS-yearMS
 	switch {
@@ -229,7 +244,7 @@ func (tx *Tx) admitsSchedule(h *Head, s *scheduled) (*resp.Value, error) {
 		return refusal, err
 	}
 	_, old, err := tx.findScheduled(h, s.name)
-	if old != nil && len(s.entry) <= len(old.entry) && (h.Fence == 0 || bytes.Equal(s.encode(), old.encode())) {
+	if old != nil && len(s.entry) <= len(old.entry) && (h.Fence == 0 || s.redeclares(old)) {
 		return nil, err
 	}
 	return refusal, err
@@ -377,20 +392,25 @@ func (tx *Tx) scheduledRow(ticket ID, s *scheduled, full bool) (resp.Value, erro
 	if err != nil || !full {
 		return resp.Array(row...), err
 	}
-	expression, offset := resp.Null(), resp.Null()
+	expression, offset, zone, rules := resp.Null(), resp.Null(), resp.Null(), resp.Null()
 	if len(s.times) > 0 {
 		times, err := cron.Decode(s.times)
 		if err = keyspace.FirstError(err, tx.Step(repeatUnits)); err != nil {
 			return resp.Value{}, err
 		}
 		expression, offset = resp.BulkString(times.Expression()), resp.Int(times.OffsetAt(int64(ticket.MS)))
+		zone, rules = textOrNull(times.Zone), textOrNull(times.Rules)
 	}
-	return resp.Array(append(row, resp.Map(
+	rule := []resp.Value{
 		resp.BulkString("every-ms"), numberOrNull(s.everyMS),
 		resp.BulkString("cron"), expression,
 		resp.BulkString("utc-offset-minutes"), offset,
 		resp.BulkString("until-ms"), numberOrNull(s.untilMS),
 		resp.BulkString("ttl-ms"), numberOrNull(s.ttlMS),
 		resp.BulkString("expire-at-ms"), numberOrNull(s.endMS),
-	))...), nil
+	}
+	if tx.Level >= level.SchedulesNameZones {
+		rule = append(rule, resp.BulkString("tz"), zone, resp.BulkString("tz-rules"), rules)
+	}
+	return resp.Array(append(row, resp.Map(rule...))...), nil
 }

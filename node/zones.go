@@ -1,0 +1,111 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"millrace/call"
+	"millrace/internal/base/level"
+	"millrace/internal/base/tick"
+	"millrace/internal/lang/cron"
+	"millrace/placement"
+)
+
+const (
+	// zoneInterval is the time between two looks at the zone files and at the shards that this node leads.
+	zoneInterval = 5 * time.Second
+	// zoneRest is how many times longer a shard rests than it took to search it. So a search of 100 ms is repeated after 100 s.
+	zoneRest = 1000
+)
+
+// zoneCorrector corrects the schedules of the shards that this node leads, if its zone files are newer than their rules.
+// It searches again and again, because a RESTORE, a promoted mirror or a node with older files may bring such a schedule at any time.
+type zoneCorrector struct {
+	log    *slog.Logger
+	shards *shardClient
+}
+
+// zoneSearch is the latest complete search of a shard.
+type zoneSearch struct {
+	rules string
+	again time.Time
+}
+
+// run corrects schedules until ctx ends.
+func (z zoneCorrector) run(ctx context.Context) error {
+	var searches map[uint32]zoneSearch
+	for tick.Sleep(ctx, tick.Until(zoneInterval)) {
+		rules := cron.Rules()
+		if rules == "" || z.shards.members.level() < level.SchedulesNameZones {
+			continue
+		}
+		led := make(map[uint32]zoneSearch)
+		for id, s := range z.shards.replicas.all() {
+			if id == placement.MetaShard || s.Probe().Leader != z.shards.members.id {
+				continue
+			}
+			last := searches[id]
+			if last.rules == rules && time.Now().Before(last.again) {
+				led[id] = last
+				continue
+			}
+			corrected, searched, err := z.correctShard(ctx, id, rules)
+			if corrected > 0 {
+				z.log.Info("schedules have taken newer time zone rules", "shard", id, "schedules", corrected, "rules", rules)
+			}
+			if err == nil { // otherwise the shard has a new leader or was split, or the next look tries again
+				led[id] = zoneSearch{rules, time.Now().Add(zoneRest * searched)}
+			}
+		}
+		searches = led
+	}
+	return nil
+}
+
+// correctShard corrects the schedules of a shard that are older than rules. searched is the time that it took to find them.
+func (z zoneCorrector) correctShard(ctx context.Context, id uint32, rules string) (corrected int64, searched time.Duration, err error) {
+	var position, name string
+	for {
+		start := time.Now()
+		page, err := z.shards.readReplica(ctx, id, "_OUTDATED", rules, position, name)
+		if err != nil {
+			return corrected, searched, err
+		}
+		searched += time.Since(start)
+		for _, row := range page.Elems[2].Elems {
+			n, err := z.correct(ctx, id, row.Elems[0].Str, row.Elems[1].Str, string(row.Elems[2].Str), rules)
+			if err != nil {
+				return corrected, searched, err
+			}
+			corrected += n
+		}
+		position, name = string(page.Elems[0].Str), string(page.Elems[1].Str)
+		if position == "" {
+			return corrected, searched, nil
+		}
+	}
+}
+
+// correct gives one schedule this node's offsets of its zone, and returns 1 if the shard has taken them.
+func (z zoneCorrector) correct(ctx context.Context, id uint32, key, name []byte, zone, rules string) (int64, error) {
+	offsets, ok := zoneOffsets(zone, rules)
+	if !ok {
+		return 0, nil
+	}
+	reply, err := z.shards.caller.do(ctx, id, call.Write, []byte("_REZONE"), key, name, offsets)
+	if reply.IsErr() { // the key has changed since the search, which must not hold up the others
+		return 0, nil
+	}
+	return reply.Int, err
+}
+
+// zoneOffsets returns the last argument of _REZONE, and false if the zone files with these rules lack the zone.
+func zoneOffsets(zone, rules string) ([]byte, bool) {
+	offsets, err := cron.CompileNamed("@daily", zone) // the schedule keeps its own expression
+	if err != nil {
+		return nil, false
+	}
+	times, err := cron.Decode(offsets)
+	return offsets, err == nil && times.Rules == rules
+}
