@@ -25,8 +25,7 @@ const (
 // With c.Brief, the field Int of each string and array tells how many bytes or elements were dropped.
 func (c *Conn) glance(keep func(resp.Value) bool, words ...string) (resp.Value, error) {
 	if c.Brief {
-		b := briefReader{in: c.in}
-		return c.exchange(words, func() (resp.Value, error) { return b.read(keep) })
+		return c.exchange(words, func() (resp.Value, error) { return (&briefReader{in: c.in}).read(keep) })
 	}
 	v, err := c.Do(words...)
 	if keep != nil {

@@ -47,7 +47,7 @@ func Passing(err error) bool {
 	return network || errors.Is(err, ErrNoReply) || Refused(err, "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "INDOUBT")
 }
 
-// Conn sends commands to a node in RESP2, one at a time. It never repeats one.
+// Conn sends commands to a node in RESP2, one at a time. It repeats none, unless Reconnect was called.
 type Conn struct {
 	// Brief makes the methods that return entries, groups or consumers shorten them; see brief.go.
 	Brief bool
@@ -57,6 +57,9 @@ type Conn struct {
 	replies *resp.ValueReader
 	unhook  func() bool
 	out     []byte // empty; its array serves each pipeline
+
+	redial   *redialer // nil without Reconnect
+	database string    // of the last SELECT
 }
 
 // NewConn takes over nc, and closes it when ctx ends. A reply may have maxBytes; 0 is the default of package resp.
@@ -77,12 +80,22 @@ func (c *Conn) Close() {
 }
 
 // Do runs a command. An error reply is returned as a Refusal.
-func (c *Conn) Do(words ...string) (resp.Value, error) { return c.exchange(words, c.replies.ReadValue) }
+func (c *Conn) Do(words ...string) (resp.Value, error) { return c.exchange(words, c.readValue) }
+
+func (c *Conn) readValue() (resp.Value, error) { return c.replies.ReadValue() }
 
 // permitter is a connection that knows beforehand which commands the node would refuse.
 type permitter interface{ Permit(words []string) error }
 
 func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp.Value, err error) {
+	err = c.Repeat(func() error {
+		v, err = c.exchangeOnce(words, read)
+		return err
+	})
+	return v, err
+}
+
+func (c *Conn) exchangeOnce(words []string, read func() (resp.Value, error)) (v resp.Value, err error) {
 	if p, ok := c.nc.(permitter); ok {
 		if err := p.Permit(words); err != nil {
 			return resp.Value{}, err
@@ -97,6 +110,8 @@ func (c *Conn) exchange(words []string, read func() (resp.Value, error)) (v resp
 		return resp.Value{}, fmt.Errorf("%w (%w)", ErrNoReply, err)
 	case v.IsErr():
 		return resp.Value{}, Refusal(v.Str)
+	case len(words) == 2 && words[0] == "SELECT":
+		c.database = words[1]
 	}
 	return v, nil
 }
@@ -152,7 +167,7 @@ func (c *Conn) write(commands [][]string) error {
 
 // Change is Do for a command that changes something. Without a clear answer, its error wraps ErrInDoubt.
 func (c *Conn) Change(words ...string) (resp.Value, error) {
-	v, err := c.Do(words...)
+	v, err := c.exchangeOnce(words, c.readValue)
 	if errors.Is(err, ErrNoReply) || Refused(err, "INDOUBT") {
 		err = fmt.Errorf("%w: %w", ErrInDoubt, err)
 	}

@@ -249,18 +249,41 @@ func (c *Conn) chooseLetters(key, group string, which LetterChoice) (dead string
 // them, the error says so. The others stay, so a new plan can take them up.
 func (c *Conn) CarryOut(p LetterPlan) (done int, err error) {
 	for some := range slices.Chunk(p.ids, Page) {
-		v, err := c.Change(slices.Concat(p.command, []string{"IDS", strconv.Itoa(len(some))}, some)...)
+		n, err := c.carryOutPage(p.command, some)
 		if err != nil {
 			return done, fmt.Errorf("after %s: %w", Counted(int64(done), "letter"), err)
 		}
-		for _, answer := range v.Elems {
-			if answer.Int > 0 {
-				done++
-			}
-		}
+		done += n
 	}
 	if done < len(p.ids) {
 		return done, fmt.Errorf("%d of %d letters were done; %s", done, len(p.ids), p.missing)
 	}
 	return done, nil
+}
+
+// carryOutPage runs command for some letters, and returns how many are done. The command is safe to repeat, because it deletes
+// each letter that it is done with. So after a lost reply, a letter that is gone counts as done.
+func (c *Conn) carryOutPage(command, ids []string) (done int, err error) {
+	err = c.RepeatChange(func(inDoubt bool) error {
+		v, err := c.Change(slices.Concat(command, []string{"IDS", strconv.Itoa(len(ids))}, ids)...)
+		if err != nil {
+			return err
+		}
+		done = 0
+		for i, id := range ids {
+			isDone := at(v, i).Int > 0
+			if !isDone && inDoubt {
+				left, err := c.Range(command[1], id, id, 1)
+				if err != nil {
+					return err
+				}
+				isDone = len(left) == 0
+			}
+			if isDone {
+				done++
+			}
+		}
+		return nil
+	})
+	return done, err
 }

@@ -234,7 +234,7 @@ func (l *linesLoader) setDeadLetters() error {
 	defer cancel()
 	defer context.AfterFunc(l.target.ctx, func() { time.AfterFunc(linkGrace, cancel) })()
 	target := newPool(ctx, l.Target)
-	var away atomic.Bool // the target has not answered for a whole patience, so the other links do not wait for it again
+	var away atomic.Bool // the target has not answered for admin.RetryTimeout, so the other links do not wait for it again
 	return l.eachLink(func(key string, links *streamLinks, i int) error {
 		if !links.sent.Load() {
 			return nil

@@ -8,12 +8,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/base/tick"
 	"millrace/internal/tool/keyscan"
 	"millrace/resp"
 )
@@ -23,8 +21,6 @@ const (
 	connections = 32
 	// slotConnections is the number of slots whose commands are applied at once. Their transactions are small, and mostly wait.
 	slotConnections = 256
-	// patience is how long work is repeated while a node or a leader is away.
-	patience = time.Minute
 )
 
 // Server connects to Redis or to Millrace. The connection ends with ctx.
@@ -35,7 +31,7 @@ type pool struct {
 	ctx    context.Context
 	server Server
 	idle   chan *admin.Conn
-	// outageLog, if set, makes the pool wait for the server without an end. It gets a warning whenever patience has run out.
+	// outageLog, if set, makes the pool wait for the server without an end. It gets a warning whenever admin.RetryTimeout has run out.
 	outageLog *slog.Logger
 }
 
@@ -45,20 +41,14 @@ func newPool(ctx context.Context, s Server) *pool {
 
 // with calls use with a connection, and again with a new one after an error that may pass. So use must be safe to repeat.
 func (p *pool) with(use func(*admin.Conn) error) error {
-	err := p.try(use)
-	for since := time.Now(); admin.Passing(err) && !tooLarge(err); err = p.try(use) {
-		if time.Since(since) > patience {
-			if p.outageLog == nil {
-				break
-			}
-			p.outageLog.Warn("the cluster takes no writes, and the import waits for it", "error", err)
-			since = time.Now()
+	again := func(err error) bool { return admin.Passing(err) && !tooLarge(err) }
+	for {
+		err := admin.Persist(p.ctx, again, func() error { return p.try(use) })
+		if p.outageLog == nil || !again(err) || p.ctx.Err() != nil {
+			return err
 		}
-		if !tick.Sleep(p.ctx, 200*time.Millisecond) {
-			break
-		}
+		p.outageLog.Warn("the cluster takes no writes, and the import waits for it", "error", err)
 	}
-	return err
 }
 
 // tooLarge reports whether a reply was beyond the bound of the connection, or of a node of Millrace.

@@ -138,7 +138,7 @@ func (t *Tally) losses(k *rdb.Key) {
 		t.Add(LeftOut+"delayed or repeating entries", string(k.Name))
 	}
 	for kind, has := range map[string]bool{
-		"idempotent IDs":             s.IDMP != nil && len(s.IDMP.Producers) > 0,
+		"idempotent IDs":             s.IDMP != nil && slices.ContainsFunc(s.IDMP.Producers, isApplication),
 		"limits for idempotent IDs":  s.IDMP != nil && (s.IDMP.Seconds != defaultIDMP || s.IDMP.MaxSize != defaultIDMP),
 		"fence":                      s.Fence != 0,
 		"retention":                  s.Policy != nil || s.Inherited != nil || s.Ends != nil || len(s.Compact) > 0,
@@ -149,6 +149,11 @@ func (t *Tally) losses(k *rdb.Key) {
 			t.Add(LeftOut+"a stream's "+kind, string(k.Name))
 		}
 	}
+}
+
+// isApplication reports whether p is not a run of millrace stream add, whose tokens are of no use in another server.
+func isApplication(p rdb.Producer) bool {
+	return !strings.HasPrefix(string(p.Name), admin.LoadProducer)
 }
 
 // warnOfEnd looks for a missing last entry. That proves nothing, because XSETID or a trim can leave such a stream too.

@@ -42,7 +42,7 @@ func dlqCommand() *cobra.Command {
 // lettersCommand returns a subcommand that carries out a plan for the letters in its arguments, or for all.
 func lettersCommand(name, short string, plan func(*invocation, admin.LetterChoice) (admin.LetterPlan, error)) *cobra.Command {
 	var o operator
-	return o.endless(o.dryRunFlag(o.verb(name+" STREAM GROUP [LETTER...]", short+": all, or those with these IDs", func(in *invocation) error {
+	return o.endless(o.dryRunFlag(o.lasting(name+" STREAM GROUP [LETTER...]", short+": all, or those with these IDs", func(in *invocation) error {
 		p, err := plan(in, admin.LetterChoice{IDs: in.args[2:]})
 		if err != nil {
 			return err

@@ -24,7 +24,7 @@ func keyCommand() *cobra.Command {
 func keyListCommand() *cobra.Command {
 	var o operator
 	count := 0
-	list := o.verb("list [PATTERN]", "Show the largest keys of all types and databases, with estimates of their sizes", func(in *invocation) error {
+	list := o.lasting("list [PATTERN]", "Show the largest keys of all types and databases, with estimates of their sizes", func(in *invocation) error {
 		if count < 1 || count > figures.MaxKeySizes {
 			return usageError("--count is a number from 1 to %d", figures.MaxKeySizes)
 		}
@@ -82,7 +82,7 @@ func (o *operator) printKeySizes(in *invocation, sizes admin.KeySizes) error {
 func keyDeleteCommand() *cobra.Command {
 	var o operator
 	pattern := ""
-	cmd := o.verb("delete [KEY]", "Delete a key of any type, or all keys that match a pattern; this works on a nearly full disk", func(in *invocation) error {
+	cmd := o.lasting("delete [KEY]", "Delete a key of any type, or all keys that match a pattern; this works on a nearly full disk", func(in *invocation) error {
 		if (len(in.args) == 0) == (pattern == "") {
 			return usageError("name either a KEY or --match PATTERN")
 		}
@@ -160,7 +160,7 @@ func (o *operator) deleteMatches(in *invocation, db int, pattern string) error {
 // slotMatches is scanMatches for a connection whose SCAN covers only one node.
 func slotMatches(c *admin.Conn, pattern string, f func(keys []string) error) error {
 	match := func(key string) bool { return glob.Match([]byte(pattern), []byte(key)) }
-	return keyscan.BySlots(c.Pipeline, match, func(keys []string) error {
+	return keyscan.BySlots(c.PipelineAgain, match, func(keys []string) error {
 		for some := range slices.Chunk(keys, 1000) { // a pipeline must have small replies
 			if err := f(some); err != nil {
 				return err
@@ -199,7 +199,7 @@ func deleteEach(c *admin.Conn, keys []string) (deleted int64, err error) {
 	for i, key := range keys {
 		commands[i] = []string{"DEL", key}
 	}
-	replies, err := c.Pipeline(commands...)
+	replies, err := c.PipelineAgain(commands...)
 	for i, reply := range replies {
 		if deleted += reply.Int; reply.IsErr() && err == nil {
 			err = fmt.Errorf("%v: %w", admin.Text(keys[i]), admin.Refusal(reply.Str))

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -118,8 +117,8 @@ func mirrorEffect(prefix string) string {
 	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), streams.Unmirrored)
 }
 
-// withOther calls use with a connection to another cluster, as the same user and with the same certificates.
-func (o *operator) withOther(ctx context.Context, addresses string, use func(*admin.Conn) error) error {
+// withOther calls use with a connection to another cluster, as the same user and with the same certificates. It reconnects.
+func (o *operator) withOther(in *invocation, addresses string, use func(*admin.Conn) error) error {
 	other := *o
 	var hosts []string
 	for s := range strings.SplitSeq(addresses, ",") {
@@ -133,19 +132,22 @@ func (o *operator) withOther(ctx context.Context, addresses string, use func(*ad
 		hosts = append(hosts, server.HostPort)
 	}
 	other.addr, other.addrName = strings.Join(hosts, ","), "the addresses of the other cluster"
-	return other.with(ctx, use)
+	return other.with(in.ctx, func(c *admin.Conn) error {
+		other.reconnect(in.ctx, in.ctx, in.cmd, c)
+		return use(c)
+	})
 }
 
 func mirrorVerifyCommand() *cobra.Command {
 	var o operator
-	return o.endless(o.verb("verify NAME", "Compare all entries, options, delayed entries and retries with those of the source; exit code 12 if a copy differs, or 10 if it stays behind", func(in *invocation) error {
+	return o.endless(o.lasting("verify NAME", "Compare all entries, options, delayed entries and retries with those of the source; exit code 12 if a copy differs, or 10 if it stays behind", func(in *invocation) error {
 		var self string
 		m, err := in.Mirror(in.args[0])
 		if err = cmp.Or(err, in.Operate(&self, "FEED", "ID")); err != nil || m.State == "" {
 			return cmp.Or(err, fmt.Errorf("there is no such mirror: %v", admin.Text(in.args[0])))
 		}
 		var t migrate.Tally
-		err = o.withOther(in.ctx, m.From, func(source *admin.Conn) error {
+		err = o.withOther(in, m.From, func(source *admin.Conn) error {
 			for _, prefix := range mirrorPrefixes(m) {
 				if err := mirror.Verify(in.ctx, mirror.Over(in.Conn, self), mirror.Over(source, m.Cluster), prefix, t.Add); err != nil {
 					return err
@@ -172,14 +174,14 @@ func mirrorVerifyCommand() *cobra.Command {
 func mirrorFailBackCommand() *cobra.Command {
 	var o operator
 	from := ""
-	cmd := o.endless(o.verb("failback NAME", "Move the writes back to this cluster from the one that was promoted; may be repeated", func(in *invocation) error {
+	cmd := o.endless(o.lasting("failback NAME", "Move the writes back to this cluster from the one that was promoted; may be repeated", func(in *invocation) error {
 		if from == "" {
 			return usageError("--from is required")
 		}
 		if _, err := address.ParseNodes(from); err != nil {
 			return usageError("--from: %v", err)
 		}
-		return o.withOther(in.ctx, from, func(other *admin.Conn) error {
+		return o.withOther(in, from, func(other *admin.Conn) error {
 			f := mirror.FailBack{Name: in.args[0], Here: in.Conn, There: other, From: from, Progress: occasionally()}
 			f.Confirm = func(s mirror.Stakes) error {
 				if text := failBackLosses(s); text != "" { // also with --yes

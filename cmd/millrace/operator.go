@@ -314,23 +314,31 @@ const quietPause = 10 * time.Second
 
 // wait calls look each second until it returns "", which means that nothing has to be waited for any
 // more. It shows the other answers. If ctx ends before, the process ends with exitUnhealthy.
+//
+// The first look may start a change. The later ones must be safe to repeat, because they outlast the restart of a node.
 func (o *operator) wait(ctx context.Context, look func() (waitsFor string, err error)) error {
 	p := newProgress()
 	defer p.end()
 	shown := time.Time{}
-	for {
-		waitsFor, err := look()
-		if err != nil || waitsFor == "" {
-			return err
-		}
+	waitsFor, err := look()
+	for err == nil && waitsFor != "" {
 		if p.tty || time.Since(shown) >= quietPause {
 			p.line("waiting: %s", waitsFor)
 			shown = time.Now()
 		}
+		late := &codeError{exitUnhealthy, fmt.Errorf("not done within %v: %s", o.timeout, waitsFor)}
 		if !tick.Sleep(ctx, time.Second) {
-			return &codeError{exitUnhealthy, fmt.Errorf("not done within %v: %s", o.timeout, waitsFor)}
+			return late
+		}
+		err = admin.Persist(ctx, admin.Away, func() error {
+			waitsFor, err = look()
+			return err
+		})
+		if admin.Away(err) && ctx.Err() != nil {
+			return errors.Join(late, err)
 		}
 	}
+	return err
 }
 
 // confirm asks on the terminal before a step that cannot be undone. Where there is no terminal,

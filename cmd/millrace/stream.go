@@ -18,7 +18,7 @@ import (
 )
 
 func streamCommand() *cobra.Command {
-	var o, slow operator
+	var o operator
 	var q admin.Query
 	return group("stream", "List, create, read, write and delete streams", streamCreateCommand(), streamConvertCommand(), streamScaleCommand(), streamTailCommand(), streamAddCommand(), streamExportCommand(),
 		listFlags(o.verb("list [PATTERN]", "Show streams with their sizes, rates and lags", func(in *invocation) error {
@@ -39,9 +39,7 @@ func streamCommand() *cobra.Command {
 			}
 			return o.printEntry(in.out, &found[0], defaultFormat)
 		}),
-		slow.endless(slow.change("trim STREAM NUMBER", "Keep the newest entries of a stream, or of each of its partitions, and delete the others", true, func(in *invocation) (admin.Plan, error) {
-			return in.PlanTrim(in.args[0], in.args[1])
-		})),
+		streamTrimCommand(),
 		o.change("remove STREAM ID...", "Delete some entries", true, func(in *invocation) (admin.Plan, error) {
 			if n, err := in.Do("EXISTS", in.args[0]); err == nil && n.Int == 0 { // XDEL would only answer 0
 				in.cmd.PrintErrln("warning:", noStream(in))
@@ -49,6 +47,20 @@ func streamCommand() *cobra.Command {
 			return admin.Plan{Words: append([]string{"XDEL"}, in.args...), Effect: fmt.Sprintf("Deletes up to %s.", admin.Counted(int64(len(in.args)-1), "entry"))}, nil
 		}),
 		o.change("delete STREAM", "Delete a stream with its groups", true, func(in *invocation) (admin.Plan, error) { return in.PlanDelete(in.args[0]) }))
+}
+
+func streamTrimCommand() *cobra.Command {
+	var o operator
+	return o.endless(o.dryRunFlag(o.lasting("trim STREAM NUMBER", "Keep the newest entries of a stream, or of each of its partitions, and delete the others", func(in *invocation) error {
+		p, err := in.PlanTrim(in.args[0], in.args[1])
+		if err != nil {
+			return err
+		}
+		return o.carryOut(in, p, true, func() (string, error) {
+			reply, err := in.ChangeAgain(p.Words...)
+			return admin.Plain(reply), err
+		})
+	})))
 }
 
 const defaultFormat = `%i %f\n`
@@ -88,15 +100,17 @@ func streamTailCommand() *cobra.Command {
 	var o operator
 	var from, format string
 	count := 0
-	cmd := o.endless(o.verb("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *invocation) error {
+	cmd := o.endless(o.lasting("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *invocation) error {
 		after, err := tailStart(in, from)
-		if err == nil {
-			warnIfMissing(in, in.args[0])
+		if err != nil {
+			return err
 		}
-		for shown := 0; err == nil; {
+		warnIfMissing(in, in.args[0])
+		shown := 0
+		for err == nil {
 			var entries []admin.Entry
 			entries, err = in.Await(in.args[0], after, 5*time.Second)
-			if admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN") {
+			if admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN") && in.ctx.Err() == nil {
 				in.cmd.PrintErrln("waiting:", err)
 				tick.Sleep(in.ctx, time.Second)
 				err = nil
@@ -111,8 +125,8 @@ func streamTailCommand() *cobra.Command {
 		if in.cmd.Context().Err() != nil {
 			return nil
 		}
-		if errors.Is(err, admin.ErrNoReply) {
-			in.cmd.PrintErrln("go on with --from", after)
+		if admin.Passing(err) {
+			in.cmd.PrintErrf("%s shown; go on with --from %s\n", admin.Counted(int64(shown), "entry"), after)
 		}
 		return err
 	}))
@@ -180,7 +194,7 @@ func placeFlag(in *invocation, from string) (string, error) {
 func streamExportCommand() *cobra.Command {
 	var o operator
 	from := ""
-	cmd := o.endless(o.verb("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *invocation) error {
+	cmd := o.endless(o.lasting("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *invocation) error {
 		s, err := in.Stream(in.args[0])
 		after, bad := placeFlag(in, from)
 		if err = cmp.Or(bad, err); err != nil {

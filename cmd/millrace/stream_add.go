@@ -22,7 +22,8 @@ import (
 const streamAddHelp = `Add an entry, or one for each row of a file or of standard input, and print the IDs.
 
 The rows are JSON lines, a JSON array, or CSV or TSV with a header. Values stay text, and fields keep their order.
-A file is checked to its end before the first entry is added. From a pipe, each row is added as it arrives.`
+A file is checked to its end before the first entry is added. From a pipe, each row is added as it arrives.
+If a node stops, the load goes on through the next address in --addr, and adds each row once.`
 
 const streamAddExamples = `  millrace stream add orders item=tea count=2
   millrace stream add orders '{"item": "tea", "count": 2}'
@@ -221,6 +222,7 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 		}
 		keys := rows.NewKeyFields(c, a.key, a.note)
 		defer keys.Summarize()
+		a.reconnect(ctx, connCtx, a.cmd, c)
 		err := a.each(src, func(row rows.Row) error {
 			keys.Check(row)
 			return l.Add(ctx, row)
@@ -238,7 +240,7 @@ func (a *streamAdd) addRows(ctx context.Context, src *source) error {
 			a.note("added " + admin.Counted(l.Added(), "entry"))
 		}
 		return nil
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+	case ctx.Err() != nil && l.Unbroken() && errors.Is(err, ctx.Err()):
 		err = errors.New("interrupted")
 		if a.cmd.Context().Err() == nil {
 			err = &codeError{exitUnhealthy, fmt.Errorf("not done within %v (--timeout)", a.timeout)}

@@ -83,7 +83,7 @@ func printBelow[T any](o *operator, w io.Writer, rows []T, t columns.Of[T]) erro
 func tierVerifyCommand() *cobra.Command {
 	var o operator
 	deep := false
-	cmd := o.endless(o.verb("verify", "Find lost segments and unknown objects; exit code 12 if a segment is lost, 10 if not all were read", func(in *invocation) error {
+	cmd := o.endless(o.lasting("verify", "Find lost segments and unknown objects; exit code 12 if a segment is lost, 10 if not all were read", func(in *invocation) error {
 		p := newProgress()
 		r, err := in.VerifyTier(deep, func(r *admin.TierReport) {
 			if p.tty {
@@ -114,7 +114,7 @@ func tierVerifyCommand() *cobra.Command {
 func tierDropCommand() *cobra.Command {
 	var o operator
 	deep, force := false, false
-	cmd := o.endless(o.dryRunFlag(o.verb("drop STREAM", "Delete the entries of a stream that lost segments had, so that readers can go on", func(in *invocation) error {
+	cmd := o.endless(o.dryRunFlag(o.lasting("drop STREAM", "Delete the entries of a stream that lost segments had, so that readers can go on", func(in *invocation) error {
 		key := []byte(in.args[0])
 		if database.Of(key) == 0 { // tier verify shows stored names, which include the database
 			key = database.Number(o.database).Key(key)

@@ -23,8 +23,12 @@ func topCommand() *cobra.Command {
 			return usageError("--view: %q is not one of %s", choice.View, strings.Join(top.Views, ", "))
 		}
 		look, out := o.looker(ctx), cmd.OutOrStdout()
-		for {
-			s, err := look(choice)
+		for frames := 0; ; frames++ {
+			var s top.Sample
+			err := admin.Persist(ctx, func(err error) bool { return frames > 0 && admin.Away(err) }, func() (err error) {
+				s, err = look(choice)
+				return err
+			})
 			switch {
 			case ctx.Err() != nil && !once:
 				return nil
@@ -52,9 +56,7 @@ func (o *operator) looker(ctx context.Context) func(top.Choice) (top.Sample, err
 		ctx, cancel := context.WithTimeout(ctx, door.timeout)
 		defer cancel()
 		if err = door.with(ctx, func(c *admin.Conn) error { return s.Take(c, choice) }); err != nil {
-			if first, rest, ok := strings.Cut(door.addr, ","); ok {
-				door.addr = rest + "," + first // it may accept connections, and hang
-			}
+			door.rotate()
 		}
 		for _, n := range s.Status.Nodes {
 			if addr := o.at(&n).addr; !slices.Contains(strings.Split(door.addr, ","), addr) {

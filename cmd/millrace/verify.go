@@ -24,7 +24,7 @@ const maxSlotsNamed = 16
 func verifyCommand() *cobra.Command {
 	var o operator
 	rate, deep := int64(50<<20), false
-	cmd := o.endless(o.verb("verify [SHARD...]", "Compare the data of all replicas while clients work; exit code 12 if they differ, 10 if one was not read", func(in *invocation) error {
+	cmd := o.endless(o.lasting("verify [SHARD...]", "Compare the data of all replicas while clients work; exit code 12 if they differ, 10 if one was not read", func(in *invocation) error {
 		if rate < 1<<20 || rate>>20 > math.MaxUint16 {
 			return usageError("--rate is at least 1 MiB, and less than 64 GiB")
 		}

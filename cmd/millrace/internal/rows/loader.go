@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"millrace/admin"
-	"millrace/internal/base/tick"
 	"millrace/resp"
 )
 
@@ -17,9 +15,6 @@ const (
 	// A batch ends at either of these bounds. A larger row is a batch by itself.
 	maxBatchRows  = 1000
 	maxBatchBytes = 128 << 10
-	// After OVERLOADED, the same rows are sent again after busyPause, up to maxBusy times in a row.
-	busyPause = 100 * time.Millisecond
-	maxBusy   = 100
 )
 
 // NewID returns the ID for the XADD of r.
@@ -29,10 +24,9 @@ func (r Row) NewID() string { return cmp.Or(r.ID, "*") }
 //
 // A batch is a transaction. In a plain pipeline, a busy node could refuse one XADD and take the next, which would leave a
 // gap in the stream. The first batch has one row, and each further one twice as many, so a stream that takes no entry at
-// all refuses a single one. Rows are sent again only after a refusal that has added nothing.
+// all refuses a single one. If the connection reconnects, the load outlasts the restart of a node; see sender.
 type Loader struct {
-	conn    *admin.Conn
-	key     string
+	sender  sender
 	onAdded func(ids []string) error
 	note    func(text string)
 
@@ -48,7 +42,7 @@ type Loader struct {
 
 // NewLoader returns a Loader for the stream key. onAdded gets the IDs of each batch, and note gets remarks for the user.
 func NewLoader(c *admin.Conn, key string, onAdded func(ids []string) error, note func(text string)) *Loader {
-	return &Loader{conn: c, key: key, onAdded: onAdded, note: note, batchRows: 1}
+	return &Loader{sender: sender{conn: c, key: key, producer: newProducer()}, onAdded: onAdded, note: note, batchRows: 1}
 }
 
 // Added returns the number of rows that are known to be in the stream.
@@ -59,7 +53,7 @@ func (l *Loader) Unbroken() bool { return !l.broken }
 
 // Add queues a row, and flushes the queue where a batch ends.
 func (l *Loader) Add(ctx context.Context, row Row) error {
-	size := len(l.key) + row.Size()
+	size := len(l.sender.key) + row.Size()
 	// The stream may well refuse an ID that does not rise. Such a row goes alone, so that no later one is added without it.
 	alone := row.ID != "" && (l.lastID == "" || admin.CompareIDs(row.ID, l.lastID) <= 0)
 	if alone || len(l.queue) == maxBatchRows || l.queueBytes+size > maxBatchBytes {
@@ -77,21 +71,22 @@ func (l *Loader) Add(ctx context.Context, row Row) error {
 // Flush adds the queued rows. An error names their lines, and wraps admin.ErrInDoubt if they may have been added.
 // After an error, Flush sends nothing and returns that error again.
 func (l *Loader) Flush(ctx context.Context) error {
-	for rest, busy := l.queue, 0; len(rest) > 0 && l.err == nil; {
+	for rest := l.queue; len(rest) > 0 && l.err == nil; {
 		if l.err = ctx.Err(); l.err != nil {
 			break
 		}
 		batch := rest[:min(len(rest), l.batchRows)]
-		replies, err := l.send(batch)
+		replies, err := l.sender.send(batch)
 		switch {
 		case err == nil:
-			rest, busy, l.err = rest[len(batch):], 0, l.settle(batch, replies)
+			rest, l.err = rest[len(replies):], l.settle(batch, replies)
 			if !l.singly {
 				l.batchRows = min(2*l.batchRows, maxBatchRows)
 			}
-		case admin.Refused(err, "OVERLOADED") && busy < maxBusy:
-			l.batchRows, busy = 1, busy+1
-			tick.Sleep(ctx, busyPause)
+		case errors.Is(err, admin.ErrInDoubt):
+			l.broken = true
+			l.err = fmt.Errorf("%s: %w", describe(batch, true), err)
+		case errors.Is(err, errContended): // the next try goes without WATCH
 		case len(batch) > 1 && admin.Refused(err, "NOPERM", "EXECABORT"):
 			// A row that is sent alone either passes, or gets the refusal that is its own.
 			if l.batchRows = 1; strings.Contains(err.Error(), "NOPERM") {
@@ -99,8 +94,7 @@ func (l *Loader) Flush(ctx context.Context) error {
 				l.note("this user may not run MULTI and EXEC, so the entries are added one at a time, which is slower")
 			}
 		default:
-			l.broken = errors.Is(err, admin.ErrInDoubt)
-			l.err = fmt.Errorf("%s: %w", describe(batch, l.broken), err)
+			l.err = fmt.Errorf("%s: %w", describe(batch, false), err)
 		}
 	}
 	clear(l.queue)
@@ -118,40 +112,6 @@ func describe(batch []Row, inDoubt bool) string {
 		return "either all or none of " + entries + " were added"
 	}
 	return entries + " were not added"
-}
-
-func (l *Loader) xadd(row Row) []string {
-	return append([]string{"XADD", l.key, row.NewID()}, row.Words...)
-}
-
-// send returns a reply for each row. After an error no row was added, unless it wraps admin.ErrInDoubt.
-func (l *Loader) send(batch []Row) ([]resp.Value, error) {
-	if len(batch) == 1 {
-		id, err := l.conn.Change(l.xadd(batch[0])...)
-		return []resp.Value{id}, err
-	}
-	// MULTI goes ahead, because the XADDs would run one by one if it were refused.
-	if _, err := l.conn.Do("MULTI"); err != nil {
-		return nil, err
-	}
-	commands := make([][]string, 0, len(batch)+1)
-	for _, row := range batch {
-		commands = append(commands, l.xadd(row))
-	}
-	replies, err := l.conn.Pipeline(append(commands, []string{"EXEC"})...)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", admin.ErrInDoubt, err)
-	}
-	switch exec := replies[len(batch)]; {
-	case exec.IsErr() && !admin.Refused(admin.Refusal(exec.Str), "INDOUBT"):
-		return nil, admin.Refusal(exec.Str)
-	case exec.IsErr():
-		return nil, fmt.Errorf("%w: %w", admin.ErrInDoubt, admin.Refusal(exec.Str))
-	case len(exec.Elems) != len(batch):
-		return nil, fmt.Errorf("%w: EXEC has %d replies", admin.ErrInDoubt, len(exec.Elems))
-	default:
-		return exec.Elems, nil
-	}
 }
 
 // settle counts the added rows of a batch, and returns the refusal of the first other one, as when the stream has become full.
