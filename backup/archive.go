@@ -44,7 +44,7 @@ func (r *Repository) Archive(ctx context.Context, source Source, a Archive) erro
 		})
 		if err != nil {
 			stop()
-			if first && !errors.Is(err, errViewsLost) {
+			if first && !lostViews(err) {
 				return err
 			}
 			a.Log.Warn("a backup failed, and is tried again", "error", err)

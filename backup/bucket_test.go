@@ -134,7 +134,7 @@ func TestColdPieces(t *testing.T) {
 	}
 }
 
-// A backup begins again if the nodes have closed its views while the store was away.
+// A backup begins again if the nodes have closed its views, because the store was away or for reasons of their own.
 func TestCreateAfterLostViews(t *testing.T) {
 	t.Parallel()
 	source, _ := startNode(t)
@@ -143,7 +143,7 @@ func TestCreateAfterLostViews(t *testing.T) {
 		begins := 0
 		_, err := r.createPatiently(t.Context(), source, func(b *run) {
 			if begins++; begins <= losses {
-				b.silent.Store(true)
+				b.silent.Store(begins%2 == 0)
 				b.cluster.close(t.Context())
 			}
 		})

@@ -26,8 +26,8 @@ const (
 	keepEvery = 5 * time.Second
 	// maxSilence is how long views are renewed while the store takes no file. With their lease of 30 s, they end within a minute.
 	maxSilence = 20 * time.Second
-	// maxBegins is how often a backup begins, if it loses its views each time because the store is away.
-	maxBegins = 3
+	// maxBegins is how often a backup begins, if it loses its views each time. A rolling restart of five nodes can take them five times.
+	maxBegins = 6
 	// fullPiece is less than the size of a piece of records that ends because it is full.
 	fullPiece = 1 << 20
 	// maxClockWait is the longest of the doubling pauses in which a backup waits for the clock of a shard. Together they take a minute.
@@ -87,14 +87,27 @@ func (r *Repository) Create(ctx context.Context, source Source) (*Manifest, erro
 }
 
 // createPatiently is create that begins again after it has lost its views.
-func (r *Repository) createPatiently(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
+func (r *Repository) createPatiently(ctx context.Context, source Source, begun func(*run)) (m *Manifest, err error) {
+	err = WithNewViews(func() error {
+		m, err = r.create(ctx, source, begun)
+		return err
+	})
+	return m, err
+}
+
+// WithNewViews calls read, which reads a cluster at one moment, and calls it again a few times if it has lost its views.
+func WithNewViews(read func() error) error {
 	for begins := 1; ; begins++ {
-		m, err := r.create(ctx, source, begun)
-		if !errors.Is(err, errViewsLost) || begins == maxBegins {
-			return m, err
+		if err := read(); !lostViews(err) || begins == maxBegins {
+			return err
 		}
 	}
 }
+
+func lostViews(err error) bool { return errors.Is(err, errViewsLost) || errors.Is(err, errNodeLost) }
+
+// errNodeLost means that a node with a view has restarted, stays away, or has closed the view.
+var errNodeLost = errors.New("a node no longer has its view")
 
 // errViewsLost means that the store has come back after the nodes had closed their views.
 var errViewsLost = fmt.Errorf("the repository took no file for more than %v", maxSilence)
@@ -138,7 +151,12 @@ func (b *run) withViews(ctx context.Context, do func(context.Context) error) err
 		if err := b.begin(ctx); err != nil {
 			return err
 		}
-		return do(ctx)
+		err := do(ctx)
+		viewIsGone := admin.Refused(err, "ERR the view of this backup is closed") || admin.Refused(err, "TRYAGAIN node ")
+		if viewIsGone && ctx.Err() == nil {
+			return fmt.Errorf("%w: %w", errNodeLost, err)
+		}
+		return err
 	})
 }
 

@@ -44,10 +44,13 @@ func exportCommand() *cobra.Command {
 				return err
 			})
 		}
-		if from == "" {
-			err = o.atPresent(ctx, cmd, write)
-		} else {
+		switch {
+		case from != "":
 			err = atMoment(ctx, cmd, from, at, write)
+		case args[0] == standardOutput: // it cannot take back what it has written
+			err = o.atPresent(ctx, cmd, write)
+		default:
+			err = backup.WithNewViews(func() error { return o.atPresent(ctx, cmd, write) })
 		}
 		if err != nil {
 			return adviseOnLostSegment(cmd, err)
