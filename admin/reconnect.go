@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/base/tick"
 	"millrace/resp"
 )
 
@@ -29,8 +28,10 @@ func Persist(ctx context.Context, again func(error) bool, try func() error) erro
 		if time.Since(since) >= RetryTimeout {
 			return fmt.Errorf("gave up after %v: %w", RetryTimeout, err)
 		}
-		if !tick.Sleep(ctx, retryPause) {
-			break
+		select {
+		case <-time.After(retryPause):
+		case <-ctx.Done():
+			return err
 		}
 	}
 	return err
