@@ -59,13 +59,13 @@ func (c *conn) answerEmpty(q *request) bool {
 	if refusal := refusalOf(q.cmd, q.argv); refusal != nil {
 		c.answer(q, *refusal)
 	} else {
-		c.answer(q, noJob(q.cmd, q.argv))
+		c.answer(q, noJob(q.cmd, q.argv, false))
 	}
 	return true
 }
 
-// noJob returns the reply of a command that hands out jobs, and has found none without waiting.
-func noJob(cmd *command.Command, argv [][]byte) resp.Value {
+// noJob returns the reply of a command that hands out jobs, and has found none.
+func noJob(cmd *command.Command, argv [][]byte, inExec bool) resp.Value {
 	hasCount := len(argv) > 2
 	switch cmd.Name {
 	case "lpop", "rpop":
@@ -77,7 +77,11 @@ func noJob(cmd *command.Command, argv [][]byte) resp.Value {
 			return resp.Set()
 		}
 		return resp.Null()
-	case "lmove", "blmove", "rpoplpush", "brpoplpush", "getdel":
+	case "blmove", "brpoplpush":
+		if inExec {
+			return resp.Null()
+		}
+	case "lmove", "rpoplpush", "getdel":
 		return resp.Null()
 	case "zpopmin", "zpopmax", "xclaim":
 		return resp.Array()

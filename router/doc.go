@@ -34,6 +34,8 @@
 // again, in order, if a shard finds that layout old (partition_redo.go). Package merged answers the
 // commands that need several partitions. A transaction over several shards is an intent (multi_shards.go).
 //
+// At a planned stop, package stop decides what happens to each connection, and dismiss.go takes them through its stages.
+//
 // The router knows shards, peers and the cluster map only through the interfaces of
 // topology.go. It holds no data.
 package router

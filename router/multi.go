@@ -346,7 +346,7 @@ func (c *conn) runLocally(q *request, it queued) []byte {
 		return encode(*e, q.proto)
 	}
 	if it.empty {
-		return encode(noJob(it.cmd, it.sent), q.proto)
+		return encode(noJob(it.cmd, it.sent, true), q.proto)
 	}
 	if it.forShard() {
 		return nil
