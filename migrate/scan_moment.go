@@ -76,7 +76,7 @@ func (c *comparer) copyPostponed() error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // the result of the import does not depend on it
-	store, _ := backup.OpenStore(dir) // cannot fail for a path
+	store, _ := backup.OpenStore(dir)        // cannot fail for a path
 	if v.repository, err = backup.Init(c.source.ctx, store, nil); err != nil {
 		return err
 	}

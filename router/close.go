@@ -47,7 +47,8 @@ func wantsRequestID(sent *dispatch.Job) bool {
 func (q *request) closesFor(code string) bool {
 	switch code {
 	case "CLUSTERDOWN", "TRYAGAIN", "INDOUBT":
-		return q.closes || q.db != 0 && !q.scriptReplied() && q.c.session.guest == nil
+		likeRedis := q.db != 0 && !q.scriptReplied() && q.c.session.guest == nil
+		return q.closes || likeRedis && !q.noTakes // the earlier commands of its batch have run
 	case "OVERLOADED", "NOSPACE", "FULL":
 		return q.closes
 	}

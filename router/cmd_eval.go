@@ -12,7 +12,6 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/lang/lua"
 	"millrace/internal/state/script"
-	"millrace/router/internal/stop"
 )
 
 // evalLines are the commands that run a script.
@@ -103,7 +102,7 @@ func (c *conn) scriptCall(q *request, cmd *command.Command, argv [][]byte) (_ []
 	if refusal != "" {
 		return nil, refusal
 	}
-	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: q.closes && c.pipe.habits.action == stop.Try}
+	context := script.Context{ReadOnly: cmd.Is(command.ReadOnly), NoTakes: q.noTakes}
 	u := c.session.user
 	context.LimitMS = u.Quota.ScriptMS()
 	if !u.Unlimited() {

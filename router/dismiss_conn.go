@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,6 @@ type habits struct {
 	pipelines   bool       // a command has followed a write in one batch
 	mayContinue bool       // see stop.Facts
 	wasMoved    bool
-	action      stop.Action // for the last command
 
 	look     atomic.Pointer[command.Command] // the last read that came right before a take
 	lookedAt int64                           // now() of the last look
@@ -34,6 +34,12 @@ type habits struct {
 func (h *habits) beginBatch(pause time.Duration) {
 	h.mayContinue = h.pipelines && h.batch.Wrote && pause < stop.SilentTime
 	h.batch = stop.Batch{}
+}
+
+// note adds a command to the batch, with the action that it has got.
+func (h *habits) note(f stop.Facts, a stop.Action, writes bool) {
+	h.batch = f.After(a, writes)
+	h.wasMoved = h.wasMoved || a == stop.Move
 }
 
 // notePolling takes a command that is about to run, and the one before it, which may be nil.
@@ -60,25 +66,28 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 	h.pipelines = h.pipelines || h.batch.Wrote
 	h.before = h.batch
 	if c.pipe.stopStage() == stop.Serving { // the same as below, at less cost
-		h.action, h.wasMoved = stop.Serve, false
+		h.wasMoved = false
 		h.batch.Begun, h.batch.Wrote = true, h.batch.Wrote || writes
 		h.batch.GaveJob = h.batch.GaveJob || writes && repliesWithJobs(cmd)
 		return false, false
 	}
 	f, moved := c.factsOf(q)
 	f.More = c.in.hasMore()
-	h.action = stop.Decide(stop.Arrives, f).Action
-	h.batch, h.wasMoved = f.After(h.action, writes), h.wasMoved || h.action == stop.Move
+	action := stop.Decide(stop.Arrives, f).Action
+	if action == stop.Repeat && !f.More { // the client repeats the whole batch, so a late packet of it must not run either
+		f.More = c.in.awaitMore(stop.SilentTime)
+	}
+	h.note(f, action, writes)
 
 	f.Batch, f.WasMoved = h.batch, h.wasMoved
-	last = h.action != stop.Close && stop.Decide(stop.Replies, f).Action == stop.Close
+	last = action != stop.Close && stop.Decide(stop.Replies, f).Action == stop.Close
 	if listens := last && (f.Batch.Wrote || f.MayContinue) && f.Stage < stop.Overdue; listens {
 		last = !c.in.awaitMore(stop.SilentTime) // the client has no reply yet, so all that it sends belongs to this batch
 	}
 	if last {
 		cork(c.sock.nc)
 	}
-	switch h.action {
+	switch action {
 	case stop.Move:
 		c.reject(q, []byte(moved.text()))
 	case stop.Repeat:
@@ -89,7 +98,10 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 	case stop.Empty:
 		return c.answerEmpty(q), last
 	case stop.Try:
-		q.closes = true // in place of the shard's refusal
+		q.noTakes, q.closes = true, true // in place of the shard's refusal
+		return false, last
+	case stop.Refuse:
+		q.noTakes = true
 		return false, last
 	default:
 		return false, last
@@ -100,10 +112,10 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 // factsOf returns the facts about a command that is about to run or waits, and its redirection.
 func (c *conn) factsOf(q *request) (stop.Facts, redirection) {
 	h, s := &c.pipe.habits, c.session
-	moved, look := c.redirectionOf(q), h.look.Load()
+	moved, look, next := c.redirectionOf(q), h.look.Load(), s.runsWith(q)
 	f := stop.Facts{
 		Stage: c.pipe.stopStage(), Client: c.kind(), WasMoved: h.wasMoved, Batch: h.before, MayContinue: h.mayContinue,
-		Taking: s.takingOf(q), LedElsewhere: moved != redirection{},
+		Taking: takingOf(next), MayBeEmpty: mayBeEmpty(next), LedElsewhere: moved != redirection{},
 		InRound:     look != nil && q.start-h.lookedAt < int64(stop.StageTime),
 		BeginsRound: q.cmd == look && !h.hasJob.Load(),
 	}
@@ -123,6 +135,15 @@ func (c *conn) factsOf(q *request) (stop.Facts, redirection) {
 // isTried reports whether q has got the action Try. An error in its reply is then probably the refusal, and so no news.
 func (q *request) isTried() bool { return q.closes && q.c.pipe.stopStage() != stop.Serving }
 
+// explainRefusal returns the reply to a script that has got the action Refuse. The shard words its refusal as that of a full disk.
+func explainRefusal(reply []byte) []byte {
+	before, _, isRefusal := bytes.Cut(reply, []byte("NOSPACE "))
+	if !isRefusal || reply[0] != '-' {
+		return reply
+	}
+	return errorReply(string(before[1:]) + textStopping)
+}
+
 // isSentAway reports whether a planned stop ends the wait. The other facts only choose the way in which it ends.
 func (b *blockedRead) isSentAway() bool {
 	f := stop.Facts{Stage: b.q.c.pipe.stopStage(), Taking: room.Taking{HandsOut: b.takes()}, EndsSoon: b.end-b.r.now() <= int64(stop.SilentTime)}
@@ -136,6 +157,7 @@ func (b *blockedRead) dismissed() ([]byte, error) {
 	if f.Stage != stop.Serving { // otherwise the connection is drained for another reason
 		f.Stage = max(f.Stage, stop.Closing) // the wait has ended already
 		action = stop.Decide(stop.Waits, f).Action
+		c.pipe.habits.note(f, action, false) // for the commands behind the read, which have yet to be dispatched
 	}
 	switch action {
 	case stop.Move:

@@ -14,15 +14,45 @@ func repliesWithJobs(cmd *command.Command) bool {
 	return cmd != nil && (room.HandsOut(cmd) || runsScript(cmd))
 }
 
-// takingOf judges the session's next command.
-func (s *session) takingOf(q *request) room.Taking {
+// runsWith returns the commands that the session's next request runs.
+func (s *session) runsWith(q *request) []queued {
 	switch {
 	case s.tx == nil:
-		return takingOf([]queued{{cmd: q.cmd, argv: q.argv}})
+		return []queued{{cmd: q.cmd, argv: q.argv}}
 	case q.cmd.Name == "exec":
-		return takingOf(s.tx.queue)
+		return s.tx.queue
 	}
-	return room.Taking{} // it is only queued
+	return nil // it is only queued
+}
+
+// mayBeEmpty is stop.Facts.MayBeEmpty for commands that run together.
+func mayBeEmpty(cmds []queued) bool {
+	taken := make(map[string]bool)
+	for i, it := range cmds {
+		if !takingOf(cmds[i : i+1]).HandsOut {
+			continue
+		}
+		if it.cmd.Group == "string" { // GETDEL mostly redeems a token, and null would call that invalid
+			return false
+		}
+		for _, key := range it.cmd.KeyIndexes(it.argv) {
+			taken[string(it.argv[key])] = true
+		}
+	}
+	mayDropJobs := func(it queued) bool {
+		isTaken := func(key int) bool { return taken[string(it.argv[key])] }
+		return !leavesWaitingJobs(it.cmd) && slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), isTaken)
+	}
+	return len(taken) > 0 && !slices.ContainsFunc(cmds, mayDropJobs)
+}
+
+// leavesWaitingJobs reports whether a command is known to remove no job from its keys that has yet to be handed out.
+func leavesWaitingJobs(cmd *command.Command) bool {
+	switch cmd.Name {
+	case "xadd", "xack", "xackdel", "xackadd", "xnack", "xdel", "lpush", "rpush", "sadd", "zadd":
+		return true
+	}
+	return room.HandsOut(cmd) || !mayWrite(cmd)
 }
 
 func takingOf(cmds []queued) (t room.Taking) {

@@ -292,7 +292,7 @@ func (p *pipeline) substitute(link **request) *request {
 	state.tries++
 	state.begun = state.begun || q.wrote()
 	fresh := &request{
-		c: q.c, next: q.next, cmd: q.cmd, argv: q.argv, proto: q.proto, db: q.db, mute: q.mute, blocks: q.blocks, closes: q.closes, last: q.last,
+		c: q.c, next: q.next, cmd: q.cmd, argv: q.argv, proto: q.proto, db: q.db, mute: q.mute, blocks: q.blocks, closes: q.closes, noTakes: q.noTakes, last: q.last,
 		start: q.start, memory: q.memory, quota: q.quota, span: q.span, again: q.again, execReads: q.execReads, retry: &state,
 	}
 	if *link, q.next = fresh, nil; p.tail == q {

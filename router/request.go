@@ -36,6 +36,8 @@ type request struct {
 	// blocks: it waits on purpose, so its duration is not counted, and Drain does not wait for it.
 	blocks bool
 	closes bool // the rule errors:close holds for it; see close.go
+	// noTakes: its scripts are refused if they take a job, because of a planned stop.
+	noTakes bool
 	// withNext: the reply to this AUTH is sent with that to the next command, or not at all; see close.go.
 	withNext bool
 	start    int64      // r.now() when it was read
@@ -91,6 +93,9 @@ func (q *request) conclude(reply []byte, err error) []byte {
 			return nil
 		}
 		reply = errorReply(string(q.refusalFor(err)))
+	}
+	if q.noTakes && !q.closes {
+		reply = explainRefusal(reply)
 	}
 	q.code = nil
 	if head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)); failed { // the error of a script may be long

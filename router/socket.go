@@ -122,7 +122,7 @@ func (s *socket) linger(pause, most time.Duration) {
 	}
 	err, buf := t.CloseWrite(), make([]byte, 4<<10)
 	for end := time.Now().Add(most); err == nil && time.Now().Before(end); {
-		t.SetReadDeadline(time.Now().Add(pause))
+		s.nc.SetReadDeadline(time.Now().Add(pause))
 		_, err = t.Read(buf)
 	}
 }

@@ -244,9 +244,12 @@ func (o *operator) closeClients(ctx context.Context, log io.Writer, nodes []admi
 		rounds := int(max(time.Until(end).Round(time.Second)/time.Second, 0)) + 1
 		most := (left + rounds - 1) / rounds
 		reported, err := closeSome(most)
-		left = min(reported, left-most) // a node of 1.2 also counts the clients that have come back
-		if err != nil || left == 0 {
+		if err != nil {
 			return "", err
+		}
+		left = min(reported, left-most) // a node of 1.2 also counts the clients that have come back
+		if left == 0 {
+			return "", nil
 		}
 		return fmt.Sprintf("%s %d of %d clients are connected", bar(uint64(all-left), uint64(all)), left, all), nil
 	})

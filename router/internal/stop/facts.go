@@ -51,8 +51,8 @@ const (
 
 // A Batch describes the commands before this one that the client has sent without waiting for their replies.
 type Batch struct {
-	Begun   bool // there is such a command
-	Wrote   bool // one has written, so a repetition of the batch would do it twice
+	Begun   bool // there is such a command; MULTI and the queued ones count
+	Wrote   bool // one may have written, so a repetition of the batch would do it twice
 	GaveJob bool // one may have given the client a job
 	Emptied bool // one was answered with Empty
 	Moved   bool // one was answered with Move
@@ -74,12 +74,15 @@ type Facts struct {
 	// The batch.
 	Batch Batch
 	// MayContinue says that the client sends pipelines, and that its last one wrote less than SilentTime ago. So this command
-	// may be a late packet of it.
+	// may be a late packet of it. It may as well be the client's next step, so this never lets it take a job.
 	MayContinue bool
 	More        bool // further input has arrived
 
 	// The command. For an EXEC, it is the whole transaction.
-	Taking        room.Taking
+	// Taking says whether it hands out jobs (a pop, XREADGROUP, a claim), reads and then removes them, runs a script, or keeps one.
+	Taking room.Taking
+	// MayBeEmpty says that it hands out jobs, and that a false "no job" harms nothing. With SPOP and DEL of one key it would.
+	MayBeEmpty    bool
 	InTransaction bool // a MULTI or a WATCH is open after it
 	LedElsewhere  bool // another node leads the slot of its key, and the client watches no key
 	InRound       bool // the client Polls, and has looked less than StageTime ago
@@ -110,7 +113,7 @@ func (f Facts) After(a Action, writes bool) Batch {
 	t.HandsOut = t.HandsOut && a != Empty
 	runs := a == Serve || a == Empty
 	b.Begun = true
-	b.Wrote = b.Wrote || writes && (runs || a == Try)
+	b.Wrote = b.Wrote || writes && (runs || a == Try || a == Refuse)
 	b.GaveJob = b.GaveJob || runs && t.MayTake()
 	b.Emptied = b.Emptied || a == Empty
 	b.Moved = b.Moved || a == Move

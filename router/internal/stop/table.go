@@ -8,7 +8,9 @@ const (
 	Serve Action = "serve" // run the command, or let it go on waiting
 	Empty Action = "empty" // answer each take as if there were no job, and run the rest of a transaction
 	Try   Action = "try"   // run the script; if it takes a job, undo it and Close
-	Move  Action = "move"  // answer MOVED
+	// Refuse runs the script. If that takes a job, it is undone and answered with an error.
+	Refuse Action = "refuse"
+	Move   Action = "move" // answer MOVED
 	// Repeat answers with an error after which both clients of go-redis repeat the command, and the cluster client reloads its slots.
 	Repeat Action = "repeat"
 	Stay   Action = "stay"  // leave the connection open
@@ -72,9 +74,11 @@ var table = [...][]clause{
 			return f.isGoRedis() && f.LedElsewhere && beginsBatch && (f.aboutToClose() || beginsClusterPipeline)
 		}},
 		// A close would make the client repeat the earlier commands, and a job might find no time to be kept.
-		{"take-in-batch", Empty, func(f Facts) bool { return f.Taking.HandsOut && (f.Batch.Begun || f.MayContinue) }},
-		// This includes the takes that have no empty reply: a script, and LRANGE with LTRIM.
-		{"rest-of-written-batch", Serve, func(f Facts) bool { return f.Batch.Wrote || f.MayContinue }},
+		{"take-in-batch", Empty, func(f Facts) bool { return f.MayBeEmpty && (f.Batch.Begun || f.MayContinue) }},
+		// A script has no empty reply. If it were served, a worker that pipelines would take jobs until its connection ends.
+		{"script-behind-write", Refuse, func(f Facts) bool { return f.onlyScriptTakes() && f.Batch.Wrote }},
+		// This includes the other takes that have no empty reply, such as LRANGE with LTRIM.
+		{"rest-of-written-batch", Serve, func(f Facts) bool { return f.Batch.Wrote }},
 		// A worker that polls may exit if a command gets no reply. It is closed with its next look.
 		{"take-of-poller", Serve, func(f Facts) bool { return f.onlyTakes() && f.InRound }},
 		// An empty reply would be false, and an error ends some workers. Nothing was written, so the client may repeat all.

@@ -1,0 +1,92 @@
+package router
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"millrace/kv"
+	"millrace/router/internal/stop"
+)
+
+// An empty reply is false, so a command gets none if that would destroy or deny data.
+func TestEmptyReplyHarmsNothing(t *testing.T) {
+	for name, batch := range map[string]func(c, other *client){
+		"a pop with a DEL is not begun": func(c, other *client) {
+			c.send("MULTI", "LPOP jobs 9", "DEL jobs", "EXEC")
+			c.receives("+OK", "+QUEUED", "+QUEUED")
+			c.ended()
+			other.want("LLEN jobs", ":1")
+		},
+		"behind a write, it runs": func(c, _ *client) {
+			c.send("INCR n", "MULTI", "LPOP jobs 9", "DEL jobs", "EXEC")
+			c.receives(":1", "+OK", "+QUEUED", "+QUEUED", `[["b"], :0]`)
+		},
+		"a token is redeemed": func(c, _ *client) {
+			c.send("SET token t", "GETDEL token")
+			c.receives("+OK", `"t"`)
+		},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			g, worker := busyRig(t)
+			c := g.dial()
+			c.want("PING", "+PONG")
+			await := g.sendAway(plannedClosings["stop"])
+			batch(c, worker)
+			await()
+		})
+	}
+}
+
+// A worker whose scripts went on taking would hold a job when its connection ends.
+func TestScriptsStopTakingInBatches(t *testing.T) {
+	const pop = "EVAL return(redis.call('LPOP',KEYS[1])) 1 jobs"
+	for name, batch := range map[string]func(*client){
+		"behind a write": func(c *client) {
+			c.send("INCR n", pop, "INCR n")
+			c.receives(":1", "-"+textStopping, ":2")
+		},
+		"soon after a pipeline": func(c *client) {
+			c.send("INCR n", "INCR n")
+			c.receives(":1", ":2")
+			time.Sleep(stop.SilentTime / 2)
+			c.send(pop)
+			c.ended()
+		},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			g, worker := busyRig(t)
+			c := g.dial()
+			c.want("PING", "+PONG")
+			await := g.sendAway(plannedClosings["stop"])
+			batch(c)
+			worker.want("LLEN jobs", ":1")
+			await()
+		})
+	}
+}
+
+// A client repeats the commands behind a redirection, so none of them may run.
+func TestNothingOvertakesRedirection(t *testing.T) { onFakeClock(t, testNothingOvertakesRedirection) }
+
+func testNothingOvertakesRedirection(t *testing.T) {
+	g := newRig(t, 1, nil)
+	g.cl.move(0, 1)
+	waiter, goRedis := g.dial(), g.dial()
+	waiter.do("CLUSTER SLOTS")
+	waiter.send("BLPOP {n}none 0", "INCR n")
+	goRedis.want("CLIENT SETINFO LIB-NAME go-redis(,go1.26)", "+OK")
+	time.Sleep(stop.SilentTime)
+	await := g.sendAway(plannedClosings["stop"])
+	slot := kv.Slot([]byte("n"))
+	moved := fmt.Sprintf("-MOVED %d 127.0.0.1:7001", slot)
+	waiter.receives(moved, moved)
+	time.Sleep(stop.SilentTime) // until the stage Closing
+	for range 2 {               // one pipeline in two packets
+		goRedis.send("INCR n")
+		time.Sleep(stop.SilentTime / 2)
+	}
+	repeat := fmt.Sprintf("-MOVED %d %s 127.0.0.1:7001", slot, textReadOnly)
+	goRedis.receives(repeat, repeat)
+	await()
+}
