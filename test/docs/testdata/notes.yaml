@@ -14,7 +14,7 @@ errors:
   "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocking pop. An XREADGROUP of new entries gets it only if the server [cannot learn what it has delivered](../design/reads.md#blocking-calls) before the call ends; read the consumer's pending entries then. CLIENT KILL and CLIENT UNBLOCK themselves answer it if the other client's shard stays silent."
   "INVALIDOBJ": "The string begins like a HyperLogLog, but its registers are corrupt, for example after an APPEND. The string stays as it was, whereas Redis may keep a part of a PFADD."
   "MIRRORED": "A [mirror](../how-to/mirrors.md) writes this key, so clients may only read it."
-  "MOVED": "Not done: the node stops, and names the leader of the slot. Only [cluster-aware clients](../how-to/upgrade.md#what-clients-notice) get it."
+  "MOVED": "Not done: the node stops, and names the leader of the slot. Only [cluster-aware clients and go-redis](../how-to/upgrade.md#what-clients-notice) get it."
   "NOAUTH": "The client has to log in first."
   "NOGROUP": "The stream or the group does not exist."
   "NOPERM": "The rules of the user forbid this command or this key, or the console is read-only."
