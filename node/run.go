@@ -46,6 +46,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness
 		s.name.run,                // this node leads nothing before its name leads to it
 		s.sentinels.directory.Run, // tells clients of Sentinel when their node is gone
+		s.sentinels.watchLeave,    // moves the names of a drained node
 		s.credentials.watchFiles,  // takes new certificates and secrets into use
 		s.password.run,            // gives a new requirepass to the cluster; saves the history of passwords
 		s.digests.watch,           // finds replicas with other data

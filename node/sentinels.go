@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"millrace/internal/base/tick"
 	"millrace/internal/format/database"
 	"millrace/internal/service/sentinel"
 	"millrace/node/peer"
@@ -24,6 +26,10 @@ const (
 	sentinelTimeout = 400 * time.Millisecond
 	// handOverTimeout limits the wait for other nodes to take this node's names. It covers a database without a leader.
 	handOverTimeout = 2 * time.Second
+	// leaveTick is the time between two looks of watchLeave.
+	leaveTick = 100 * time.Millisecond
+	// keepNamesFor limits the time for which a node that leaves by plan keeps its names because it still leads a database.
+	keepNamesFor = time.Second
 )
 
 // sentinels connects this node's sentinel.Directory to the cluster. It implements sentinel.Cluster.
@@ -32,6 +38,39 @@ type sentinels struct {
 	health    *health
 	gatherer  *gatherer
 	router    *router.Router
+
+	handingOver sync.Mutex
+	gaveUp      atomic.Bool // handOver has given the names up since the planned leave began
+}
+
+// leavesByPlan reports whether this node stops, is drained or is being removed.
+func (s *sentinels) leavesByPlan() bool {
+	ms := s.health.members
+	self := ms.maps.Table().Node(ms.id)
+	return self == nil || self.Drained || self.State == placement.Leaving || ms.draining.Load()
+}
+
+// keepsNames reports whether this node leaves by plan, and has names that handOver has yet to give up.
+func (s *sentinels) keepsNames() bool {
+	return s.leavesByPlan() && !s.gaveUp.Load() && s.directory.IsMaster(s.health.members.id)
+}
+
+// watchLeave hands the names of a node that leaves by plan over once its leaderships have gone, so that the switch is quick.
+func (s *sentinels) watchLeave(ctx context.Context) error {
+	for kept := time.Duration(0); tick.Sleep(ctx, tick.Until(leaveTick)); {
+		if !s.leavesByPlan() {
+			s.gaveUp.Store(false)
+		}
+		if !s.keepsNames() {
+			kept = 0
+			continue
+		}
+		kept += leaveTick
+		if kept >= keepNamesFor || len(s.Report().Leads) == 0 {
+			s.handOver()
+		}
+	}
+	return nil
 }
 
 // Report implements sentinel.Cluster.
@@ -46,6 +85,9 @@ func (s *sentinels) Report() sentinel.Report {
 	r := sentinel.Report{
 		Node: ms.id, Ready: reachable && unready == nil, Stopping: ms.draining.Load(), Full: s.router.Full(), Addr: ms.addrs.Sentinel,
 		Faulty: errors.Is(unready, errHalted) || errors.Is(unready, errFlush) || s.health.cutOff.err() != nil,
+	}
+	if !r.Faulty && s.keepsNames() {
+		r.Ready = true // otherwise another node could publish the switch before the router holds writes back
 	}
 	for _, node := range t.Nodes() {
 		if node.ID != ms.id && ms.linked(node.ID) {
@@ -109,9 +151,7 @@ func (s *sentinels) Switched(name, from, to string) {
 // Deposed implements sentinel.Cluster. A worker's blocking pop would otherwise wait on a node that is cut off.
 // A node that is drained or leaves still serves, and its operator decides when its clients go.
 func (s *sentinels) Deposed() {
-	ms := s.health.members
-	self := ms.maps.Table().Node(ms.id)
-	if planned := self == nil || self.Drained || self.State == placement.Leaving || ms.draining.Load(); !planned {
+	if !s.leavesByPlan() {
 		s.router.CloseStandalone()
 	}
 }
@@ -126,9 +166,19 @@ func (s *sentinels) CutOff(wasMaster bool) {
 // handOver moves the names of a node that stops or is drained, and waits until the switch is published. It comes before any
 // connection is closed, so that no client is sent back to this node.
 func (s *sentinels) handOver() {
+	s.handingOver.Lock()
+	defer s.handingOver.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
 	defer cancel()
-	s.directory.HandOver(ctx)
+	publish := func() {
+		s.gaveUp.Store(true)
+		s.directory.HandOver(ctx)
+	}
+	if s.keepsNames() {
+		s.router.HoldForSwitch(publish)
+	} else {
+		publish()
+	}
 }
 
 // closeSome is Router.CloseSome after handOver.

@@ -47,7 +47,7 @@ const (
 	endGone      ending = iota + 1 // the client has left, or the router closes
 	endDrained                     // the connection is drained, or being closed
 	endTime                        // the time has passed
-	endUnblocked                   // CLIENT UNBLOCK
+	endUnblocked                   // CLIENT UNBLOCK, or HoldForSwitch
 	endError                       // CLIENT UNBLOCK with ERROR
 )
 
@@ -310,6 +310,8 @@ func (b *blockedRead) interrupted() ending {
 		return endTime
 	case p.readerDone, b.isSentAway():
 		return endDrained
+	case b.delaysSwitch():
+		return endUnblocked
 	case len(b.unblock.mode) == 0:
 		return 0
 	case <-b.unblock.mode == unblockError:

@@ -28,6 +28,9 @@ type habits struct {
 	look     atomic.Pointer[command.Command] // the last read that came right before a take
 	lookedAt int64                           // now() of the last look
 	hasJob   atomic.Bool                     // it has got a job, and has written nothing since
+
+	followsWrite atomic.Bool // the last command came after a write of its batch
+	isHeld       atomic.Bool // the last command waits in awaitSwitch
 }
 
 // beginBatch notes a command that the client has sent after all replies, and after a pause.

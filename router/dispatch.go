@@ -72,6 +72,11 @@ func (c *conn) dispatch(argv [][]byte) *request {
 // accept queues or runs a command that has passed all checks, unless a planned stop turns it away.
 func (c *conn) accept(q *request, argv [][]byte) {
 	cmd := q.cmd
+	if left := c.awaitSwitch(q, argv); left {
+		q.last, q.cmd = true, nil
+		c.finish(q, nil, nil)
+		return
+	}
 	answered, last := c.turnsAway(q)
 	if last {
 		defer c.pipe.drain()

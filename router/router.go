@@ -97,8 +97,11 @@ type Router struct {
 	events   events
 	monitors monitors
 	pausing  pausing
-	reached  reached
-	groups   groupReaders
+
+	switchHold atomic.Pointer[context.Context] // of the last HoldForSwitch; it ends with the hold
+
+	reached reached
+	groups  groupReaders
 
 	hub         *pubsub.Hub                                // the subscribers of this node
 	pubsubParts func(context.Context, []string) resp.Value // see Config; may be nil
