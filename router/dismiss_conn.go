@@ -3,6 +3,7 @@ package router
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -119,8 +120,9 @@ func (c *conn) factsOf(q *request) (stop.Facts, redirection) {
 	f := stop.Facts{
 		Stage: c.pipe.stopStage(), Client: c.kind(), WasMoved: h.wasMoved, Batch: h.before, MayContinue: h.mayContinue,
 		Taking: takingOf(next), MayBeEmpty: mayBeEmpty(next), LedElsewhere: moved != redirection{},
-		InRound:     look != nil && q.start-h.lookedAt < int64(stop.StageTime),
-		BeginsRound: q.cmd == look && !h.hasJob.Load(),
+		InRound:       look != nil && q.start-h.lookedAt < int64(stop.StageTime),
+		BeginsRound:   q.cmd == look && !h.hasJob.Load(),
+		AskedSentinel: c.r.askedSentinel(q.cmd),
 	}
 	if shardCanUndo := c.r.level == nil || c.r.level() >= level.TakingStopsFirst; f.Taking.Script && !shardCanUndo {
 		f.Taking.Claims = true
@@ -133,6 +135,16 @@ func (c *conn) factsOf(q *request) (stop.Facts, redirection) {
 		f.InTransaction = s.tx != nil || len(s.watched.list) > 0
 	}
 	return f, moved
+}
+
+// askedSentinel returns Facts.AskedSentinel for the last command of a connection, which may be nil.
+func (r *Router) askedSentinel(cmd *command.Command) bool {
+	if cmd == nil || !strings.HasPrefix(cmd.Name, "sentinel") {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.draining
 }
 
 // isTried reports whether q has got the action Try. An error in its reply is then probably the refusal, and so no news.
@@ -179,6 +191,7 @@ func (b *blockedRead) dismissed() ([]byte, error) {
 func (c *conn) closeIfIdle() {
 	p := c.pipe
 	f := stop.Facts{Stage: p.stopStage(), Client: c.kind(), Subscribes: c.session.subscriber.Load().Active(), Polls: p.habits.look.Load() != nil}
+	f.AskedSentinel = c.r.askedSentinel(c.session.lastCmd.Load())
 	p.mu.Lock() // so that no batch begins between the verdict and the drain
 	defer p.mu.Unlock()
 	f.Silence = time.Duration(p.now() - p.lastSeen.Load())

@@ -71,6 +71,9 @@ type Facts struct {
 	Silence    time.Duration // since its last command or reply
 	Busy       bool          // a part of a batch has yet to be read or run; a waiting read does not count
 
+	// AskedSentinel says that its last command was SENTINEL, and that the node accepts no new connection.
+	AskedSentinel bool
+
 	// The batch.
 	Batch Batch
 	// MayContinue says that the client sends pipelines, and that its last one wrote less than SilentTime ago. So this command
@@ -104,6 +107,10 @@ func (f Facts) aboutToClose() bool { return f.onlyTakes() || f.Stage >= Closing 
 // mayBeMoved reports whether MOVED would be true, and would not make a client repeat a write. Once a command of a batch is
 // moved, the others must follow, or they would overtake it.
 func (f Facts) mayBeMoved() bool { return f.LedElsewhere && (!f.Batch.Wrote || f.Batch.Moved) }
+
+// findsMaster reports whether the connection to a Sentinel must outlast the others. If it were closed,
+// redis-py would try this Sentinel for seconds before it asks the next one.
+func (f Facts) findsMaster() bool { return f.AskedSentinel && f.Stage < Overdue }
 
 func (f Facts) isGoRedis() bool { return f.Client == GoRedis || f.Client == GoRedisCluster }
 

@@ -98,6 +98,8 @@ var table = [...][]clause{
 		{"may-have-job", Stay, func(f Facts) bool { return f.Batch.GaveJob }},
 		// Until the client has its new slots, it sends commands here, and could not connect again.
 		{"reloads-slots", Stay, func(f Facts) bool { return (f.WasMoved || f.Batch.Refused) && f.Stage < Overdue }},
+		// When its other connections close, the client asks here for the new master.
+		{"finds-master", Stay, Facts.findsMaster},
 		// The worker gets no job here any more.
 		{"got-empty-reply", Close, func(f Facts) bool { return f.Batch.Emptied }},
 		// Now the worker holds no job.
@@ -128,6 +130,8 @@ var table = [...][]clause{
 		{"subscriber", Close, func(f Facts) bool { return f.Subscribes && f.Stage >= Closing }},
 		// The client would repeat the batch.
 		{"within-batch", Stay, func(f Facts) bool { return f.Busy }},
+		// When its other connections close, the client asks here for the new master.
+		{"finds-master", Stay, Facts.findsMaster},
 		{"long-silent", Close, func(f Facts) bool { return f.Silence >= StageTime }},
 		// A scheduler that wakes each second has the most time to notice the close, even behind a proxy.
 		{"just-fallen-asleep", Close, func(f Facts) bool {
