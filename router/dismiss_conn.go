@@ -3,6 +3,7 @@ package router
 import (
 	"bytes"
 	"errors"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -195,7 +196,8 @@ func (c *conn) closeIfIdle() {
 	p.mu.Lock() // so that no batch begins between the verdict and the drain
 	defer p.mu.Unlock()
 	f.Silence = time.Duration(p.now() - p.lastSeen.Load())
-	f.Busy = p.midBatch.Load() || p.head != nil && p.unblock.Load() == nil
+	unread := runtime.GOOS == "linux" && hasInput(p.sock.nc) // other systems cannot tell
+	f.Busy = unread || p.midBatch.Load() || p.head != nil && p.unblock.Load() == nil
 	if stop.Decide(stop.Idles, f).Action == stop.Close {
 		p.drainLocked()
 	}

@@ -114,6 +114,8 @@ func TestCloseClients(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// A silent connection may be closed just as a command arrives, which is then not begun.
+	eventually(t, "the commands have run", func() bool { return cl.IncrBy(t.Context(), "n", 0).Val() == clients })
 	eventually(t, "no old client is left", func() bool {
 		left, err := own.Do(context.Background(), "MILLRACE", "NODE", "CLOSE", 1).Text()
 		return err == nil && (left == "1" || left == "0") // the connection that asks, unless it is closed itself
