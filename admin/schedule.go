@@ -43,7 +43,7 @@ func scheduledOf(v resp.Value) Scheduled {
 // Due returns the time at which the entry is added next, with its zone.
 func (s *Scheduled) Due() string { return moment(s.DueMS) }
 
-// Repeats returns "once", "every 1h" or "cron 0 6 * * MON-FRI (UTC+01:00)".
+// Repeats returns "once", "every 1h" or "cron 0 6 * * MON-FRI (Europe/Berlin, UTC+01:00 by rules 2026b)".
 func (s *Scheduled) Repeats() string {
 	switch {
 	case s.Name == "":
@@ -54,7 +54,14 @@ func (s *Scheduled) Repeats() string {
 		return "repeats"
 	}
 	offset := time.Time{}.In(time.FixedZone("", int(s.UTCOffsetMinutes)*60)).Format("-07:00")
-	return fmt.Sprintf("cron %v (UTC%s)", Text(s.Cron), textIf(s.UTCOffsetMinutes != 0, offset))
+	zone := "UTC" + textIf(s.UTCOffsetMinutes != 0, offset)
+	if s.Zone != "" {
+		zone = fmt.Sprintf("%v, %s", Text(s.Zone), zone)
+	}
+	if s.ZoneRules != "" {
+		zone += fmt.Sprintf(" by rules %v", Text(s.ZoneRules))
+	}
+	return fmt.Sprintf("cron %v (%s)", Text(s.Cron), zone)
 }
 
 // Entry returns the entry that is added. The ticket stands in place of its ID.

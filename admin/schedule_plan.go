@@ -119,7 +119,11 @@ func (w *When) planRepeating(key string, now time.Time) (Plan, error) {
 		}
 		words, phrase = append(words, "UNTIL", strconv.FormatInt(until.UnixMilli(), 10)), phrase+" until "+input.FormatTime(until)
 	}
-	return Plan{slices.Concat([]string{"XSCHED", "SET", key, w.Name}, words), fmt.Sprintf("Adds an entry %s, first at %s.", phrase, input.FormatTime(first))}, nil
+	effect := fmt.Sprintf("Adds an entry %s, first at %s.", phrase, input.FormatTime(first))
+	if w.Zone != "" {
+		effect += " That is by the zone's rules on this machine; the list of schedules shows the time that the cluster has set."
+	}
+	return Plan{slices.Concat([]string{"XSCHED", "SET", key, w.Name}, words), effect}, nil
 }
 
 // times returns the words of XSCHED SET for the times of a repeating entry, a phrase for them, and the first of them.

@@ -96,15 +96,26 @@ func (s *scheduled) continuing(old *scheduled) (times, oldTimes *cron.Times) {
 // succeed prepares s, which XSCHED SET stores in place of old. If s brings other rules for the same times, rezoned is true, and movedMS
 // is the new time of the run that old has at dueMS. If the rules of old are newer, s takes them, so that no router undoes a correction.
 func (s *scheduled) succeed(old *scheduled, dueMS, nowMS int64) (movedMS int64, rezoned bool) {
+	s.keepNewerRules(old)
 	times, oldTimes := s.continuing(old)
 	if times == nil {
 		return dueMS, false
 	}
-	if oldTimes.Zone == times.Zone && cron.Newer(oldTimes.Rules, times.Rules) {
-		s.times = old.times
-		return dueMS, false
-	}
 	return times.Move(oldTimes, dueMS, nowMS), true
+}
+
+// keepNewerRules gives s the offsets of old if those are of its zone and from newer rules. The expressions may differ.
+func (s *scheduled) keepNewerRules(old *scheduled) {
+	if !cron.IsNamed(old.times) || bytes.Equal(s.times, old.times) {
+		return
+	}
+	oldTimes := decodedTimes(old.times)
+	if oldTimes == nil {
+		return
+	}
+	if times := s.outdatedBy(oldTimes.Rules); times != nil && times.Zone == oldTimes.Zone {
+		s.times = times.WithZoneOf(oldTimes).Encode()
+	}
 }
 
 // redeclares reports whether s and old come from the same XSCHED SET, perhaps under different rules.

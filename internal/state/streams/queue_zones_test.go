@@ -94,6 +94,21 @@ func TestNewerRulesMoveTheRun(t *testing.T) {
 	}
 }
 
+func TestAnotherExpressionKeepsNewerRules(t *testing.T) {
+	_, old, current := vancouver(t)
+	r := statetest.NewRig(t)
+	r.NowMS = january(15, 12, 0)
+	setTimes(r, "s", "report", current)
+	later, err := cron.Compile("30 9 * * *", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expression, _ := cron.Decode(later)
+	oldRules, _ := cron.Decode([]byte(old))
+	setTimes(r, "s", "report", string(expression.WithZoneOf(oldRules).Encode()))
+	wantDue(t, r, "9:30 through a node with older rules", january(15, 16, 30))
+}
+
 func TestRezoneKeepsZoneAndEnd(t *testing.T) {
 	unnamed, old, current := vancouver(t)
 	r := statetest.NewRig(t)
