@@ -260,7 +260,7 @@ func (o *operator) closeClients(ctx context.Context, log io.Writer, nodes []admi
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(log, "The %d client connections that the node had are closed. %d have come since, and stay open.\n", all, since)
+	_, err = fmt.Fprintf(log, "The %d client connections that the node had are closed. New ones since then: %d. They stay open until the node stops.\n", all, since)
 	return err
 }
 

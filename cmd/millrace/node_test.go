@@ -118,7 +118,7 @@ func TestNodeDrainCloses(t *testing.T) {
 	})
 	code, stdout, stderr := execute(t, "node", "drain", "abcd", "--close-clients", "1400ms", "--addr", addr)
 	got, want := strings.Join(asked, ", "), "DRAIN abcd, CLOSE 0, CLOSE 3, CLOSE 2, CLOSE 0"
-	if code != 0 || got != want || !strings.Contains(stderr, "5 have come since") {
+	if code != 0 || got != want || !strings.Contains(stderr, "since then: 5.") {
 		t.Errorf("code %d after %s, want %s: %q %q", code, got, want, stdout, stderr)
 	}
 }

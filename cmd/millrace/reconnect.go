@@ -27,7 +27,7 @@ func (o *operator) reconnect(ctx, connCtx context.Context, cmd *cobra.Command, c
 	}
 	c.Reconnect(ctx, dial, func(cause error) {
 		newProgress().end()
-		cmd.PrintErrln("reconnecting:", cause)
+		cmd.PrintErrln("a node or a leader is away, so the command connects again and goes on:", cause)
 	})
 }
 
