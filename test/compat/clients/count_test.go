@@ -125,7 +125,7 @@ func countGoRedis(ctx context.Context, addr string) (size, scanned int64, err er
 	var found atomic.Int64 // ForEachMaster calls its function concurrently
 	err = c.ForEachMaster(ctx, func(ctx context.Context, one *redis.Client) error {
 		it := one.Scan(ctx, 0, "", 7).Iterator()
-		for it.Next(ctx) {
+		for range it.Vals(ctx) {
 			found.Add(1)
 		}
 		return it.Err()

@@ -82,8 +82,8 @@ func (q goRedis) len(ctx context.Context) (int64, error) { return q.c.XLen(ctx, 
 func (q goRedis) scan(ctx context.Context, pattern string) (keys []string, err error) {
 	one := func(ctx context.Context, c redis.Cmdable) error {
 		it := c.Scan(ctx, 0, pattern, 7).Iterator()
-		for it.Next(ctx) {
-			keys = append(keys, it.Val())
+		for key := range it.Vals(ctx) {
+			keys = append(keys, key)
 		}
 		return it.Err()
 	}
