@@ -264,7 +264,8 @@ var features = []feature{
 			XREADGROUP GROUP workers bob STREAMS KEY > => ()`,
 		works: `XACK KEY workers 1-0 => 1
 			XREADGROUP GROUP workers bob STREAMS KEY > => KEY,2-0,[^-]*`,
-		remains: `XREADGROUP GROUP workers bob STREAMS KEY > => KEY,1-0,[^-]*`,
+		// A mirror keeps the limit and not the pending entry. An RDB file keeps the entry and not the limit.
+		remains: `XREADGROUP GROUP workers bob STREAMS KEY > => KEY,(1-0,[^-]*|2-0,[^-]*3-0,[^-]*)`,
 	},
 	{
 		// No entry has the field, so all share one key.
