@@ -192,7 +192,8 @@ func (c *checker) match(index uint64, call Call) *Op {
 	}
 	next := c.writes[id]
 	for i, o := range next {
-		if sameCommands(o.Commands, call.Commands) && call.Multi == (len(o.Commands) > 1) {
+		isWhole := sameCommands(o.Commands, call.Commands) && call.Multi == (len(o.Commands) > 1)
+		if isWhole || o.dropEmptied(call) {
 			if o.Blocks {
 				c.writes[id] = next[i:]
 			} else {
