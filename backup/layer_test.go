@@ -78,7 +78,8 @@ func TestLaterBackupStoresTheChanges(t *testing.T) {
 	source, c := startNode(t)
 	key, store := must(age.GenerateX25519Identity()), directory(t.TempDir())
 	r := must(Init(t.Context(), store, []string{key.Recipient().String()}))
-	times(c, 4000, 20, 1500, "XADD s# * f @")
+	// The keys decide where pieces end, and two spans that lose their border store some data again. So the IDs are fixed.
+	times(c, 4000, 20, 1500, "XADD s# 1-% f @")
 	times(c, 200, 1, 0, "XGROUP CREATE s# g 0")
 	times(c, 2000, 100, 1000, "HSET h# f% @")
 	times(c, 2000, 100, 1000, "RPUSH l# @")
@@ -87,7 +88,7 @@ func TestLaterBackupStoresTheChanges(t *testing.T) {
 		n    int
 		line string
 	}{
-		{200, "XADD s# * f @"},
+		{200, "XADD s# 2-0 f @"},
 		{200, "XTRIM s# MAXLEN 19"},
 		{200, "XREADGROUP GROUP g ann COUNT 3 STREAMS s# >"},
 		{20, "HSET h# f#50 @"},
