@@ -172,7 +172,7 @@ var commands = map[string]func(m *Model, s *stream, words []string) resp.Value{
 	"XGROUP CREATE":      (*Model).createGroup,
 	"XGROUP SETID":       inGroup((*Model).setID),
 	"XGROUP DELCONSUMER": inGroup((*Model).delConsumer),
-	"XREADGROUP":         func(m *Model, s *stream, w []string) resp.Value { m.expire(s); return m.readGroup(s, w) },
+	"XREADGROUP":         (*Model).readWhole,
 	"_XREVIEWED":         (*Model).reviewed,
 	"XACK":               inGroup((*Model).ack),
 	"XNACK":              inGroup((*Model).nack),

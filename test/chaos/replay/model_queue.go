@@ -255,6 +255,17 @@ func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 	return !m.holdsLast(g, c)
 }
 
+// readWhole is an XREADGROUP in one record. A history finds no last delivery due, so it ends the watch of its consumer.
+func (m *Model) readWhole(s *stream, words []string) resp.Value {
+	m.expire(s)
+	g := s.groups[words[2]]
+	isHistory := words[len(words)-1] != ">"
+	if c := g.consumers[words[3]]; c != nil && isHistory && !m.holdsLast(g, c) {
+		c.watchedMS = 0
+	}
+	return m.readGroup(s, words)
+}
+
 // isKeptFromHistory reports whether a history releases p, so that no last delivery has company. held is what its owner held before the read.
 func (m *Model) isKeptFromHistory(g *group, p *pending, held []*pending) bool {
 	holdsOthers := slices.ContainsFunc(held, func(o *pending) bool { return o != p })
