@@ -198,10 +198,13 @@ func (m *Model) readGroup(s *stream, words []string) resp.Value {
 		}
 		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(b.out...)))
 	}
-	if g.retries != nil && !flag(options, "NOACK") && !m.isolate(g, c, b) {
+	isolates := g.retries != nil && !flag(options, "NOACK")
+	withholds := isolates && !m.isolate(g, c, b)
+	defersLast := isolates && !b.barsLast && m.yields(g, c)
+	m.expire(s) // only now, because the rules above count an entry until it is deleted
+	if withholds {
 		return resp.NullArray()
 	}
-	defersLast := g.retries != nil && !b.barsLast && !flag(options, "NOACK") && m.yields(g, c)
 	b.barsLast = b.barsLast || defersLast
 	if g.retries != nil && g.retries.newFirst && !b.prefersLast {
 		g.retries.newFirst = false

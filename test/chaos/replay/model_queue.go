@@ -257,11 +257,12 @@ func (m *Model) isolate(g *group, c *consumer, b *batch) bool {
 
 // readWhole is an XREADGROUP in one record. A history finds no last delivery due, so it ends the watch of its consumer.
 func (m *Model) readWhole(s *stream, words []string) resp.Value {
-	m.expire(s)
-	g := s.groups[words[2]]
-	isHistory := words[len(words)-1] != ">"
-	if c := g.consumers[words[3]]; c != nil && isHistory && !m.holdsLast(g, c) {
-		c.watchedMS = 0
+	if isHistory := words[len(words)-1] != ">"; isHistory {
+		g := s.groups[words[2]]
+		if c := g.consumers[words[3]]; c != nil && !m.holdsLast(g, c) {
+			c.watchedMS = 0
+		}
+		m.expire(s)
 	}
 	return m.readGroup(s, words)
 }

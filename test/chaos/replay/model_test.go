@@ -74,7 +74,8 @@ func (s *machine) do(nowMS int64, commands [][]string) []resp.Value {
 // and compares every reply.
 func TestModel(t *testing.T) {
 	const operations = 3000
-	for _, seed := range []uint64{0, 1, 2, 42, 122} { // with 42, a rejected entry is claimed; with 122, a history ends a watch
+	// With 42, a rejected entry is claimed. With 122, a history ends a watch. With 126, an entry ends during its last delivery.
+	for _, seed := range []uint64{0, 1, 2, 42, 122, 126} {
 		srv, m := newMachine(t), NewModel()
 		m.NowMS = 1_000_000
 		p := &Player{History: &History{}, Streams: []string{"a", "b"}, Rand: rand.New(rand.NewPCG(seed, 1))}
