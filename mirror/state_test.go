@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,7 +25,9 @@ func newSites(t *testing.T) (a, b *site) { return newSite(t, level.Seven), newSi
 // pass lets time go by in some sites, and does the work that is due.
 func pass(ms int64, sites ...*site) {
 	for _, s := range sites {
+		s.mu.Lock()
 		s.nowMS += ms
+		s.mu.Unlock()
 		s.do("_EXPIRE; _DUE; _DUE; _DUE")
 	}
 }
@@ -341,7 +344,13 @@ func TestAnyStateIsCopied(t *testing.T) {
 				case 0:
 					l.memories = [2]memory{}
 				case 1, 2, 3:
-					a.onFeed = func([]string) error { workAtRandom(r, a, b); return nil }
+					var drawing sync.Mutex // guards r, because several workers of a round ask at once
+					a.onFeed = func([]string) error {
+						drawing.Lock()
+						defer drawing.Unlock()
+						workAtRandom(r, a, b)
+						return nil
+					}
 					l.round(kv.Slot([]byte("q")) / half)
 					a.onFeed = nil
 					b.check()
