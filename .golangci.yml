@@ -58,7 +58,7 @@ linters:
   exclusions:
     rules:
       # Older nodes still read Raft's deprecated fields, so the codec sends them.
-      - path: node/peer/
+      - path: node/internal/peer/
         text: "SA1019"
       # Where Close is not checked, the file was only read, or an earlier error is returned.
       - linters: [errcheck]
@@ -68,7 +68,7 @@ linters:
         linters: [forbidigo]
         text: VerifyLeader
       # A vote request has a field of that name.
-      - path: node/peer/raftcodec.go
+      - path: node/internal/peer/raftcodec.go
         linters: [forbidigo]
         text: LeadershipTransfer
       # This is the place that switches it off.

@@ -57,7 +57,7 @@ RUNNER = $(GO) run ./test/runner
 
 # These tests mostly wait, so eight packages run at once, the slowest first.
 test-quick: ## The tests that start no process, shortened; little more than a minute
-	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./internal/state/... ./node ./node/peer ./raftlog \
+	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./stream ./state/... ./node ./node/internal/peer ./raftlog \
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.
@@ -67,7 +67,7 @@ WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,
 # so four packages run at once, and four tests in each. The slowest packages start first.
 test cover test-all: export TEST_SERVER = $(CURDIR)/bin/millrace
-ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./internal/state/streams ./internal/state ./test/compat/... ./shard ./...
+ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./stream ./state ./test/compat/... ./shard ./...
 
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
 test: build ## The tests that need nothing but Go, without the long ones
@@ -76,12 +76,12 @@ test: build ## The tests that need nothing but Go, without the long ones
 
 # -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
 # the packages in SEQUENTIAL are of that kind; those of shard and router run their code in several goroutines.
-SEQUENTIAL = state|format|lang|service/(courier|fanout)
+SEQUENTIAL = internal/(keyspace|txn|format|lang|protocol|kv)|router/(courier|fanout|internal/(merged|stop))|node/placement|shard/internal/(format|writeback)
 RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
 
 race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
-	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router ./node/... ./raftlog/... ./backup ./mirror \
-		$$($(GO) list ./internal/... | grep -vE '^millrace/internal/($(SEQUENTIAL))')
+	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router \
+		$$($(GO) list ./node/... ./raftlog/... ./transfer/backup ./transfer/legacy ./router/... ./shard/... ./internal/... | grep -vE '^millrace/($(SEQUENTIAL))')
 	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
 
 RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
@@ -134,7 +134,7 @@ test-cgo: ## The memory budget of a server that is built with cgo, as by a plain
 	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^Test(Large(Values|Transactions|CommandsAtOnce)|ThreadsShareFreedBlocks)$$' ./test/cluster ./cmd/millrace
 
 race-all: ## The race detector on all packages and all clusters
-	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|internal/state)(/|$$)')
+	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|state|internal/(keyspace|txn))(/|$$)')
 
 cover: build ## Run all tests with coverage, and print the functions that they do not reach
 	$(RUNNER) -- -coverprofile=bin/coverage.out $(ALL_TESTS)
@@ -150,7 +150,7 @@ mutants: ## Run tests against the wrong implementations of internal/base/mutant;
 	$(GO) run ./test/mutants $(ARGS)
 
 golden: ## Rewrite the expected replies of the command scripts; look at the diff
-	$(GO) test $(dir $(wildcard ./internal/state/scripts_test.go ./internal/state/*/scripts_test.go)) -run '^TestScripts$$' -rewrite
+	$(GO) test $(dir $(wildcard ./state/scripts_test.go ./state/*/scripts_test.go ./state/internal/*/scripts_test.go ./stream/scripts_test.go)) -run '^TestScripts$$' -rewrite
 
 monitoring-test: build ## The console in Chromium, top in tmux, and the metrics in Prometheus; needs the packages of .ci/run
 	cd test/monitoring && $(GO) test -count=1 . $(ARGS)

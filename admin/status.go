@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // Status is one node's view of the whole cluster. /status answers it, and `millrace

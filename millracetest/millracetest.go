@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/node"
 )
 

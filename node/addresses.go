@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
-	"millrace/internal/tool/datadir"
-	"millrace/node/peer"
+	"millrace/node/datadir"
+	"millrace/node/internal/peer"
 )
 
 // AddressesFile is a file in the data directory with the addresses of a running node. Where

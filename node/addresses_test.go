@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 )
 
 func TestAdvertised(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // advisor reports the nodes that are silent, lack replicas or leave. A node is one cause, so it gets one

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // adviceCase is a cluster with two equal shards and three replicas, seen from node a.

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/admin"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/offline"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/raftlog/disk"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 
-	"millrace/call"
-	"millrace/internal/service/audit"
+	"millrace/internal/protocol/call"
+	"millrace/router/audit"
 )
 
 // ownAudit writes the audit lines of changes that the node makes because a setting asks for them. One goroutine owns it.

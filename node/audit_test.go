@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 func TestAutoReplaceIsAudited(t *testing.T) {

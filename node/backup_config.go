@@ -3,7 +3,7 @@ package node
 import (
 	"sync"
 
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

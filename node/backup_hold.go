@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/cold"
-	"millrace/internal/service/tier"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/node/tier"
 	"millrace/resp"
 )
 

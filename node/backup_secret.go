@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/resp"
 )

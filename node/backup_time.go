@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 )
 
 // A backup cuts all shards at one moment, and needs a record after that moment in each shard. Normally the clocks provide it.

@@ -11,7 +11,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // Bounds of the time between two checks of awaitCatchUp.

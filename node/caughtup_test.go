@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/service/witness"
-	"millrace/node/census"
-	"millrace/placement"
+	"millrace/node/internal/census"
+	"millrace/node/placement"
 	"millrace/raftlog/disk"
+	"millrace/shard/witness"
 )
 
 // ledWith returns shard 1 with a healthy leader and one more replica.

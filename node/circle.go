@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"millrace/internal/service/witness"
-	"millrace/placement"
+	"millrace/node/placement"
+	"millrace/shard/witness"
 )
 
 // peersFile is the file in which gossip remembers the addresses of other nodes.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/internal/service/witness"
-	"millrace/placement"
+	"millrace/node/placement"
+	"millrace/shard/witness"
 )
 
 func TestCircle(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
 )

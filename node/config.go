@@ -15,13 +15,13 @@ import (
 
 	"millrace/internal/base/version"
 	"millrace/internal/format/database"
-	"millrace/internal/service/sentinel"
-	"millrace/internal/service/tier"
-	"millrace/internal/state/streams"
-	"millrace/node/census"
-	"millrace/node/tracing"
-	"millrace/placement"
+	"millrace/node/internal/census"
+	"millrace/node/internal/tracing"
+	"millrace/node/placement"
+	"millrace/node/tier"
 	"millrace/router"
+	"millrace/router/sentinel"
+	"millrace/stream"
 )
 
 // Version is the version of this build.

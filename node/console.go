@@ -10,8 +10,8 @@ import (
 	"net/netip"
 	"strconv"
 
-	"millrace/console"
 	"millrace/internal/base/secure"
+	"millrace/node/internal/console"
 	"millrace/node/internal/httpserver"
 	"millrace/router"
 )

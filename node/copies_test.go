@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 func testID(c byte) string { return strings.Repeat(string(c), 40) }

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/router/courier"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 const (

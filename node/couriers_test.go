@@ -8,9 +8,9 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/intent"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/dispatch"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/router/courier"
+	"millrace/router/dispatch"
 	"millrace/shard"
 )
 

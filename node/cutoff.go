@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
-	"millrace/internal/service/fitness"
+	"millrace/node/internal/fitness"
 )
 
 // A node is not ready after so many findings that it is cut off, one in each fitness.Interval.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/node/peer"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/peer"
 )
 
 // delivery brings calls and probes to a node's replicas. It is the one place that decides
-// whether a request is handled by a replica of this node or sent over node/peer. A sender
+// whether a request is handled by a replica of this node or sent over node/internal/peer. A sender
 // only names the node; for example, on node a:
 //
 //	Submit("a", c, d)   the replica of shard c.Shard on this node takes c and d

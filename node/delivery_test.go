@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"millrace/call"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 )
 
 // TestDelivery sends the same requests to this node, which has a replica of the meta group

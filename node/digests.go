@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/input"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/shard"
 )

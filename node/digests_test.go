@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/shard"
 )
 

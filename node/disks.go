@@ -16,8 +16,8 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/usage"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
+	"millrace/node/internal/usage"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/node/history"
+	"millrace/node/internal/history"
 	"millrace/resp"
 )
 

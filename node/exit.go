@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/raftlog/disk"
 )
 

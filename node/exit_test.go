@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 )

@@ -12,8 +12,8 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
-	"millrace/internal/service/fitness"
-	"millrace/placement"
+	"millrace/node/internal/fitness"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/resp"

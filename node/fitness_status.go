@@ -10,7 +10,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/fitness"
+	"millrace/node/internal/fitness"
 )
 
 // fitnessProblems gives each node its reason not to lead, and adds the problems that the reports show.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/call"
-	"millrace/internal/service/fitness"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/fitness"
 )
 
 func TestFailingClientsAreNotHealthy(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/membership"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/membership"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
 )

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/service/membership"
-	"millrace/node/gossip"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/node/internal/gossip"
+	"millrace/node/internal/membership"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 )
 
 // maxExamined bounds the claimants of gossip that are examined at once.

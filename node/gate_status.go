@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"millrace/admin"
-	"millrace/internal/service/membership"
-	"millrace/placement"
+	"millrace/node/internal/membership"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/service/membership"
-	"millrace/placement"
+	"millrace/node/internal/membership"
+	"millrace/node/placement"
 )
 
 func TestOutsiderProblems(t *testing.T) {

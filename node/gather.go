@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

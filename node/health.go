@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

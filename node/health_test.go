@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 )
 
 // TestReplicaHealthy shows that only a voter may not be far behind, because a voter must be

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/kv"
-	"millrace/placement"
+	"millrace/internal/kv"
+	"millrace/node/placement"
 )
 
 // TestDiscardWholeShard removes a replica that never came to the end of its log, when the map no longer has its

@@ -15,16 +15,16 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/wake"
-	"millrace/internal/service/room"
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
 	"millrace/node/internal/machine"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
+	"millrace/router/room"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // hostingRetry is the time between two rounds of hosting while the map stays the same. A

@@ -10,7 +10,7 @@ import (
 
 	"millrace/internal/base/version"
 	"millrace/internal/format/op"
-	"millrace/internal/state/keyspace"
+	"millrace/internal/keyspace"
 	"millrace/router"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"millrace/call"
-	"millrace/internal/service/dispatch"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/dispatch"
 )
 
 // Time limits of leaderCaller.

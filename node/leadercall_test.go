@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/call"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/tick"
-	"millrace/internal/format/locality"
-	"millrace/internal/service/fitness"
-	"millrace/placement"
+	"millrace/node/internal/fitness"
+	"millrace/node/internal/locality"
+	"millrace/node/placement"
 	"millrace/shard"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/overdue"
-	"millrace/node/census"
+	"millrace/node/internal/census"
 	"millrace/resp"
 	"millrace/router"
 )

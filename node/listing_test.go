@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/kv"
-	"millrace/node/census"
+	"millrace/internal/kv"
+	"millrace/node/internal/census"
 	"millrace/resp"
 )
 

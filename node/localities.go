@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"millrace/admin"
-	"millrace/internal/format/locality"
-	"millrace/placement"
+	"millrace/node/internal/locality"
+	"millrace/node/placement"
 )
 
 // atHome reports whether node id is within the setting leader-locality. Without the setting, every node is.

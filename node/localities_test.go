@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // zonedMap returns a map with the nodes a, b, c and so on, in the given zones. Shard 1 is on the first three.

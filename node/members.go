@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
-	"millrace/node/gossip"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/internal/gossip"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 )
 
 // members knows the nodes of the cluster, from the map and from gossip, and tells them about this one. Open sets

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/wake"
-	"millrace/internal/tool/datadir"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 	"millrace/shard"
 )
 

@@ -10,18 +10,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/latency"
 	"millrace/internal/base/version"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/streams"
-	"millrace/internal/tool/datadir"
-	"millrace/node/census"
-	"millrace/node/peer"
-	"millrace/node/tracing"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/census"
+	"millrace/node/internal/peer"
+	"millrace/node/internal/tracing"
 	"millrace/raftlog/disk"
 	"millrace/router"
 	"millrace/shard"
+	"millrace/stream"
 )
 
 // exporter turns the state of other parts into metrics. A scrape reads memory, and asks no other node.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/node/census"
+	"millrace/node/internal/census"
 )
 
 // censusMetrics adds the figures of streams, groups and queues. A figure that is unknown has no series, because

@@ -19,7 +19,7 @@ import (
 
 	"millrace/internal/base/latency"
 	"millrace/internal/base/secure"
-	"millrace/node/census"
+	"millrace/node/internal/census"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/metrics.md from the metrics of a node")

@@ -15,20 +15,20 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/address"
 	"millrace/internal/base/level"
 	"millrace/internal/base/limit"
 	"millrace/internal/base/textfile"
 	"millrace/internal/format/op"
-	"millrace/internal/service/courier"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/streams"
-	"millrace/kv"
-	"millrace/mirror"
-	"millrace/placement"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/node/mirror"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
+	"millrace/router/courier"
+	"millrace/stream"
 )
 
 // mirrors runs MILLRACE MIRROR and FEED, and copies streams for the shards that this node leads.

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/admin"
-	"millrace/call"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/stream"
 )
 
 // The last leader has left a mirror that is a minute behind, and the source hangs up.

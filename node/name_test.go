@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/service/fitness"
+	"millrace/node/internal/fitness"
 )
 
 // make kube-test has the real caches of DNS.

@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/shard"
 )
 

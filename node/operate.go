@@ -9,14 +9,14 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/call"
 	"millrace/internal/base/limit"
 	"millrace/internal/format/detail"
-	"millrace/internal/state/streams"
-	"millrace/node/census"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/census"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
+	"millrace/stream"
 )
 
 // operations returns the subcommands of MILLRACE, with which an administrator operates the cluster. Any

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/internal/format/locality"
-	"millrace/placement"
+	"millrace/node/internal/locality"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

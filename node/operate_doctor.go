@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/acl"
-	"millrace/internal/service/sentinel"
-	"millrace/internal/tool/preflight"
+	"millrace/internal/protocol/acl"
+	"millrace/node/preflight"
 	"millrace/resp"
+	"millrace/router/sentinel"
 )
 
 // doctor runs MILLRACE DOCTOR. Each node checks itself, because its limits and mounts are not those of an operator's shell.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/input"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

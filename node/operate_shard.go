@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/service/fitness"
-	"millrace/placement"
+	"millrace/node/internal/fitness"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // The first word of an operation's error says whether it was done, and whether to try again.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/format/cold"
-	"millrace/internal/service/tier"
-	"millrace/internal/service/tier/owner"
-	"millrace/node/census"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/census"
+	"millrace/node/internal/tiering/owner"
+	"millrace/node/tier"
 	"millrace/resp"
 	"millrace/router"
 )

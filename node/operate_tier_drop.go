@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router"
 )

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/objstore"
-	"millrace/internal/service/tier"
+	"millrace/internal/objstore"
+	"millrace/internal/protocol/call"
+	"millrace/node/tier"
 	"millrace/resp"
 	"millrace/router"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/timereset"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/shard"
 )

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"millrace/acl"
-	"millrace/call"
-	"millrace/internal/service/password"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/password"
+	"millrace/node/placement"
 	"millrace/router"
 )
 

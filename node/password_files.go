@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"millrace/admin"
-	"millrace/internal/service/password"
-	"millrace/placement"
+	"millrace/node/internal/password"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

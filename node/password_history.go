@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 
-	"millrace/acl"
 	"millrace/internal/base/wake"
-	"millrace/internal/service/password"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/internal/protocol/acl"
+	"millrace/node/datadir"
+	"millrace/node/internal/password"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

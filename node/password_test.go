@@ -14,11 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/acl"
-	"millrace/internal/service/audit"
-	"millrace/internal/service/password"
-	"millrace/placement"
+	"millrace/internal/protocol/acl"
+	"millrace/node/internal/password"
+	"millrace/node/placement"
 	"millrace/router"
+	"millrace/router/audit"
 )
 
 // passwordCluster is the default user of a cluster, and the startPassword of each running node.

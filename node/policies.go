@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
 	"millrace/resp"
+	"millrace/state"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/format/op"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

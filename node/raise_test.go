@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog/disk"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/test/released"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/service/membership"
-	"millrace/placement"
+	"millrace/node/internal/membership"
+	"millrace/node/placement"
 )
 
 func TestRemovedIn(t *testing.T) {

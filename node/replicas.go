@@ -8,19 +8,19 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/wake"
 	"millrace/internal/format/changes"
-	"millrace/internal/service/usage"
-	"millrace/internal/state"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/pop"
-	"millrace/internal/state/streams"
-	"millrace/node/tracing"
-	"millrace/placement"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/node/internal/tracing"
+	"millrace/node/internal/usage"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/shard"
+	"millrace/state"
+	"millrace/state/pop"
+	"millrace/stream"
 )
 
 // replicas is the set of this node's running replicas. Every command looks its replica up

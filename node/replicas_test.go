@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 )
 
 // TestUnknownCommandsStayOutOfTheLog checks that a call is refused if one of its commands would halt

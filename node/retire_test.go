@@ -16,11 +16,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/format/epoch"
-	"millrace/internal/service/witness"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/shard/epoch"
+	"millrace/shard/witness"
 )
 
 func TestMayRetire(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/node/peer"
+	"millrace/node/internal/peer"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/node/peer"
+	"millrace/node/internal/peer"
 )
 
 func TestRoundTrips(t *testing.T) {

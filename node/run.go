@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/base/hangup"
 	"millrace/internal/base/version"
+	"millrace/node/internal/hangup"
 	"millrace/raftlog/disk"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
-	"millrace/internal/tool/datadir"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

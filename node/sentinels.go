@@ -13,11 +13,11 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/format/database"
-	"millrace/internal/service/sentinel"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
+	"millrace/router/sentinel"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"millrace/internal/format/overdue"
-	"millrace/node/census"
+	"millrace/node/internal/census"
 )
 
 func TestSeriesLeaveOutOverdueShards(t *testing.T) {

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"millrace/console"
 	"millrace/internal/base/level"
-	"millrace/node/census"
+	"millrace/node/internal/census"
+	"millrace/node/internal/console"
 	"millrace/node/internal/httpserver"
 )
 

@@ -14,15 +14,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/streams"
-	"millrace/kv"
-	"millrace/placement"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
 	"millrace/shard"
+	"millrace/stream"
 )
 
 var errLongName = fmt.Errorf("the name of a key has at most %d bytes", keyspace.MaxKeyLen)

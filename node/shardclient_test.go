@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A transfer must not report success while another node than its target leads.

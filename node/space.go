@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/tick"
-	"millrace/internal/service/room"
-	"millrace/internal/service/tier/keeper"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/internal/tiering/keeper"
+	"millrace/node/placement"
+	"millrace/router/room"
 	"millrace/shard"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
-	"millrace/internal/service/room"
-	"millrace/internal/service/tier/keeper"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/tiering/keeper"
+	"millrace/node/placement"
+	"millrace/router/room"
 )
 
 // exec runs commands in a MULTI.

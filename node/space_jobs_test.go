@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/admin"
-	"millrace/internal/service/room"
+	"millrace/router/room"
 )
 
 // Jobs are taken on one connection and kept on another, while the disk goes through all stages.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // Workers must be able to drain the lists that have filled a disk.

@@ -3,10 +3,10 @@ package node
 import (
 	"strings"
 
-	"millrace/acl"
 	"millrace/admin"
-	"millrace/internal/service/room"
-	"millrace/placement"
+	"millrace/internal/protocol/acl"
+	"millrace/node/placement"
+	"millrace/router/room"
 )
 
 // heldProblems adds the problem of the shards whose leaders refuse to hand out jobs, because the disks have no room to keep them.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 func TestStatusNamesHeldUser(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/room"
-	"millrace/internal/state/script"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
+	"millrace/router/room"
+	"millrace/state/script"
 )
 
 // sizedFS is a file system on a disk of a given size.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // TestAwake gives the age of an operation at each look, and the age that counts.

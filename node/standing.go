@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/internal/service/membership"
-	"millrace/node/gossip"
-	"millrace/node/peer"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/gossip"
+	"millrace/node/internal/membership"
+	"millrace/node/internal/peer"
+	"millrace/node/placement"
 )
 
 // This file has the ways in which a node finds out that it is no member itself.

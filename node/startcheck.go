@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
-	"millrace/kv/pebblekv"
-	"millrace/placement"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"

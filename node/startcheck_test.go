@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/raftlog"
 )
 

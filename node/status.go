@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/format/locality"
-	"millrace/internal/service/fitness"
-	"millrace/placement"
+	"millrace/node/internal/fitness"
+	"millrace/node/internal/locality"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

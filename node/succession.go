@@ -8,8 +8,8 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/membership"
-	"millrace/placement"
+	"millrace/node/internal/membership"
+	"millrace/node/placement"
 )
 
 // A node that loses its directory comes back with a new ID under its old address, and the directory may come back too. The map

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/tier"
-	"millrace/internal/service/tier/keeper"
-	"millrace/internal/service/tier/owner"
-	"millrace/internal/tool/datadir"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/tiering/keeper"
+	"millrace/node/internal/tiering/owner"
+	"millrace/node/tier"
 	"millrace/resp"
 )
 

@@ -10,11 +10,11 @@ import (
 	"slices"
 
 	"millrace/admin"
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/tier/owner"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/datadir"
+	"millrace/node/internal/tiering/owner"
+	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
 )

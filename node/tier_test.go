@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/service/room"
+	"millrace/router/room"
 )
 
 // fillingFS is a file system whose free space a test sets while the node runs.

@@ -3,7 +3,7 @@ package node
 import (
 	"cmp"
 
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/router"
 )
 

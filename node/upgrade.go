@@ -12,9 +12,9 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
-	"millrace/internal/state/generic"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
+	"millrace/state/generic"
 )
 
 // Upgrade is the answer to MILLRACE UPGRADE: how far the nodes are with a new version.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/resp"
 )
 

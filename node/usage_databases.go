@@ -11,8 +11,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
-	"millrace/internal/state/keyspace"
-	"millrace/kv"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
 	"millrace/resp"
 )
 

@@ -9,8 +9,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/usage"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/node/internal/usage"
 	"millrace/resp"
 	"millrace/router"
 )

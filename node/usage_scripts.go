@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/service/usage"
-	"millrace/internal/tool/figures"
+	"millrace/admin/figures"
+	"millrace/node/internal/usage"
 	"millrace/resp"
 )
 

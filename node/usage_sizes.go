@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/internal/format/database"
 	"millrace/internal/format/detail"
 	"millrace/internal/format/op"
+	"millrace/internal/kv"
 	"millrace/internal/lang/glob"
-	"millrace/internal/service/keysize"
-	"millrace/internal/tool/figures"
-	"millrace/kv"
+	"millrace/node/internal/keysize"
 	"millrace/resp"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/tool/figures"
+	"millrace/admin/figures"
 )
 
 // TestUsage names the script that costs most, the hottest keys that a user may read, and the largest database.

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"millrace/acl"
-	"millrace/call"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/fanout"
-	"millrace/placement"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 	"millrace/router"
+	"millrace/router/fanout"
 )
 
 // MaxUsersFileBytes limits an ACL file. The cluster map has room for about as many bytes of rules.

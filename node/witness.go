@@ -13,9 +13,9 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/witness"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
+	"millrace/shard/witness"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/internal/service/witness"
+	"millrace/shard/witness"
 )
 
 // Until then the loss of another node would stop a shard for up to ten seconds.

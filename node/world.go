@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"millrace/call"
-	"millrace/node/gossip"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/internal/gossip"
+	"millrace/node/placement"
 )
 
 // world lets the placement controller see the cluster and change it.

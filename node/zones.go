@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
 	"millrace/internal/lang/cron"
-	"millrace/placement"
+	"millrace/internal/protocol/call"
+	"millrace/node/placement"
 )
 
 const (

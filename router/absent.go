@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
+	"millrace/internal/protocol/command"
 )
 
 // absentCommands are commands of Redis that Millrace lacks, with the reason.

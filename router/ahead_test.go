@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // handled makes a stream of one shard with a group whose consumer c has the entry 1-1.

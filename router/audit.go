@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"millrace/command"
-	"millrace/internal/service/audit"
+	"millrace/internal/protocol/command"
+	"millrace/router/audit"
 )
 
 const textNoAudit = "TRYAGAIN The audit log cannot be written. The command was not done."

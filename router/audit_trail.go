@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"millrace/internal/service/audit"
-	"millrace/internal/service/fanout"
+	"millrace/router/audit"
+	"millrace/router/fanout"
 )
 
 // A trail keeps the commands of one connection that have their first line in the audit log, and writes the second

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

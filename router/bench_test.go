@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A blockedRead is an XREAD or XREADGROUP with BLOCK, or a blocking pop. It waits as jobs in the connection's

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"millrace/internal/format/cold"
-	"millrace/internal/service/fanout"
+	"millrace/router/fanout"
 )
 
 // coldPause is the time between the reads of a blocked XREADGROUP over several shards while one cannot get its cold entries.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/wire"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A mixedWait is the part of a blockedRead that names partitioned streams. It reads without blocking, and waits with

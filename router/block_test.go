@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/sizes"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/base/replybuf"
+	"millrace/internal/protocol/call"
 )
 
 // buffering is a backend that answers in reused buffers, as a shard does.

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/format/database"
-	"millrace/internal/service/dispatch"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
 )
 
 // Some clients mishandle an error that a later try may not get, but all connect again after a close, and know that a

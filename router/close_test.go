@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

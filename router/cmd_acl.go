@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/acl"
-	"millrace/command"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // aclLines are ACL and its subcommands. The cluster map keeps the users, so that all nodes

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"millrace/command"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/pubsub"
 )
 
 // clientLine returns the line of a subcommand of CLIENT.

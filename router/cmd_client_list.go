@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
 	"millrace/internal/base/limit"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // In a numbered database, CLIENT LIST has the clients of all nodes, because dashboards find their workers with it.

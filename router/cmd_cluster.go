@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
-	"millrace/command/usage"
 	"millrace/internal/lang/glob"
-	"millrace/internal/state/generic"
+	"millrace/internal/protocol/command"
+	"millrace/internal/protocol/command/usage"
 	"millrace/resp"
+	"millrace/state/generic"
 )
 
 // commandLines are COMMAND and its subcommands. Clients ask them which commands there

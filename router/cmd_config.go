@@ -5,15 +5,15 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/acl"
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state"
+	"millrace/stream"
 )
 
 // configLines are CONFIG and its subcommands.

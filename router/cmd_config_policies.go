@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // CONFIG SET stream-policies text if-stream-policies old

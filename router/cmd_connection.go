@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

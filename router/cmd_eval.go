@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/lang/lua"
-	"millrace/internal/state/script"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/state/script"
 )
 
 // evalLines are the commands that run a script.

@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/lang/cron"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/pubsub"
 )
 
 // infoLines are the commands that describe the server.

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/base/latency"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

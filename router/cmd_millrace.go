@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 )
 
 // millraceLines is MILLRACE, with which an administrator operates the cluster. The node runs

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/command"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 )
 
 // A client may act on the OK at once, so the monitor must be listed by then.

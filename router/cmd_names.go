@@ -6,15 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/generic"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state/generic"
 )
 
 // nameLines are the commands about names that no single shard can answer. SCAN is not

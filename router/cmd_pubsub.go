@@ -5,17 +5,17 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/pubsub"
-	"millrace/internal/state/generic"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
+	"millrace/router/internal/pubsub"
+	"millrace/state/generic"
 )
 
 // pubsubLines are the commands that subscribe and unsubscribe, and PUBSUB. PUBLISH is a command of the state machine.

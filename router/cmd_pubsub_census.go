@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
 	"millrace/internal/base/level"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/router/internal/pubsub"
 )
 
 // PUBSUB answers for the whole cluster, because applications count their servers with it. The node that the client asks

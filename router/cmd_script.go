@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // scriptLine returns the line of a subcommand of SCRIPT or FUNCTION.

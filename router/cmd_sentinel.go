@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/command"
-	"millrace/internal/service/sentinel"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/sentinel"
 )
 
 const (

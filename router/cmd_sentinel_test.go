@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"millrace/acl"
 	"millrace/internal/base/level"
-	"millrace/internal/service/sentinel"
+	"millrace/internal/protocol/acl"
+	"millrace/router/sentinel"
 )
 
 // A node of version 1.0 would lock such a user out.

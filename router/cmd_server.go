@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/command"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/command"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/internal/state"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/state"
 )
 
 // connectionReplies are commands about the connection with their replies, in RESP2.

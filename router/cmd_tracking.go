@@ -1,7 +1,7 @@
 package router
 
 import (
-	"millrace/command"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

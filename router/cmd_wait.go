@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"millrace/command"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // waitLines are WAIT and WAITAOF. Every acknowledged write is on disk on a majority of

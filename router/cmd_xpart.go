@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"strconv"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/detail"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
 )
 

@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/account"
 	"millrace/internal/format/database"
-	"millrace/internal/service/sentinel"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/sentinel"
 )
 
 // Config configures a Router. All fields without a default must be set.

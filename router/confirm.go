@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/pop"
+	"millrace/internal/protocol/call"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
+	"millrace/state/pop"
 )
 
 const (

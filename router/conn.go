@@ -7,8 +7,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

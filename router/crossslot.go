@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/hashtag"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/internal/state/generic"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/state"
+	"millrace/state/generic"
 )
 
 // A slotsError is a CROSSSLOT refusal that a numbered database would not have. Its reply says so.

@@ -5,16 +5,15 @@ import (
 	"math"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/keyspace"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A connection in a numbered database differs from one in database 0 in three ways:
@@ -157,7 +156,7 @@ func (q *request) flushOnlyDatabase(calls []fanout.Call) ([]byte, error) {
 }
 
 // KeyspaceInfo returns the fields of INFO keyspace: one for each database that has keys.
-func KeyspaceInfo(counts *stream.KeyCounts) (fields []InfoField) {
+func KeyspaceInfo(counts *keyspace.KeyCounts) (fields []InfoField) {
 	for n, c := range counts {
 		if c.Keys > 0 {
 			fields = append(fields, InfoField{fmt.Sprint("db", n), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", c.Keys, c.Expires)})

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/call"
 )
 
 // dialDatabase returns a client that has selected a database.

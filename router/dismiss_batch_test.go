@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/internal/service/room"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
 	"millrace/router/internal/stop"
+	"millrace/router/room"
 )
 
 // busyRig returns a rig with a job in the list jobs and in the stream s, and with a worker that has just taken another one.

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/base/level"
-	"millrace/internal/service/room"
-	"millrace/internal/state/generic"
+	"millrace/internal/protocol/command"
 	"millrace/router/internal/stop"
+	"millrace/router/room"
+	"millrace/state/generic"
 )
 
 // errDismissed ends a waiting read whose connection is to be closed. It never becomes a reply; see blockedRead.dismissed.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/router/internal/stop"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/router/internal/stop"
 )
 

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/command"
-	"millrace/internal/service/room"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/room"
 )
 
 // repliesWithJobs reports whether a string in the reply to a command may be a job. cmd may be nil.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/router/internal/stop"
 )
 

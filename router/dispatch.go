@@ -5,16 +5,16 @@ import (
 	"strings"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/detail"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state"
+	"millrace/stream"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/state"
+	"millrace/state"
 )
 
 // parameterNotes explains each parameter of CONFIG GET.

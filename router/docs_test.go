@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/command"
-	"millrace/command/usage"
+	"millrace/internal/protocol/command"
+	"millrace/internal/protocol/command/usage"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/commands.md from the command table and testdata/commands.txt")

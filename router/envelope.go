@@ -1,11 +1,11 @@
 package router
 
 import (
-	"millrace/command"
 	"millrace/internal/format/database"
 	"millrace/internal/format/partition"
-	"millrace/internal/state"
-	"millrace/internal/state/keyspace"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/state"
 )
 
 // A command reaches its shard in up to two envelopes: that of a numbered database, and that of a layout.

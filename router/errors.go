@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/room"
-	"millrace/internal/state/keyspace"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/router/room"
 )
 
 // The errors for a command that got no answer from its shard. Programs decide by the

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/command"
-	"millrace/internal/state/script"
+	"millrace/internal/protocol/command"
+	"millrace/state/script"
 )
 
 // The scripts of these tests have no blanks.

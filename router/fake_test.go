@@ -13,11 +13,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
-	"millrace/internal/state"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/state"
 )
 
 // cluster is a Backend for tests, and has the cluster map. Its shards apply commands to the real state

@@ -1,10 +1,10 @@
 package router
 
 import (
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // runSum runs DEL, UNLINK, EXISTS or TOUCH. Each shard counts its own keys, and the sum is

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 func TestSumsOverShards(t *testing.T) { onFakeClock(t, testSumsOverShards) }

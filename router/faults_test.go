@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // Each kind of failure has its reply, and decides whether the router sends the call again.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 func TestFlush(t *testing.T) { onFakeClock(t, testFlush) }

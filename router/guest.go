@@ -10,10 +10,10 @@ import (
 	"slices"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/base/lobby"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 )
 
 // Guest is a client inside this process: the console, on behalf of a browser. Rules, limits, the slow log and the audit

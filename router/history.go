@@ -3,11 +3,11 @@ package router
 import (
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // reviewTries is how often a history is read before it is left to one record.

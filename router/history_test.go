@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // TestHistory reads the history of a consumer, which no record does.

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A client of a numbered database gets the outcome of a write in doubt, which takes effect once. Database 0 does not ask.

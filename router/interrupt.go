@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"millrace/internal/service/fanout"
+	"millrace/router/fanout"
 )
 
 // A blocked call waits at the leader of its shard, which may be another node. Until that leader has dropped the call, a push

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // slowCancels is a Backend whose cancellations are under way until the test delivers them.

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/intent"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/generic"
-	"millrace/internal/state/script"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
+	"millrace/state/generic"
+	"millrace/state/script"
 )
 
 // forever is a deadline that never comes.

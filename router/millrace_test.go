@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/acl"
+	"millrace/internal/protocol/acl"
 	"millrace/resp"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // stepped is a connection whose shard is split again and again. The test makes every step of it: a command is read, a

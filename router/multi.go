@@ -6,18 +6,18 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/internal/state/generic"
-	"millrace/internal/state/keyspace"
-	"millrace/kv"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state"
+	"millrace/state/generic"
 )
 
 // transaction holds the commands that a connection queued since MULTI. It belongs to the

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/state/generic"
+	"millrace/internal/protocol/call"
+	"millrace/state/generic"
 )
 
 // A numbered database is in one shard. So its transactions may have the commands about all keys, which ask every shard in database 0.

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/state"
 )
 
 // The bounds of a transaction after its commands are divided over partitions. An intent must fit into a call, and

@@ -5,16 +5,16 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/courier"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
+	"millrace/state"
 )
 
 // A transaction that has several slots, partitioned streams or watched keys runs in the writer. If one shard has all its keys,

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/format/intent"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

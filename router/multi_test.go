@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // multiCases are transactions, in which A and B stand for keys of two shards.

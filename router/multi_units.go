@@ -6,8 +6,8 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // refuseUnits refuses a transaction over several shards if one of its XADDs has a number in the wrong unit. The shard of that

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // texts returns the elements of an array as strings, sorted.

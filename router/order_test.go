@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // orderPlan is one random run of TestOrderUnderFaults.

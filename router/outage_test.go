@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A command that has waited for a leader in vain begins an outage of its shard alone, and the first answer ends it.

@@ -8,7 +8,7 @@ import (
 	"millrace/internal/base/account"
 	"millrace/internal/base/replybuf"
 	"millrace/internal/base/wake"
-	"millrace/internal/state/pop"
+	"millrace/state/pop"
 )
 
 // Many clients send a whole pipeline before they read its first reply. Once the buffers of the socket are full, the writer

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/command"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
 

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/base/sizes"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/command"
+	"millrace/stream"
 )
 
 // A pacer makes a command of a pipeline wait for the answers to those before it, where sending it at once would do harm. The

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/courier"
+	"millrace/router/fanout"
 )
 
 // change gives the root name a change, and drives it to its end. It runs in the writer.

@@ -3,16 +3,15 @@ package router
 import (
 	"errors"
 
-	"millrace/call"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )
 
 // CloseStream closes all partitions of a stream up to its greatest ID, as a merged read does. A mirror needs that,
 // because the readers of its copy stop at the lowest watermark. The result is zero if name is no root, or if a change has come between.
-func CloseStream(c fanout.Cluster, name []byte) (stream.FeedEnd, error) {
+func CloseStream(c fanout.Cluster, name []byte) (streams.FeedEnd, error) {
 	var end streams.FeedEnd
 	l, err := askLayout(c, name)
 	if l != nil {

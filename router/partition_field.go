@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"fmt"
 
-	"millrace/call"
-	"millrace/command"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
 )
 
 // sampledEntries is the number of the newest entries in which XPART CONVERT looks for its field.

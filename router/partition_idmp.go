@@ -4,15 +4,15 @@ import (
 	"bytes"
 	"errors"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/sizes"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // SCALE and CONVERT move keys to new partitions, but their idempotent IDs stay behind. So an XADD with IDMP goes to a

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/stream"
 )
 
 // A MINID must spare the entries that only the order of the partitions has held back (partition_minid.go in package streams). So the

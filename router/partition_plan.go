@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/partition"
+	"millrace/internal/protocol/call"
 )
 
 // A verdict says what becomes of a request after one in its pipeline was redirected.

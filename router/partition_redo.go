@@ -3,11 +3,11 @@ package router
 import (
 	"errors"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A rerouter keeps the commands of one connection in order while layouts change. It follows two rules:

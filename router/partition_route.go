@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/stream"
 )
 
 // runPartitioned routes a command whose key is believed to be a partitioned stream, and reports whether it did. The

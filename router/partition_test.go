@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/partition"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/command"
+	"millrace/internal/protocol/command"
 )
 
 // pausing is the state of CLIENT PAUSE on this node: a command of its clients is taken from

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader

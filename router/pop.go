@@ -3,8 +3,8 @@ package router
 import (
 	"crypto/rand"
 
-	"millrace/command"
-	"millrace/internal/state/pop"
+	"millrace/internal/protocol/command"
+	"millrace/state/pop"
 )
 
 // runPop runs BLPOP and the other blocking pops. A pop waits like an XREADGROUP on one shard; see block.go. Its words

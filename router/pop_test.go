@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // returnAll lets all leases of a shard end, and returns their elements.

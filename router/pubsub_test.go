@@ -8,10 +8,10 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/acl"
-	"millrace/call"
 	"millrace/internal/format/feed"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

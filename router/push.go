@@ -1,8 +1,8 @@
 package router
 
 import (
-	"millrace/acl"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/acl"
+	"millrace/router/internal/pubsub"
 )
 
 // Published messages join a connection's pipeline as requests that are done, so they keep their order with its replies. Such a

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"millrace/command"
 	"millrace/internal/base/level"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/room"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/script"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/room"
+	"millrace/state/script"
 )
 
 // The limits of a user refuse commands in database 0. In a numbered database, such a refusal could fall between the command that

@@ -9,8 +9,8 @@ import (
 
 	"millrace/internal/format/database"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/room"
+	"millrace/router/dispatch"
+	"millrace/router/room"
 )
 
 // In a numbered database, a refusal could fall between the take of a job and its keep.

@@ -3,8 +3,8 @@ package router
 import (
 	"sync"
 
-	"millrace/command"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/command"
 )
 
 // reached collects how the clients of this node have come to their databases. Only a client that writes counts, so that an

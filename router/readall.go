@@ -6,11 +6,11 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // An XREAD or XREADGROUP that needs more than one round of calls is a serial request. The methods

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
-	"millrace/internal/service/courier"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/courier"
 )
 
 // A write of several parts cannot be taken back if one of them lacks its cold entries. So these are loaded before any part

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/service/fanout"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // elements returns the encoded elements of an encoded array, or the encoded pairs of an encoded map; nil for a

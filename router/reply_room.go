@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/sizes"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // Some commands end their replies by themselves, and their callers ask again for the rest. If such a reply were refused, its

@@ -8,8 +8,8 @@ import (
 
 	"millrace/internal/base/account"
 	"millrace/internal/base/level"
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // smallRig returns a rig whose clients may hold 4 MiB, with the group g on a stream in each shard.

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"errors"
 
-	"millrace/acl"
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/database"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/pop"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state/pop"
 )
 
 // request is one command of a client on its way to a reply. Requests of a connection

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // A round is the jobs for some calls that are made at once, in the order of the calls. All calls of a request to shards are rounds:

@@ -15,9 +15,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/acl"
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/account"
 	"millrace/internal/base/level"
 	"millrace/internal/base/lobby"
@@ -25,11 +22,14 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
 	"millrace/internal/format/database"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/pubsub"
-	"millrace/internal/service/sentinel"
-	"millrace/internal/state/pop"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/internal/pubsub"
+	"millrace/router/sentinel"
+	"millrace/state/pop"
 )
 
 // RedisVersion is the version of Redis whose commands, replies and error texts Millrace

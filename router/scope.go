@@ -7,13 +7,13 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"millrace/acl"
-	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/format/database"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/generic"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state/generic"
 )
 
 // A connection sees the cluster in one of two ways.

@@ -3,7 +3,7 @@ package router
 import (
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // movingMap is a map on which the only replica of each shard is on node 2.

@@ -3,8 +3,8 @@ package router
 import (
 	"cmp"
 
-	"millrace/internal/service/pubsub"
-	"millrace/internal/service/sentinel"
+	"millrace/router/internal/pubsub"
+	"millrace/router/sentinel"
 )
 
 const textForgedEvent = "ERR only the node itself publishes %s for its sentinel-names"

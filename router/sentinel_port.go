@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/pubsub"
 )
 
 // sentinelPort is the port at which a node is only a Sentinel. Its clients share the users and the limits with all others,

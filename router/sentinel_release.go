@@ -3,8 +3,8 @@ package router
 import (
 	"strings"
 
-	"millrace/internal/service/pubsub"
-	"millrace/internal/service/sentinel"
+	"millrace/router/internal/pubsub"
+	"millrace/router/sentinel"
 )
 
 // A client of Sentinel looks for another node only when a connection ends. Its connections to the master look like those of

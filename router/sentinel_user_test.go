@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/acl"
-	"millrace/internal/service/sentinel"
+	"millrace/internal/protocol/acl"
+	"millrace/router/sentinel"
 )
 
 // One refused channel fails a whole SUBSCRIBE, so the manual's user needs each one on which a library acts.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/timing"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/format/database"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
+	"millrace/router/internal/pubsub"
 )
 
 // sessionHost is what a session needs from its connection.

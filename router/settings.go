@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/base/input"
 	"millrace/internal/format/database"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 )
 
 // settings are the parameters that CONFIG SET changes on this node. They begin with a value

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/limit"
-	"millrace/internal/service/fanout"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // sizeLimits bounds the commands, transactions and watched keys of a client at one feature level.

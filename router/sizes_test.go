@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/account"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 )
 
 const textCallTooLarge = "ERR The command, or the transaction, has more than 56 MiB"

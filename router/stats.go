@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/latency"
 	"millrace/internal/format/ownerror"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/pubsub"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/internal/pubsub"
 )
 
 // stats holds the counters of the router since its start, or since CONFIG RESETSTAT.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/command"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
+	"millrace/state"
+	"millrace/stream"
 )
 
 // A stepFunc takes the results of one step, and returns the calls of the next one, or none at the end. It reports

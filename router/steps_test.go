@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A command with many IDs is done in steps, and its reply is that of the whole. One that is

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/command"
-	"millrace/internal/state"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/state"
 )
 
 // A handler takes a command that has passed the table's checks and is not queued by a

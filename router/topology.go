@@ -1,6 +1,6 @@
 package router
 
-import "millrace/call"
+import "millrace/internal/protocol/call"
 
 // Backend takes calls to nodes, this one included.
 type Backend = call.Nodes

@@ -3,11 +3,11 @@ package router
 import (
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/stream"
 )
 
 // A large XTRIM takes several steps (retention_trim_steps.go in package streams). But programs send XTRIM behind each XADD,

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 )
 
 // fillForTrims gives s 200 entries with a chunk each, and lets a step of a trim take ten.

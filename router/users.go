@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/acl"
-	"millrace/command"
 	"millrace/internal/base/tick"
+	"millrace/internal/protocol/acl"
+	"millrace/internal/protocol/command"
 )
 
 // Users keeps the rules of the cluster's users. Package acl reads them.

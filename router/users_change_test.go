@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"millrace/acl"
+	"millrace/internal/protocol/acl"
 )
 
 // A user that has used up its allowance gets no new one because another user changes.

@@ -3,11 +3,11 @@ package router
 import (
 	"bytes"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/state"
 )
 
 // A watchSet holds the keys that a connection watches. The zero value is empty.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 func TestWatch(t *testing.T) {

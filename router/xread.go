@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"cmp"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // xread is one XREAD or XREADGROUP of a client, split over shards.

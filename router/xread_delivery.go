@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // A delivery gets new entries of a partitioned stream for a consumer:

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // A last delivery is the only entry that its consumer holds (queue_retry_isolation.go in package streams). If a read has pieces on

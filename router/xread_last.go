@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // The last delivery of an entry comes alone in its reply (queue_retry_last.go in package streams). A shard sees to that within

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 	"millrace/router/internal/merged"
+	"millrace/stream"
 )
 
 // A mixedRead is an XREAD or XREADGROUP of which some names may be partitioned streams. It runs in the writer, and

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/courier"
+	"millrace/router/fanout"
 )
 
 // newGroupRig returns a rig of three shards with the stream s, which has six partitions and the group g, and a client.

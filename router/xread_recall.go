@@ -7,15 +7,15 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 )
 
 // Each XREADGROUP of new entries goes to its shard with the name of its attempt. If the reply is lost, the dispatcher asks the shard

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // runsCommand reports whether a call has the command with a name, in any envelope.

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // maxInTurn bounds the answers that a readTurns collects, as a shard bounds those of one call.

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // An XREADGROUP over several shards reads from all of them at once, if their answers are sure to fit into memory together. An

@@ -3,8 +3,8 @@ package shard
 import (
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

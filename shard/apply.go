@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/timing"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/growth"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/shard/internal/format"
 	"millrace/shard/internal/writeback"

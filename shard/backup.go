@@ -14,11 +14,11 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/zeebo/xxh3"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // benchCluster is three replicas in this process, with directories as disks.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // Everything at random: appends, takers that time out or are canceled, moving leaderships,

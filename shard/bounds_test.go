@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // stalled returns a cluster of one whose log hangs: no proposed record is applied until

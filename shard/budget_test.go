@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // The budget of an EXEC may end in the middle of a trim. All replicas then refuse the EXEC or all do it,

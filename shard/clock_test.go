@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 )
 
 const hourMS = 3_600_000

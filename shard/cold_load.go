@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/cold"
+	"millrace/internal/protocol/call"
 )
 
 const (

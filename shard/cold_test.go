@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -1,8 +1,8 @@
 package shard
 
 import (
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // A blocked call that misses keeps its place in its queues, in the state waiterCold. If it only reads, it pins the

@@ -13,15 +13,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/account"
 	"millrace/internal/base/limit"
 	"millrace/internal/base/sizes"
-	"millrace/internal/service/witness"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/resp"
+	"millrace/shard/witness"
 )
 
 // Machine is the replicated state machine of a shard. Apply, Flush, Reset, Touched and

@@ -13,10 +13,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
+	"millrace/shard/witness"
 )
 
 // grow writes about so many MiB that do not compress, and flushes them, so that the size of the state is known.

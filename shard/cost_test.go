@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // together runs submit while nothing is proposed, so that its writes form one record.

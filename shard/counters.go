@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // counters count since the start of the process. They only rise.

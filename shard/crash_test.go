@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/raftlog/disk/crashfs"

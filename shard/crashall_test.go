@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // powerCuts is the number of power cuts in TestCrashAll.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 // Each way of looking at the state shows a write at once, although the applier keeps it in memory.

@@ -61,8 +61,8 @@
 // # The border with Raft
 //
 // The files that begin with raft_ stand between the shard and hashicorp/raft. docs/design/raft.md lists each message that
-// they or node/peer make up or alter, and why that is safe. The endpoint is the raft.Transport that Raft sees, and it wraps
-// that of node/peer. For example, record 9 takes this way from the leader to a follower:
+// they or node/internal/peer make up or alter, and why that is safe. The endpoint is the raft.Transport that Raft sees, and it wraps
+// that of node/internal/peer. For example, record 9 takes this way from the leader to a follower:
 //
 //  1. Raft gives the record to the log, which returns before it is on disk (raft_logstore.go, raft_unsynced.go).
 //  2. Raft reads it for the follower. A large record that is applied already comes as a stub (raft_stub.go).

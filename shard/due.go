@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/wake"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/state"
 )
 
 // withStreams makes replicas run the state machine of streams.

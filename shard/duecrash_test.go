@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk/crashfs"
 )
 

@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/resp"
 	"millrace/shard/internal/format"

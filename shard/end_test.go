@@ -13,12 +13,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
-	"millrace/internal/state"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/shard/internal/format"
+	"millrace/state"
 )
 
 const testCut = 8192 // the slot at which these tests split a shard

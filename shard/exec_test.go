@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // exec runs the commands of an EXEC, one a line, on a node.

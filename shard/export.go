@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"millrace/internal/base/mutant"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
 )

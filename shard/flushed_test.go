@@ -10,13 +10,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/call"
 	"millrace/internal/format/ability"
-	"millrace/internal/state"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk/faultfs"
 	"millrace/shard/internal/format"
+	"millrace/state"
 )
 
 // A marker waits for a flush that somebody else makes. It forces one only when the log has grown by its bound again.

@@ -12,11 +12,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/logpos"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
+	"millrace/shard/witness"
 )
 
 // forgetful is a cluster whose disks can be copied and rolled back.

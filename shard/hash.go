@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/base/tick"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/shard/internal/format"
 )
 

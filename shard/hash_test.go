@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
 )
 

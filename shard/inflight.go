@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/shard/internal/format"
 )

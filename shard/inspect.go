@@ -9,13 +9,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/format/cold"
-	"millrace/internal/service/witness"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/shard/internal/format"
+	"millrace/shard/witness"
 )
 
 // readApplied returns the position of the state that begins at firstSlot, or zeros if there is none.

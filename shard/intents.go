@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"millrace/internal/format/intent"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
 )
 
 // isOfIntents reports whether key holds intents or receipts. Writes of such keys are not deferred, so that the functions below

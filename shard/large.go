@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/account"
 	"millrace/internal/base/throttle"
 	"millrace/internal/base/timing"
 	"millrace/internal/format/cold"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

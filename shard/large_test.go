@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/base/account"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -4,9 +4,9 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"millrace/call"
 	"millrace/internal/format/ability"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
 )
 

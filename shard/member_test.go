@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A node joins as a non-voter, catches up and gets a vote. Another node leaves, and then

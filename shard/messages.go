@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/limit"
 	"millrace/internal/format/feed"
+	"millrace/internal/protocol/call"
 )
 
 const (

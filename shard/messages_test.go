@@ -3,8 +3,8 @@ package shard
 import (
 	"testing"
 
-	"millrace/call"
 	"millrace/internal/format/feed"
+	"millrace/internal/protocol/call"
 )
 
 // publishing is a Machine whose records all publish the same bytes.

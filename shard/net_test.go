@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
+	"millrace/shard/witness"
 )
 
 var errCut = errors.New("test network: cut")

@@ -3,8 +3,8 @@ package shard
 import (
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/format/cold"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

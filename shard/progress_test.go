@@ -10,8 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/call"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/internal/protocol/call"
 )
 
 // holding returns a running cluster, and for each node the function that ends its HOLD commands.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/go-metrics"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // dispatchPause is a sink for Raft's metrics that stops a leader's main loop once. Raft reports the time of a dispatch

@@ -7,10 +7,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/wake"
 	"millrace/internal/format/growth"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/sizes"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 )
 
 // queueOf returns a proposer with a queue of calls. Each is named by its lane, and is large if its name is in

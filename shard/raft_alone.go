@@ -11,7 +11,7 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
-	"millrace/internal/service/votes"
+	"millrace/shard/internal/votes"
 )
 
 // A replica takes its voters from its own log. If the log is from an earlier time, so are the voters, and an only voter would elect

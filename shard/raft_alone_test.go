@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
+	"millrace/shard/witness"
 )
 
 // admit starts new nodes, and gives them replicas without a vote.

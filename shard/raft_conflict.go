@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
-	"millrace/internal/service/votes"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
+	"millrace/shard/internal/votes"
+	"millrace/shard/witness"
 )
 
 // A replica never gives up a record that it knows to be committed. So it compares its log with that of each new leader before Raft

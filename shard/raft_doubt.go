@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/mutant"
-	"millrace/internal/format/epoch"
-	"millrace/internal/service/votes"
-	"millrace/internal/service/witness"
+	"millrace/shard/epoch"
+	"millrace/shard/internal/votes"
+	"millrace/shard/witness"
 )
 
 // A replica whose disk may have lost the end of its log must not vouch for that log until a leader has confirmed it.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/format/epoch"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
+	"millrace/shard/epoch"
 	"millrace/shard/internal/format"
 )
 

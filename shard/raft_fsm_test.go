@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // applyBatches counts batches of the state and the records in them.

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/tick"
-	"millrace/internal/format/epoch"
-	"millrace/internal/service/votes"
-	"millrace/internal/service/witness"
+	"millrace/shard/epoch"
+	"millrace/shard/internal/votes"
+	"millrace/shard/witness"
 )
 
 var (

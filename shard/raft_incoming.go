@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/epoch"
-	"millrace/internal/service/votes"
-	"millrace/internal/service/witness"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/raftlog"
+	"millrace/shard/epoch"
+	"millrace/shard/internal/votes"
+	"millrace/shard/witness"
 )
 
 // errOutdated refuses all messages of leaders while the replica waits for DropState.

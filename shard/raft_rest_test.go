@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/sizes"
+	"millrace/internal/protocol/call"
 )
 
 // madeUpLog is a log whose ends a test moves.

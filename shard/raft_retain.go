@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"millrace/internal/service/votes"
+	"millrace/shard/internal/votes"
 )
 
 // A replica that has missed records gets them from the log, if the log still has them, and otherwise a copy of the whole shard.

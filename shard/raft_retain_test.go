@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
-	"millrace/internal/service/votes"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
+	"millrace/shard/internal/votes"
+	"millrace/shard/witness"
 )
 
 func TestHolds(t *testing.T) {

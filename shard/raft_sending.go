@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // errPaused ends a snapshot for a new replica: see Config.MovesPaused.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // setbacks remembers what keeps the followers of a leader from catching up, until they have.

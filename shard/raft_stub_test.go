@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // weighingEndpoint fails the test if it is handed more records than a message takes.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/base/wake"
-	"millrace/internal/service/votes"
+	"millrace/shard/internal/votes"
 )
 
 // Raft's followers miss a leader only after one or two heartbeat timeouts, and refuse to vote until then. But often there is

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
+	"millrace/shard/witness"
 )
 
 // evidence stands for the connections of all nodes.

@@ -14,11 +14,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
+	"millrace/shard/witness"
 )
 
 // The state must not depend on how Raft cuts the log into batches, nor on restarts in

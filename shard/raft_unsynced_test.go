@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // lateLog is a log whose StoreLogsSoon tells that records are on disk only when it may.

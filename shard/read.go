@@ -9,12 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/base/timing"
 	"millrace/internal/base/wake"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // stuckRead is the time from which a read counts as a wait for the disk.

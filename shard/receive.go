@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/shard/internal/format"
 )
 

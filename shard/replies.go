@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"millrace/call"
 	"millrace/internal/base/limit"
+	"millrace/internal/protocol/call"
 )
 
 // The bounds of a replyCache. At each bound the oldest are dropped. An inquiry comes within a

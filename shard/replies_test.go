@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A request ID that is not kept counts as never applied only if it cannot have been dropped or missed.

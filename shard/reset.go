@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"millrace/internal/base/level"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/shard/internal/format"
 )
 

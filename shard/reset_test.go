@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
+	"millrace/internal/protocol/call"
 )
 
 // aheadCluster is a cluster whose clocks can be set ahead together.

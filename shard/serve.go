@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/shard/internal/format"
 )

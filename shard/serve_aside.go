@@ -3,7 +3,7 @@ package shard
 import (
 	"slices"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // The stock of a queue is for its group, but a call may have no right to it. For example, a consumer gets nothing while it holds an

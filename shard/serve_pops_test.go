@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/state/pop"
+	"millrace/internal/protocol/call"
+	"millrace/state/pop"
 )
 
 // popper sends blocking pops to a leader, as a router does.

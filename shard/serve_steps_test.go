@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // A blocked XREADGROUP gets an entry that is behind more others than one record passes over.

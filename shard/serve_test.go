@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

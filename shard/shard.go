@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"millrace/call"
-	"millrace/internal/service/witness"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
+	"millrace/shard/witness"
 )
 
 // closePatience is how long Close waits for proposed records to be applied.

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 func TestMain(m *testing.M) {

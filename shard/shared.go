@@ -9,10 +9,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/call"
 	"millrace/internal/base/wake"
 	"millrace/internal/format/ability"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
 	"millrace/shard/internal/format"
 	"millrace/shard/internal/writeback"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/shard/internal/format"
 )
 

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/ability"
 	"millrace/internal/format/stall"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

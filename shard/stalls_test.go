@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/level"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/state"
 )
 
 // slowRefusals is a machine whose refusals with the whole budget take half a second of the fake clock.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/format/stall"
+	"millrace/internal/protocol/call"
 )
 
 // Status is a replica's view of itself and its shard at one moment.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
-	"millrace/call"
-	"millrace/internal/state"
-	"millrace/internal/state/keyspace"
-	"millrace/kv"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/state"
 )
 
 // newStreamCluster returns replicas with the machine of real shards. Each has a clock

@@ -4,7 +4,7 @@ import (
 	"container/heap"
 	"time"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // agePeriod is how often calls are looked at that the passing of time may make ready. It

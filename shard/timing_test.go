@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 type totalTime struct{ micros atomic.Uint32 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // hangingEndpoint lets some messages to one node hang until the endpoint is closed.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/call"
 	"millrace/internal/base/mutant"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
 	"millrace/resp"
 )

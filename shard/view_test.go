@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

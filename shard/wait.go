@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/wake"
+	"millrace/internal/protocol/call"
 )
 
 // maxBlockMS is "for ever" for timers: longer than any process lives.

@@ -4,7 +4,7 @@ import (
 	"container/list"
 	"slices"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"container/heap"
 	"container/list"
 
-	"millrace/call"
+	"millrace/internal/protocol/call"
 )
 
 // registry holds the waiters: by call, per key in order of arrival, and by the end of

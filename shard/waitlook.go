@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/base/sizes"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 

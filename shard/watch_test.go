@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"millrace/call"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/state"
 )
 
 // TestWatchContended lets several clients count up one value. Each step is a read and an

@@ -29,7 +29,7 @@ powercut: ## Cut the power of ext4 and XFS under one node and three; needs root,
 	$(ISOLATED) -run TestPowerCuts -timeout 24h -power-cuts=$(or $(CUTS),20) -power-seed=$(or $(SEED),0) $(ARGS)
 
 rehearse: ## Decommission, restart and lose nodes, and split shards, under load; prints the times (MIB=1024, SILENCE=90s)
-	$(GO) test ./placement -run 'TestPlanConverges|TestBusyLeaders' -count=1 -rapid.checks=10000 -busy-for=24h
+	$(GO) test ./node/placement -run 'TestPlanConverges|TestBusyLeaders' -count=1 -rapid.checks=10000 -busy-for=24h
 	$(GO) test ./test/cluster -run 'TestRehearse|TestReplicas$$|TestWaitersOverSplit' $(REHEARSE)
 	$(GO) test ./test/cluster -run TestCutOffController -lab $(REHEARSE)
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/acl"
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/protocol/acl"
 )
 
 func aclCommand() *cobra.Command {

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/acl"
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/configfile"
 	"millrace/internal/base/textfile"
+	"millrace/internal/protocol/acl"
 	"millrace/node"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
-	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/service/tier"
+	"millrace/node/tier"
+	"millrace/transfer/backup"
 )
 
 func backupCommand() *cobra.Command {

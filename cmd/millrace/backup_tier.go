@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
-	"millrace/backup"
 	"millrace/internal/format/cold"
-	"millrace/internal/service/tier"
+	"millrace/node/tier"
+	"millrace/transfer/backup"
 )
 
 // exportHoldSlack is how far the hold of an export reaches to each side of its start, because only the cluster knows the exact moment.

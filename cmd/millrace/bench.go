@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/internal/tool/bench"
+	"millrace/internal/bench"
 )
 
 func benchCommand() *cobra.Command {

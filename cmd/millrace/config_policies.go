@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/internal/base/textfile"
-	"millrace/internal/state/streams"
 	"millrace/node"
+	"millrace/stream"
 )
 
 // maxPoliciesFileBytes limits a file of rules for stream-policies, with its comments.

@@ -8,8 +8,8 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/dev"
 	"millrace/internal/base/input"
-	"millrace/internal/tool/preflight"
 	"millrace/node"
+	"millrace/node/preflight"
 )
 
 // defaultDevPort is the client port of the first node.

@@ -15,11 +15,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"millrace/backup"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/base/durable"
 	"millrace/internal/format/database"
-	"millrace/migrate"
+	"millrace/transfer/backup"
+	"millrace/transfer/migrate"
 )
 
 func exportCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/points"
-	"millrace/internal/tool/preflight"
+	"millrace/node/preflight"
 )
 
 // finding is one check of a machine or a cluster by doctor.

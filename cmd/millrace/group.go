@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/tool/figures"
 )
 
 func groupCommand() *cobra.Command {

@@ -17,7 +17,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/address"
 	"millrace/internal/base/repeat"
-	"millrace/migrate"
+	"millrace/transfer/migrate"
 )
 
 // importer has the flags that import and its subcommands share.

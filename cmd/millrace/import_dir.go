@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/tool/legacy"
-	"millrace/migrate"
 	"millrace/stream/rdb"
+	"millrace/transfer/legacy"
+	"millrace/transfer/migrate"
 )
 
 // fromDirs begins a --from that names the data directories of a cluster of level 1.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/migrate"
+	"millrace/transfer/migrate"
 )
 
 // fileSource returns the kind and the path of the files that --from names. Without a prefix such as "rdb:", the content

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/lang/glob"
-	"millrace/internal/tool/figures"
-	"millrace/internal/tool/keyscan"
+	"millrace/transfer/keyscan"
 )
 
 // The verbs of this file find and delete the keys that fill a disk, whatever their types.

@@ -19,10 +19,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
-	"millrace/backup"
 	"millrace/internal/base/version"
-	"millrace/migrate"
 	"millrace/node"
+	"millrace/transfer/backup"
+	"millrace/transfer/migrate"
 )
 
 // Exit codes of all subcommands. The server also exits with 10, 11, 12 or 15 for a full, a failing, a corrupt

@@ -11,9 +11,9 @@ import (
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/base/address"
-	"millrace/internal/state/streams"
-	"millrace/migrate"
-	"millrace/mirror"
+	"millrace/node/mirror"
+	"millrace/stream"
+	"millrace/transfer/migrate"
 )
 
 // groupsGoBack is the effect of each change of sides on the groups.

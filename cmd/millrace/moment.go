@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
-	"millrace/backup"
 	"millrace/internal/base/input"
+	"millrace/transfer/backup"
 )
 
 // echoTime says on standard error how a time was read. A time without a zone is in UTC, which the person may not expect.

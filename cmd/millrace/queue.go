@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/database"
 	"millrace/internal/format/job"
 	"millrace/internal/format/overdue"
 	"millrace/internal/lang/glob"
-	"millrace/internal/tool/figures"
 )
 
 // streamQueues points to the verbs for the other kind of queue.

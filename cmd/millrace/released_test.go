@@ -10,13 +10,13 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/internal/bench"
 	"millrace/internal/format/timereset"
-	"millrace/internal/tool/bench"
-	"millrace/internal/tool/preflight"
-	"millrace/migrate"
 	"millrace/node"
 	"millrace/node/offline"
+	"millrace/node/preflight"
 	"millrace/test/released"
+	"millrace/transfer/migrate"
 )
 
 // The flags of the server are also its settings in a file and in the environment.

@@ -21,7 +21,7 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/top"
-	"millrace/internal/tool/bench"
+	"millrace/internal/bench"
 	"millrace/node"
 	"millrace/resp"
 )

@@ -16,8 +16,8 @@ import (
 
 	"millrace/internal/base/repeat"
 	"millrace/internal/base/tick"
-	"millrace/internal/tool/preflight"
 	"millrace/node"
+	"millrace/node/preflight"
 )
 
 func serverCommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
-	"millrace/internal/tool/bench"
+	"millrace/internal/bench"
 	"millrace/node"
 	"millrace/resp"
 )

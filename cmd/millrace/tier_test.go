@@ -15,8 +15,8 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/tier"
 	"millrace/node"
+	"millrace/node/tier"
 )
 
 // tieredNode is a node with the stream s, whose oldest entries are in a directory.

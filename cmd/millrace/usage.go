@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/internal/tool/figures"
 )
 
 // The verbs of this file say which scripts, keys and databases use the cluster most.

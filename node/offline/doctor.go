@@ -9,13 +9,13 @@ import (
 	"slices"
 
 	"millrace/internal/base/level"
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/kv"
-	"millrace/placement"
+	"millrace/internal/kv"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // maxProblems is the most problems that one check lists. Further problems are counted.

@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/offline"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/raftlog"
 )
 

@@ -12,12 +12,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // DumpOptions selects the parts of a data directory that Dump prints.

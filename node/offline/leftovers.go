@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/shard"
 )

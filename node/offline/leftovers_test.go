@@ -17,15 +17,15 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
 	"millrace/node/offline"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // cutAt is the slot at which shard 1 is split into 2 and 3. The key b is below it, and the key a is not.

@@ -17,14 +17,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
-	"millrace/placement"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // stoppedNode is the data directory of a node that is not running.

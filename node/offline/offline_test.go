@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/tool/datadir"
 	"millrace/node"
+	"millrace/node/datadir"
 	"millrace/node/offline"
 )
 

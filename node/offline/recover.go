@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 )
 
 // recoveryFormat is the version of surveys and plans.

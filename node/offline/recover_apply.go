@@ -12,9 +12,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/tool/datadir"
-	"millrace/kv/pebblekv"
-	"millrace/placement"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/shard"

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"millrace/internal/base/level"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 )
 
 func testID(c byte) string { return strings.Repeat(string(c), 40) }

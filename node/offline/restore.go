@@ -15,11 +15,11 @@ import (
 	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/internal/base/version"
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
-	"millrace/kv/pebblekv"
-	"millrace/placement"
+	"millrace/internal/kv/pebblekv"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // Restore makes dir the data directory of the first node of a new cluster. old is the map of the cluster that was backed up, which

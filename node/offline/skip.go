@@ -13,13 +13,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/service/room"
-	"millrace/internal/state"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/internal/machine"
-	"millrace/placement"
+	"millrace/node/placement"
 	"millrace/raftlog/disk"
+	"millrace/router/room"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // RecordFailure names a record that cannot be applied. Its Index is 0 if there is no such record.

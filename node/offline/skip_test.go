@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/offline"
 	"millrace/raftlog"
 	"millrace/shard"

@@ -7,11 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"millrace/internal/service/witness"
-	"millrace/internal/tool/datadir"
-	"millrace/placement"
+	"millrace/node/datadir"
+	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/shard"
+	"millrace/shard/witness"
 )
 
 // Survey lists the replicas that a surviving node has on disk, for PlanRecovery.

@@ -13,19 +13,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/dispatch"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/witness"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/router"
+	"millrace/router/courier"
+	"millrace/router/dispatch"
+	"millrace/router/fanout"
 	"millrace/shard"
+	"millrace/shard/witness"
+	"millrace/state"
 )
 
 // The shards have the IDs from 1 to shardCount, and a replica on each node. Two nodes are enough to change leaders.

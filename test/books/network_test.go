@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/wake"
+	"millrace/internal/protocol/call"
 	"millrace/shard"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
-	"millrace/internal/service/tier"
+	"millrace/internal/objstore/s3test"
+	"millrace/node/tier"
 )
 
 const (

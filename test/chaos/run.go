@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/fault"
 	"millrace/test/chaos/measure"

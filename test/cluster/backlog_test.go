@@ -13,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/admin"
-	"millrace/internal/service/room"
+	"millrace/router/room"
 )
 
 // TestBacklogDrainsOnLargeDisks lets producers push on after pops have stopped. The reserve is so large that a truncated log does

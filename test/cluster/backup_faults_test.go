@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/backup"
+	"millrace/transfer/backup"
 )
 
 var backupFaults = flag.Bool("backup-faults", false, "run all cases of the tests that break a backup")

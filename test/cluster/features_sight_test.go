@@ -12,11 +12,11 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/backup"
-	"millrace/internal/state/keyspace"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
 	"millrace/resp"
+	"millrace/stream"
+	"millrace/transfer/backup"
 )
 
 // A sight is all that a client can read about a stream without changing it. It has each value of each reply under a path,

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/offline"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"millrace/admin"
-	"millrace/call"
+	"millrace/internal/protocol/call"
 	"millrace/node"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/admin"
-	"millrace/internal/service/witness"
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 	"millrace/node/offline"
+	"millrace/shard/witness"
 )
 
 // forgotten is the number of acknowledged entries that a disk forgets in these tests.

@@ -15,7 +15,7 @@ import (
 	"filippo.io/age"
 
 	"millrace/admin"
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 )
 
 // hasParts reports whether the bucket has parts of an unfinished upload.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 )
 
 // TestTierMirror mirrors streams with cold entries. The mirror begins while the source's bucket is away, and has a bucket of its own.

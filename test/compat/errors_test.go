@@ -8,7 +8,7 @@ import (
 )
 
 // errorTexts are the error texts of Redis's stream commands; %s stands for an argument.
-// Each is the whole reply to some command of a script below internal/state, and the tests
+// Each is the whole reply to some command of a script below state, and the tests
 // that play the scripts compare it byte for byte.
 var errorTexts = []string{
 	// HyperLogLogs
@@ -127,7 +127,7 @@ var errorTexts = []string{
 
 // elsewhere has the texts that no script can provoke, with a test that does.
 var elsewhere = map[string]shown{
-	"ERR Elements are too large to be stored":                     {"internal/state/large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
+	"ERR Elements are too large to be stored":                     {"state/large_replies_test.go", "TestAddTooLarge", "-ERR Elements are too large to be stored"},
 	"UNBLOCKED client unblocked via CLIENT UNBLOCK":               {"router/block_test.go", "TestUnblock", "textUnblocked"},
 	"EXECABORT Transaction discarded because of previous errors.": {"router/multi_test.go", "multiCases", "-EXECABORT Transaction discarded because of previous errors."},
 }

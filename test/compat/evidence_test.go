@@ -14,7 +14,7 @@ import (
 //	where                       item                         text
 //	a script, "xadd":           a command                    a part of its reply
 //	its name in any testdata
-//	below internal/state
+//	below state
 //	a session of the            a command, or "A<", which    a part of the reply
 //	transcripts, "p1"           reads a later reply on A
 //	a Go file, its path         a test or table in it        a part of that
@@ -94,7 +94,7 @@ func transcriptLines(session string) ([]line, error) {
 
 // scriptPaths returns the scripts of the state machine whose names match a pattern.
 func scriptPaths(pattern string) (paths []string) {
-	for _, dir := range []string{"internal/state/testdata", "internal/state/*/testdata"} {
+	for _, dir := range []string{"state/testdata", "state/*/testdata"} {
 		found, _ := filepath.Glob(filepath.Join(root, dir, pattern)) // a bad pattern finds nothing
 		for _, path := range found {
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {

@@ -207,7 +207,7 @@ func TestReadme(t *testing.T) {
 }
 
 // missing returns the things in a piece of code that do not exist. Each word that begins
-// with a directory of the repository is a path: in "go test ./internal/state -bench X" that is
+// with a directory of the repository is a path: in "go test ./state -bench X" that is
 // stream. A test may be named by the start of its name, as with -run.
 func (tr *tree) missing(code string) []string {
 	var out []string
@@ -250,8 +250,8 @@ func TestMissing(t *testing.T) {
 		{"stream/doc.go", 0},
 		{"stream/", 0},
 		{"stream/nothing.go", 1},
-		{"go test ./internal/state -bench X", 0},
-		{"go test ./internal/state/nothing", 1},
+		{"go test ./state -bench X", 0},
+		{"go test ./state/nothing", 1},
 		{"make test", 0},
 		{"make nothing", 1},
 		{"TestMissing", 0},

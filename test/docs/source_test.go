@@ -138,7 +138,7 @@ func (s *source) logMessages(level string) []finding {
 			}
 		case message == "…": // passed on from a library or a caller
 			return
-		case callee == "p.refused" && level == "Warn": // node/peer logs through this function
+		case callee == "p.refused" && level == "Warn": // node/internal/peer logs through this function
 		case !strings.HasSuffix(callee, "."+strings.ToLower(level)) || !strings.Contains(callee, "log"):
 			return
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/admin"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/test/cluster"
 )
 

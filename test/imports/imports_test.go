@@ -7,7 +7,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -21,89 +20,108 @@ type rule struct {
 	pkg    string
 	except []string // packages below pkg to which the rule does not apply
 	forbid []string // import paths; a trailing "/…" includes all packages below
-	allow  []string // packages that match forbid but are allowed
+	allow  []string // of the same form; they are allowed although they match forbid
 	why    string
 }
 
-var rules = slices.Concat(layerRules(), stateRules(), packageRules)
+var rules = slices.Concat(floorRules(), layerRules(), stateRules(), packageRules)
 
-// layers are the directories of internal/, from the bottom up; see internal/doc.go.
-var layers = []string{"base", "lang", "format", "state", "service", "tool"}
+// floors says which top folders the packages of each top folder may import, beside internal and resp.
+// The table in docs/guide.md has the same rows.
+var floors = map[string][]string{
+	"cmd":          {"transfer", "node", "admin", "stream", "raftlog"},
+	"transfer":     {"node", "router", "shard", "state", "stream", "raftlog", "admin"},
+	"millracetest": {"node", "admin"},
+	"node":         {"router", "shard", "state", "stream", "raftlog", "admin"},
+	"router":       {"state", "stream"},
+	"shard":        {"raftlog"},
+	"state":        {"stream"},
+	"stream":       nil,
+	"raftlog":      nil,
+	"admin":        nil,
+}
+
+func floorRules() (list []rule) {
+	for folder, below := range floors {
+		r := rule{pkg: "millrace/" + folder, forbid: []string{"millrace/…"}, allow: []string{"millrace/internal/…", "millrace/resp"}, why: "imports between top folders lead only down"}
+		for _, name := range below {
+			r.allow = append(r.allow, "millrace/"+name+"/…")
+		}
+		list = append(list, r)
+	}
+	return append(list, rule{
+		pkg: "millrace/internal", forbid: []string{"millrace/…"}, allow: []string{"millrace/resp", "millrace/stream/rdb", "millrace/stream/streamid"},
+		why: "it is the ground, and knows only two formats of streams",
+	})
+}
+
+// layers are the folders of internal/ that import only those before them; see internal/doc.go.
+var layers = []string{"base", "lang", "kv", "protocol/call", "protocol/command", "format", "protocol/acl", "keyspace", "txn"}
 
 func layerRules() (list []rule) {
-	upper := []string{"millrace/shard/…", "millrace/raftlog/…", "millrace/placement", "millrace/router/…", "millrace/node/…", "millrace/stream"}
-	for i, layer := range layers[:len(layers)-1] {
-		r := rule{pkg: "millrace/internal/" + layer, forbid: slices.Clone(upper), why: "the layers of internal/ import only downwards"}
-		for _, above := range layers[i+1:] {
-			r.forbid = append(r.forbid, "millrace/internal/"+above+"/…")
+	for i, layer := range layers {
+		r := rule{pkg: "millrace/internal/" + layer, forbid: []string{"millrace/internal/…"}, why: "the layers of internal/ import only downwards"}
+		for _, below := range layers[:i] {
+			r.allow = append(r.allow, "millrace/internal/"+below+"/…")
 		}
 		list = append(list, r)
 	}
 	return list
 }
 
-// stateRules keeps the packages of the state machine apart. A new directory there may import only keyspace.
+// stateRules keeps the state machine pure, and its data types apart.
 func stateRules() (list []rule) {
-	const state = "millrace/internal/state"
-	allowed := map[string][]string{
-		"pop":     {state + "/list", state + "/collection"},
-		"script":  {state + "/generic"},
-		"streams": {state + "/txn"},
+	for _, pkg := range []string{"state", "stream", "internal/keyspace", "internal/txn"} {
+		list = append(list, rule{
+			pkg:    "millrace/" + pkg,
+			except: []string{"millrace/state/statetest", "millrace/stream/rdb"},
+			forbid: []string{"time", "math/rand/…", "crypto/rand", "net/…", "os/…", "context", "sync", "github.com/…"},
+			allow:  []string{"github.com/zeebo/xxh3", "github.com/google/btree"}, // a hash and an ordered set, which are the same on every replica
+			why:    "a command that can see a clock, chance or another goroutine can diverge between replicas",
+		})
 	}
-	dirs, _ := os.ReadDir("../../internal/state") // without them, the rule for the whole directory fails
-	for _, d := range dirs {
-		if name := d.Name(); d.IsDir() && name != "statetest" && name != "testdata" {
-			list = append(list, rule{
-				pkg: state + "/" + name, forbid: []string{state + "/…"}, allow: append(allowed[name], state+"/keyspace"),
-				why: "the key space knows no data type, and a type knows no other",
-			})
-		}
+	for pkg, allowed := range map[string][]string{
+		"generic":             nil,
+		"internal/collection": nil,
+		"internal/list":       nil,
+		"internal/str":        nil,
+		"pop":                 {"millrace/state/internal/list", "millrace/state/internal/collection"},
+		"script":              {"millrace/state/generic"},
+	} {
+		list = append(list, rule{
+			pkg: "millrace/state/" + pkg, forbid: []string{"millrace/state/…", "millrace/stream/…"}, allow: append(allowed, "millrace/stream/rdb"),
+			why: "a data type knows no other",
+		})
 	}
 	return list
 }
 
 var packageRules = []rule{
 	{
-		pkg:    "millrace/stream",
-		except: []string{"millrace/stream/rdb"},
-		forbid: []string{"millrace/…"},
-		allow: []string{
-			"millrace/command", "millrace/kv", "millrace/resp", "millrace/internal/lang/glob", "millrace/internal/state", "millrace/internal/state/generic", "millrace/internal/state/keyspace",
-			"millrace/internal/state/pop", "millrace/internal/state/script", "millrace/internal/state/streams",
-		},
-		why: "it only forwards released names",
-	},
-	{
-		pkg:    "millrace/internal/state",
-		except: []string{"millrace/internal/state/statetest"},
-		forbid: []string{"time", "math/rand", "math/rand/v2", "crypto/rand", "net/…", "net", "os/…", "os", "context", "sync", "github.com/…", "millrace/shard", "millrace/router", "millrace/node/…"},
-		allow:  []string{"github.com/zeebo/xxh3", "github.com/google/btree"}, // a hash and an ordered set, which are the same on every replica
-		why:    "a command that can see a clock, chance or another goroutine can diverge between replicas",
-	},
-	{
 		pkg:    "millrace/stream/rdb",
 		forbid: []string{"millrace/…", "time", "math/rand/v2", "os", "net"},
+		allow:  []string{"millrace/stream/streamid"},
 		why:    "a format is bytes and values; it knows neither commands nor state",
 	},
 	{
 		pkg:    "millrace/internal/format/intent",
 		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
-		allow:  []string{"millrace/internal/base/wire", "millrace/kv", "millrace/resp"},
+		allow:  []string{"millrace/internal/base/wire", "millrace/internal/kv", "millrace/resp"},
 		why:    "the state machine stores these forms, so they must be the same on every replica",
 	},
 	{
-		pkg:    "millrace/internal/service/pubsub",
-		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "net"},
+		pkg:    "millrace/router/internal/pubsub",
+		forbid: []string{"millrace/stream/…", "millrace/state/…", "net"},
 		why:    "it knows a shard only by its pages, and a connection only as a Sink",
 	},
 	{
-		pkg:    "millrace/internal/service/courier",
-		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "net"},
+		pkg:    "millrace/router/courier",
+		forbid: []string{"net"},
 		why:    "routers and leaders drive intents alike, through a fanout.Cluster",
 	},
 	{
-		pkg:    "millrace/internal/service/tier/keeper",
-		forbid: []string{"millrace/router", "millrace/node/…", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/placement"},
+		pkg:    "millrace/node/internal/tiering/keeper",
+		forbid: []string{"millrace/router", "millrace/shard", "millrace/stream/…", "millrace/state/…", "millrace/node/placement"},
 		why:    "it knows a shard only by the commands of package cold",
 	},
 	{
@@ -119,13 +137,8 @@ var packageRules = []rule{
 	},
 	{
 		pkg:    "millrace/internal/base/input",
-		forbid: []string{"millrace/…", "os", "net"},
+		forbid: []string{"os", "net"},
 		why:    "a value means the same on every machine",
-	},
-	{
-		pkg:    "millrace/internal/base/address",
-		forbid: []string{"millrace/…"},
-		why:    "it only reads text, for the node and the command line",
 	},
 	{
 		pkg:    "millrace/internal/lang/glob",
@@ -140,46 +153,26 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/internal/format/hashtag",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/kv"},
+		allow:  []string{"millrace/internal/kv"},
 		why:    "it only compares names, for the router and for clients",
 	},
 	{
 		pkg:    "millrace/internal/format/database",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/command", "millrace/kv"},
+		allow:  []string{"millrace/internal/protocol/command", "millrace/internal/kv"},
 		why:    "it only maps names, for the router, the state machine and clients",
 	},
 	{
-		pkg:    "millrace/internal/base/textfile",
-		forbid: []string{"millrace/…"},
-		why:    "it decodes text, and knows no format",
-	},
-	{
-		pkg:    "millrace/internal/base/wire",
-		forbid: []string{"millrace/…"},
-		why:    "it reads fields, and knows no format",
-	},
-	{
-		pkg:    "millrace/internal/service/membership",
+		pkg:    "millrace/node/internal/membership",
 		forbid: []string{"millrace/…", "github.com/…", "os", "net"},
-		allow:  []string{"millrace/internal/service/witness", "millrace/internal/format/epoch", "millrace/internal/format/logpos", "millrace/internal/base/wire"},
+		allow:  []string{"millrace/shard/witness", "millrace/shard/epoch", "millrace/internal/format/logpos", "millrace/internal/base/wire"},
 		why:    "it decides on stated facts, and collects none",
 	},
 	{
-		pkg:    "millrace/internal/service/witness",
+		pkg:    "millrace/shard/witness",
 		forbid: []string{"millrace/…", "github.com/…", "os", "net"},
-		allow:  []string{"millrace/internal/format/epoch", "millrace/internal/format/logpos", "millrace/internal/base/wire"},
+		allow:  []string{"millrace/shard/epoch", "millrace/internal/format/logpos", "millrace/internal/base/wire"},
 		why:    "replicas, connections and the node share it, so it knows none of them",
-	},
-	{
-		pkg:    "millrace/internal/base/sizes",
-		forbid: []string{"millrace/…"},
-		why:    "it is a table of constants, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/acl",
-		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…"},
-		why:    "a user's rules need only the description of a command",
 	},
 	{
 		pkg:    "millrace/internal/lang/cron",
@@ -187,69 +180,34 @@ var packageRules = []rule{
 		why:    "it only computes times",
 	},
 	{
-		pkg:    "millrace/internal/service/dispatch",
+		pkg:    "millrace/router/dispatch",
 		forbid: []string{"millrace/…", "net"},
-		allow: []string{"millrace/call", "millrace/internal/base/mutant", "millrace/internal/base/sizes", "millrace/internal/base/tick", "millrace/internal/base/timing",
+		allow: []string{"millrace/internal/protocol/call", "millrace/internal/base/mutant", "millrace/internal/base/sizes", "millrace/internal/base/tick", "millrace/internal/base/timing",
 			"millrace/internal/base/replybuf", "millrace/internal/base/wake"},
 		why: "it takes calls to leaders for the router and for the node, and knows neither commands nor connections",
 	},
 	{
-		pkg:    "millrace/internal/service/objstore",
+		pkg:    "millrace/internal/objstore",
 		forbid: []string{"millrace/…"},
 		allow:  []string{"millrace/internal/base/durable", "millrace/internal/base/tick"},
 		why:    "it keeps files for backups and for tiered storage, and knows neither",
 	},
 	{
-		pkg:    "millrace/internal/service/tier",
-		except: []string{"millrace/internal/service/tier/keeper", "millrace/internal/service/tier/owner"},
+		pkg:    "millrace/node/tier",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/internal/format/cold", "millrace/internal/service/objstore", "millrace/internal/base/textfile"},
+		allow:  []string{"millrace/internal/format/cold", "millrace/internal/objstore", "millrace/internal/base/textfile"},
 		why:    "it keeps segments for nodes and for offline tools, and knows neither streams nor shards",
 	},
 	{
-		pkg:    "millrace/internal/base/lobby",
-		forbid: []string{"millrace/…"},
-		why:    "it only counts connections, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/internal/base/wake",
-		forbid: []string{"millrace/…"},
-		why:    "it only wakes goroutines, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/internal/base/tick",
-		forbid: []string{"millrace/…"},
-		why:    "it only reads the clock",
-	},
-	{
-		pkg:    "millrace/internal/base/account",
-		forbid: []string{"millrace/…"},
-		why:    "it only counts bytes, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/internal/base/throttle",
-		forbid: []string{"millrace/…"},
-		why:    "it only lets callers wait, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/internal/base/latency",
-		forbid: []string{"millrace/…"},
-		why:    "it only counts durations, for packages that do not know each other",
-	},
-	{
-		pkg:    "millrace/internal/base/version",
-		forbid: []string{"millrace/…"},
-		why:    "it only reads its file, and the facts that the go command wrote into the binary",
-	},
-	{
-		pkg:    "millrace/internal/tool/legacy",
-		forbid: []string{"millrace/node/…", "millrace/router", "millrace/placement", "millrace/migrate", "millrace/admin", "net"},
+		pkg:    "millrace/transfer/legacy",
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/node/placement", "millrace/transfer/migrate", "millrace/admin", "net"},
+		allow:  []string{"millrace/node/datadir"},
 		why:    "it turns the files of a stopped cluster into keys, and talks to nobody",
 	},
 	{
-		pkg:    "millrace/internal/tool/bench",
+		pkg:    "millrace/internal/bench",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/kv"},
+		allow:  []string{"millrace/resp", "millrace/internal/kv"},
 		why:    "it is a client, and puts the same load on any server of the protocol",
 	},
 	{
@@ -259,28 +217,18 @@ var packageRules = []rule{
 	},
 	{
 		pkg:    "millrace/raftlog",
-		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/kv/…", "millrace/router", "millrace/node/…", "millrace/placement"},
+		forbid: []string{"millrace/internal/kv/…"},
 		why:    "the log keeps records and does not read them",
 	},
 	{
-		pkg:    "millrace/kv",
-		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/resp"},
+		pkg:    "millrace/internal/kv",
+		forbid: []string{"millrace/resp"},
 		why:    "the key space does not know the meaning of its keys",
 	},
 	{
-		pkg:    "millrace/command",
-		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/shard", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/kv/…"},
-		why:    "a command's description and its words are the same wherever it runs",
-	},
-	{
-		pkg:    "millrace/call",
+		pkg:    "millrace/internal/protocol/call",
 		forbid: []string{"millrace/…"},
 		why:    "the packages that hand calls to each other share this one only, so it depends on none",
-	},
-	{
-		pkg:    "millrace/shard",
-		forbid: []string{"millrace/stream/…", "millrace/internal/state/…", "millrace/router", "millrace/node/…", "millrace/placement", "millrace/cmd/…"},
-		why:    "a shard is one Raft group and does not know of other shards or of clients",
 	},
 	{
 		pkg:    "millrace/shard/internal/format",
@@ -288,77 +236,75 @@ var packageRules = []rule{
 		why:    "a format is bytes and values; it knows neither a replica nor its disk",
 	},
 	{
-		pkg:    "millrace/placement",
-		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "millrace/router", "millrace/node/…", "github.com/hashicorp/…", "github.com/cockroachdb/…", "net"},
+		pkg:    "millrace/node/placement",
+		forbid: []string{"millrace/shard", "millrace/stream/…", "millrace/state/…", "millrace/router", "millrace/node/…", "github.com/hashicorp/…", "github.com/cockroachdb/…", "net"},
+		allow:  []string{"millrace/node/internal/locality"},
 		why:    "the map and its controller are decided from values; the node acts on them",
 	},
 	{
 		pkg:    "millrace/router",
-		forbid: []string{"millrace/node/…", "millrace/shard", "millrace/raftlog/…", "github.com/hashicorp/…", "github.com/cockroachdb/…"},
+		except: []string{"millrace/router/fanout/fanouttest"},
+		forbid: []string{"github.com/hashicorp/…", "github.com/cockroachdb/…"},
 		why:    "the router knows shards only as something that takes calls",
 	},
 	{
-		pkg:    "millrace/node/peer",
-		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "millrace/stream/…", "millrace/internal/state/…", "github.com/cockroachdb/…"},
+		pkg:    "millrace/node/internal/peer",
+		forbid: []string{"millrace/shard", "millrace/router", "millrace/node/placement", "millrace/stream/…", "millrace/state/…", "github.com/cockroachdb/…"},
 		why:    "the transport carries calls and Raft's messages and reads neither",
 	},
 	{
 		pkg:    "millrace/node/offline",
-		forbid: []string{"millrace/node", "millrace/node/peer", "millrace/node/gossip", "millrace/router", "net/…"},
+		forbid: []string{"millrace/node", "millrace/node/internal/peer", "millrace/node/internal/gossip", "millrace/router", "net/…"},
 		why:    "it works on the files of a stopped node, and talks to nobody",
 	},
 	{
 		pkg:    "millrace/node/internal/machine",
-		forbid: []string{"millrace/node/…", "millrace/router", "millrace/placement"},
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/node/placement"},
 		why:    "a record has the same effect on a running node and on a stopped one",
 	},
 	{
-		pkg:    "millrace/internal/tool/datadir",
-		forbid: []string{"millrace/node/…", "millrace/router", "millrace/shard", "millrace/stream/…", "millrace/internal/state/…", "net/…"},
+		pkg:    "millrace/node/datadir",
+		forbid: []string{"millrace/node/…", "millrace/router", "millrace/shard", "millrace/stream/…", "millrace/state/…", "net/…"},
+		allow:  []string{"millrace/node/placement"},
 		why:    "it knows the names in a data directory, and not the content of the databases",
 	},
 	{
-		pkg:    "millrace/node/gossip",
-		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "millrace/node/peer", "github.com/hashicorp/raft"},
+		pkg:    "millrace/node/internal/gossip",
+		forbid: []string{"millrace/shard", "millrace/router", "millrace/node/placement", "millrace/node/internal/peer", "github.com/hashicorp/raft"},
 		why:    "gossip is a hint; nothing that decides may hang on it",
 	},
 	{
 		pkg:    "millrace/node/internal/httpserver",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/console", "millrace/internal/base/lobby", "millrace/router"},
+		allow:  []string{"millrace/admin", "millrace/node/internal/console", "millrace/internal/base/lobby", "millrace/router"},
 		why:    "it decides who may see a page, and gets the content from its caller",
 	},
 	{
 		pkg:    "millrace/admin",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/resp", "millrace/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database", "millrace/internal/format/overdue", "millrace/internal/format/points"},
+		allow:  []string{"millrace/resp", "millrace/internal/protocol/call", "millrace/internal/base/input", "millrace/internal/lang/cron", "millrace/internal/lang/glob", "millrace/internal/format/hashtag", "millrace/internal/format/database", "millrace/internal/format/overdue", "millrace/internal/format/points", "millrace/internal/format/groupstate"},
 		why:    "it is a client, and knows a node only by its replies",
 	},
 	{
-		pkg:    "millrace/console",
+		pkg:    "millrace/node/internal/console",
 		forbid: []string{"millrace/…", "github.com/…"},
-		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/job", "millrace/internal/format/overdue", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob", "millrace/internal/tool/figures"},
+		allow:  []string{"millrace/admin", "millrace/internal/base/input", "millrace/internal/format/database", "millrace/internal/format/job", "millrace/internal/format/overdue", "millrace/internal/format/partition", "millrace/internal/format/score", "millrace/internal/lang/glob", "millrace/admin/figures"},
 		why:    "the console can do only the things that a client can",
 	},
 	{
 		pkg:    "millrace/millracetest",
-		forbid: []string{"millrace/test/…", "millrace/cmd/…", "os/exec"},
+		forbid: []string{"os/exec"},
 		why:    "other modules import it, and it needs no binary",
 	},
 	{
-		pkg:    "millrace/migrate",
+		pkg:    "millrace/transfer/migrate",
 		forbid: []string{"millrace/node", "millrace/shard", "millrace/router"},
 		why:    "an import can do only the things that a client can",
 	},
 	{
 		pkg:    "millrace/cmd",
-		forbid: []string{"millrace/shard", "millrace/router", "millrace/placement", "github.com/hashicorp/…"},
+		forbid: []string{"millrace/node/placement", "github.com/hashicorp/…"},
 		why:    "the command line sees a node, not its parts",
-	},
-	{
-		pkg:    "millrace/cmd",
-		forbid: []string{"millrace/test/…"},
-		why:    "the shipped binary contains no test code",
 	},
 }
 
@@ -397,7 +343,8 @@ func TestImports(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if imp != pkg && !strings.HasPrefix(imp, r.pkg+"/") && !slices.Contains(r.allow, imp) && forbidden(r.forbid, imp) {
+				isInside := imp == r.pkg || strings.HasPrefix(imp, r.pkg+"/")
+				if !isInside && !matches(r.allow, imp) && matches(r.forbid, imp) {
 					t.Errorf("%s imports %s: %s", rel, imp, r.why)
 				}
 			}
@@ -414,7 +361,7 @@ func TestImports(t *testing.T) {
 	}
 }
 
-func forbidden(patterns []string, imp string) bool {
+func matches(patterns []string, imp string) bool {
 	for _, p := range patterns {
 		if below, ok := strings.CutSuffix(p, "…"); ok {
 			if strings.HasPrefix(imp+"/", below) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/test/cluster"
 )
 

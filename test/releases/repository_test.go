@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"millrace/internal/tool/datadir"
+	"millrace/node/datadir"
 )
 
 // The repository of each release takes further backups, and a prune keeps all that the remaining ones need.

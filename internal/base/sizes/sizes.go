@@ -1,7 +1,7 @@
 // Package sizes is the table of the sizes, in bytes, above which a node treats something as large.
 //
 // They keep large work from delaying small work. No stored byte and no result of a record depends on
-// them, so nodes may differ in all but FramePart. Bounds that replicas must agree on are in internal/state.
+// them, so nodes may differ in all but FramePart. Bounds that replicas must agree on are in state.
 package sizes
 
 const (

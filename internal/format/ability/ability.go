@@ -9,7 +9,7 @@ import (
 	"millrace/internal/format/growth"
 	"millrace/internal/format/intent"
 	"millrace/internal/format/stall"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
 )
 

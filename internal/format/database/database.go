@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/command"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
 )
 
 // Count is the number of databases, with database 0.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // The slots are part of the stored format, and a section counts the names of only one database.

@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // maxName is the length of the longest name that DEAD-LETTER takes.

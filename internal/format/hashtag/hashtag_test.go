@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 func TestDeadLetterAdvice(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/internal/base/wire"
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // ErrFormat says that bytes are not what this package has written.

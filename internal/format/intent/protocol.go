@@ -3,7 +3,7 @@ package intent
 import (
 	"strconv"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
 )
 

@@ -25,7 +25,7 @@ var (
 // TestEveryLimitIsListed fails for a new refusal that names a limit, until Of knows it. Otherwise a script that meets it would keep its pop.
 func TestEveryLimitIsListed(t *testing.T) {
 	found := 0
-	for _, dir := range []string{"../../state", "../../../router", "../../../command"} {
+	for _, dir := range []string{"../../../state", "../../../router", "../../protocol/command"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			ofPartitions := strings.Contains(path, "partition_") || strings.Contains(path, "merged") // only database 0 has them
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || ofPartitions {

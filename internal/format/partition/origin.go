@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 
 	"millrace/internal/base/wire"
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // OriginNumber is the number in the name of an origin, such as {p256.9041}orders. No other partition can have it.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 var orders = &Layout{

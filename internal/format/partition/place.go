@@ -3,7 +3,7 @@ package partition
 import (
 	"slices"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 )
 
 // Slots is the run of slots of one shard, with both ends.

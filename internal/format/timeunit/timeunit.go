@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/command"
+	"millrace/internal/protocol/command"
 )
 
 // Lengths of time in milliseconds.

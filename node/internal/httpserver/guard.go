@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/console"
+	"millrace/node/internal/console"
 )
 
 // guardHosts adds headers for browsers to every page, and refuses requests for an unknown host.

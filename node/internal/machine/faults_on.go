@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
 	"millrace/shard"
 )

@@ -5,11 +5,11 @@ package machine
 import (
 	"millrace/internal/format/ability"
 	"millrace/internal/format/growth"
-	"millrace/internal/service/room"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/resp"
+	"millrace/router/room"
 	"millrace/shard"
+	"millrace/state"
 )
 
 // New returns the machine over s, on a node with so much memory and so many replicas. The leader calls noSpace to learn whether the shard refuses commands

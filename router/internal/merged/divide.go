@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // Some writes need no rounds: their words say what each partition has to do. [Divide] makes their parts, and

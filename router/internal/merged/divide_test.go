@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"millrace/internal/format/partition"
-	"millrace/internal/state"
+	"millrace/state"
 )
 
 // Whatever the words are, each ID of a command goes to exactly one part, and each part is a command that a shard knows.

@@ -2,7 +2,7 @@ package merged
 
 import (
 	"millrace/internal/base/mutant"
-	"millrace/internal/state/streams"
+	"millrace/stream"
 )
 
 // ends sums up the first page of each partition.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 // A fold makes one value of those that the partitions have for a field. It gets at least one.

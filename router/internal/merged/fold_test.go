@@ -3,8 +3,8 @@ package merged
 import (
 	"testing"
 
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 func TestHeldByOfPartitions(t *testing.T) {

@@ -6,20 +6,20 @@ import (
 	"maps"
 	"slices"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 func init() { Funcs["xautoclaim"] = xautoclaim }
 
 // A retaking is an XAUTOCLAIM or the read of a history. It surveys the pending lists, chooses the entries with the least IDs, and
-// then has their partitions change just these. See internal/state/streams/partition_group.go.
+// then has their partitions change just these. See stream/partition_group.go.
 type retaking struct {
 	pendingMerge
 	claim  op.Claim

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
-	"millrace/call"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/fanout/fanouttest"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/router/fanout/fanouttest"
 )
 
 // smallReplies is a cluster whose shards refuse a reply of more than so many bytes.

@@ -7,8 +7,8 @@ import (
 
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/stream"
 )
 
 func init() {

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // readEach runs a reading command on each partition for which want is nil or true, with one call for each shard. words

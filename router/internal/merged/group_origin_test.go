@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"millrace/call"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/fanout/fanouttest"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/courier"
+	"millrace/router/fanout"
+	"millrace/router/fanout/fanouttest"
+	"millrace/stream"
 )
 
 // declare runs CREATE or CONVERT for s, and learns the layout.

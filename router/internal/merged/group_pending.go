@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 func init() { Funcs["xpending"] = xpending }

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 func init() { Funcs["xreplay"] = xreplay }

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/fanout/fanouttest"
-	"millrace/internal/state"
-	"millrace/internal/state/streams"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/courier"
+	"millrace/router/fanout"
+	"millrace/router/fanout/fanouttest"
+	"millrace/state"
+	"millrace/stream"
 )
 
 // groupRig has the partitioned stream s and the ordinary stream twin, which get the same entries and have the group g.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"millrace/internal/service/fanout"
 	"millrace/resp"
+	"millrace/router/fanout"
 )
 
 // fullGroups returns the groups of XINFO STREAM FULL, with at most count pending entries in each list; zero means all.

@@ -1,12 +1,12 @@
 package merged
 
 import (
-	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 func init() { Funcs["xpart|info"] = xpartInfo }

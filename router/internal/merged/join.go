@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/call"
-	"millrace/command"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 const errJoinShape = fanout.Refusal("INDOUBT The answer of a partition has the wrong shape. The command may have been done.")

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/op"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // shardsOf divides the partitions for which want is true by their shards. A nil want takes all.

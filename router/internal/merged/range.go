@@ -1,9 +1,9 @@
 package merged
 
 import (
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 func init() {

@@ -3,10 +3,10 @@ package merged
 import (
 	"cmp"
 
-	"millrace/command"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // Found is the result of an XREAD on one partitioned stream.

@@ -4,7 +4,7 @@ package merged
 
 import (
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
+	"millrace/router/fanout"
 )
 
 // Request is one command of a client for a partitioned stream.

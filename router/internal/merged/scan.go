@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // The sizes of a scan's pages.

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/command"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/courier"
-	"millrace/internal/service/fanout"
-	"millrace/internal/service/fanout/fanouttest"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/courier"
+	"millrace/router/fanout"
+	"millrace/router/fanout/fanouttest"
+	"millrace/stream"
 )
 
 // readRig is a partitioned stream s with the field k, and a reader that behaves like a router.

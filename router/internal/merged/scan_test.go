@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/call"
-	"millrace/command"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/internal/protocol/command"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // TestCursorsNeverSkip reads while clocks differ, and while writes and SCALEs come between any two calls. Each reply must agree with

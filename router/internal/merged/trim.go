@@ -3,11 +3,11 @@ package merged
 import (
 	"slices"
 
-	"millrace/call"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/service/fanout"
-	"millrace/internal/state/streams"
+	"millrace/internal/protocol/call"
+	"millrace/router/fanout"
+	"millrace/stream"
 )
 
 // A PositionQuery reads how far the groups of a stream have come in each partition; see partition_minid.go in package streams.

@@ -12,7 +12,7 @@ package stop
 import (
 	"time"
 
-	"millrace/internal/service/room"
+	"millrace/router/room"
 )
 
 // A Stage says how far the stop has come. The router takes the connections through the stages in order.

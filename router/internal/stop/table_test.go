@@ -3,7 +3,7 @@ package stop
 import (
 	"testing"
 
-	"millrace/internal/service/room"
+	"millrace/router/room"
 )
 
 func TestDecide(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/format/growth"
+	"millrace/internal/protocol/call"
 )
 
 func words(s ...string) (argv [][]byte) {

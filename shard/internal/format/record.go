@@ -15,10 +15,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"millrace/call"
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
 	"millrace/internal/format/growth"
+	"millrace/internal/protocol/call"
 )
 
 // A record is the data of one item of the Raft log: calls, and one clock for all of them.

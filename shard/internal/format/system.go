@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"millrace/internal/base/wire"
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/raftlog/disk"
 )
 

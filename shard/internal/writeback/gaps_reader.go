@@ -5,8 +5,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
 )
 
 // View is a kv.Reader of one moment of Pebble, whose iterators jump over gaps.

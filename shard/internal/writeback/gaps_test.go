@@ -10,10 +10,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/command"
-	"millrace/internal/state"
-	"millrace/internal/state/statetest"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
+	"millrace/state"
+	"millrace/state/statetest"
 )
 
 // bury leaves enough tombstones for several gaps in valueA.

@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
 )
 
 // fataler is the part of testing.T and rapid.T that the helpers need.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/state/statetest"
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
 	"millrace/resp"
+	"millrace/state/statetest"
 )
 
 // jobCommands are like those of job frameworks. Each # stands for a small number, each % for a large one, and $ for an EVALSHA of jobScript.

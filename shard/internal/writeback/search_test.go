@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/state/statetest"
+	"millrace/state/statetest"
 )
 
 // BenchmarkSearch searches a stored list of 100,000 jobs from each end.

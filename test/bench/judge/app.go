@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"sync"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // Row capped-app is a whole application on one capped stream. No client uses a pipeline.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // The rows bullmq-like and bullmq-waiting have a load with the shape of BullMQ's, but scripts of our own. A job is two

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 func TestPaddedScripts(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 	"millrace/test/bench/machine"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // The loads of this file are those of job frameworks.

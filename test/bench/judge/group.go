@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 	"millrace/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // words returns the words of a command. Each "#" in it becomes a number that number returns,

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // natsWriter returns a connection to the leader of a stream that publishes depth messages of

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 	"millrace/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 const (

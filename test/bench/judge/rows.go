@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // row is a kind of load.

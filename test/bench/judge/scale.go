@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 	"millrace/test/bench/machine"
 )
 

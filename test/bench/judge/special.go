@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
-	millbench "millrace/internal/tool/bench"
-	"millrace/internal/tool/bench/wire"
+	millbench "millrace/internal/bench"
+	"millrace/internal/bench/wire"
 )
 
 // fsyncSamples is the number of bare fsyncs before and after a turn of row alone.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // cappedStreams are streams that XADD MAXLEN ~ keeps at their cap.

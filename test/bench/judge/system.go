@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 	"millrace/test/cluster"
 )
 

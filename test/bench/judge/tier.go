@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/admin"
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/node"
 	"millrace/test/cluster"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"millrace/internal/tool/bench/wire"
+	"millrace/internal/bench/wire"
 )
 
 // valueBytes is the size of an entry's value, in its only field.

@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"strings"
 
-	millbench "millrace/internal/tool/bench"
+	millbench "millrace/internal/bench"
 )
 
 // fsyncSamples is the number of fsyncs of which Describe takes the median.

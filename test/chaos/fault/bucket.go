@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 )
 
 // inBucket returns a fault of the bucket that lasts for up to most. Beyond 5 s, reads of cold entries give up.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/netlab"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/netlab"
 	"millrace/test/cluster"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // Counters of the report for the kills that have hit a copy. Such a copy had sent some of its bytes just before the kill,

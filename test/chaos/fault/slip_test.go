@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/test/chaos/netlab"
 )
 

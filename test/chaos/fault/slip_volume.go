@@ -10,7 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/node"
-	"millrace/placement"
+	"millrace/node/placement"
 )
 
 // returningVolume starts a member without its volume, and later with it:

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/test/chaos/client"
 	"millrace/test/chaos/netlab"
 )

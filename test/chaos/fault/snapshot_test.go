@@ -1,7 +1,7 @@
 package fault
 
 import (
-	"millrace/kv"
+	"millrace/internal/kv"
 	"strings"
 	"testing"
 )

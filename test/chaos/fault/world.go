@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"millrace/internal/service/objstore/s3test"
+	"millrace/internal/objstore/s3test"
 	"millrace/resp"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/client"

@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/kv"
-	"millrace/kv/pebblekv"
+	"millrace/internal/kv"
+	"millrace/internal/kv/pebblekv"
 	"millrace/resp"
-	server "millrace/stream"
+	server "millrace/state"
 	"millrace/test/chaos/client"
 )
 
@@ -35,7 +35,7 @@ func newMachine(t *testing.T) *machine {
 			t.Error(err)
 		}
 	})
-	return &machine{t, db, server.NewState(0, kv.Slots-1)}
+	return &machine{t, db, server.New(0, kv.Slots-1)}
 }
 
 type quiet struct{}

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/backup"
-	"millrace/internal/service/tier"
-	"millrace/internal/state"
-	"millrace/kv"
+	"millrace/internal/kv"
+	"millrace/node/tier"
+	"millrace/state"
 	"millrace/test/chaos/replay"
+	"millrace/transfer/backup"
 )
 
 const (

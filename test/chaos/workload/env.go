@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"millrace/kv"
+	"millrace/internal/kv"
 	"millrace/test/chaos/check"
 	"millrace/test/chaos/client"
 	"millrace/test/chaos/measure"

@@ -15,10 +15,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/admin"
-	"millrace/backup"
 	"millrace/node"
 	"millrace/node/offline"
 	"millrace/test/chaos/keyed"
+	"millrace/transfer/backup"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"millrace/internal/state"
-	"millrace/internal/state/statetest"
 	"millrace/resp"
+	"millrace/state"
+	"millrace/state/statetest"
 	"millrace/test/cluster"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"millrace/admin"
-	"millrace/internal/tool/figures"
+	"millrace/admin/figures"
 )
 
 // Of is a table with rows of type T.

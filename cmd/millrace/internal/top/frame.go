@@ -9,9 +9,9 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"millrace/admin"
+	"millrace/admin/figures"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/format/points"
-	"millrace/internal/tool/figures"
 )
 
 // Styles as terminals number them. Bubble Tea drops the colours for NO_COLOR.

@@ -1,0 +1,253 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/admin"
+	"millrace/internal/base/tick"
+	"millrace/internal/format/partition"
+	"millrace/internal/kv"
+	"millrace/stream"
+)
+
+// FailBack moves the writes from a promoted cluster back to its former source:
+//
+//	   here       there
+//	1  following  promoted   clients write there
+//	2  following  paused     nobody writes, and the last entries arrive
+//	3  promoted   paused     clients write here
+//	4  promoted   following
+//
+// After an interruption it goes on from the states that it finds.
+type FailBack struct {
+	Name        string
+	Here, There *admin.Conn
+	From        string // the addresses of There, for the nodes of Here
+	Confirm     func(Stakes) error
+	Progress    func(format string, args ...any)
+}
+
+// Stakes tells an operator what a failback does not keep as it is.
+type Stakes struct {
+	Prefix  string
+	Partial bool // see Progress.Partial; the delayed entries there then stay there
+	// DelayedHere and DelayedThere count the delayed and repeating entries.
+	DelayedHere, DelayedThere uint64
+	// Groups counts the groups that only this side has, and GroupNames has the first maxNamedGroups.
+	Groups     int
+	GroupNames []string
+}
+
+const maxNamedGroups = 100
+
+// add counts a stream.
+func (s *Stakes) add(p pair) {
+	s.Partial = s.Partial || !p.carries
+	s.DelayedHere += p.here.Scheduled
+	s.DelayedThere += p.there.Scheduled
+	for _, g := range p.here.Groups {
+		kept := slices.ContainsFunc(p.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) })
+		if kept || p.here.IsPartition() || p.there.MoreGroups {
+			continue
+		}
+		if s.Groups++; s.Groups <= maxNamedGroups {
+			s.GroupNames = append(s.GroupNames, fmt.Sprintf("%.100q of %.100q", g.Name, p.here.Name))
+		}
+	}
+}
+
+// stakesOf compares the streams of a mirror on both sides.
+func stakesOf(ctx context.Context, here, source Feed, m streams.Mirror) (Stakes, error) {
+	s := Stakes{Prefix: m.Prefix}
+	for cursor := uint64(0); cursor < streams.SlotCursor(kv.Slots); {
+		l, err := list(ctx, here, source, m, cursor)
+		if err != nil {
+			return s, err
+		}
+		cursor = l.next
+		for _, p := range l.pairs {
+			s.add(p)
+		}
+	}
+	slices.Sort(s.GroupNames)
+	return s, nil
+}
+
+// Run does the steps that are left.
+func (f *FailBack) Run(ctx context.Context) error {
+	here, there, err := f.mirrors()
+	if err != nil {
+		return err
+	}
+	here.State, there.State = here.Ordered(), there.Ordered()
+	switch {
+	case there.State == streams.MirrorPromoted:
+		return f.follow(ctx, there)
+	case there.State == streams.MirrorFollowing && here.State == streams.MirrorPromoted:
+		return nil
+	case there.State == streams.MirrorFollowing || here.State == "":
+		return errors.New("the mirror of the other cluster is not promoted, so there is nothing to move back")
+	case here.State == streams.MirrorFollowing:
+		return f.drain(ctx, there)
+	case here.State == streams.MirrorPaused:
+		return errors.New("the mirror of this cluster is paused: resume it first")
+	}
+	return f.takeOver()
+}
+
+// mirrors returns the mirror of each side. It fails unless the other side mirrors this one.
+func (f *FailBack) mirrors() (here, there admin.Mirror, err error) {
+	if here, err = f.Here.Mirror(f.Name); err != nil {
+		return here, there, err
+	}
+	if there, err = f.There.Mirror(f.Name); err != nil {
+		return here, there, err
+	}
+	var self string
+	if err := f.Here.Operate(&self, "FEED", "ID"); err != nil {
+		return here, there, err
+	}
+	switch {
+	case there.State == "":
+		err = fmt.Errorf("the other cluster has no mirror %q", f.Name)
+	case there.Cluster != self:
+		err = fmt.Errorf("the source of the mirror %q was another cluster than this one. To fill a new or restored cluster, "+
+			"create a mirror in it and promote that; see docs/how-to/mirrors.md", f.Name)
+	}
+	return here, there, err
+}
+
+// change sends MILLRACE MIRROR with a verb to one side.
+func (f *FailBack) change(c *admin.Conn, verb string, words ...string) error {
+	return c.Operate(new(string), append([]string{"MIRROR", verb, f.Name}, words...)...)
+}
+
+// create makes one side a mirror of the same names that the promoted side has copied.
+func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words ...string) error {
+	words = append([]string{from, like.Prefix}, words...)
+	if !like.Tagged {
+		words = append(words, "EXACT")
+	}
+	return f.change(c, "CREATE", words...)
+}
+
+// follow does step 1 and the rest.
+func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
+	if err := f.confirm(ctx, streams.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}, there.Cluster); err != nil {
+		return err
+	}
+	if err := f.create(f.Here, f.From, there); err != nil {
+		return err
+	}
+	if err := f.catchUp(ctx); err != nil {
+		return err
+	}
+	return f.drain(ctx, there)
+}
+
+// drain does step 2 and the rest.
+func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
+	if err := f.create(f.There, there.From, there, "PAUSED"); err != nil {
+		return err
+	}
+	if err := f.catchUp(ctx); err != nil {
+		return err
+	}
+	return f.takeOver()
+}
+
+// takeOver does steps 3 and 4.
+func (f *FailBack) takeOver() error {
+	if err := f.change(f.Here, "PROMOTE"); err != nil {
+		return err
+	}
+	return f.change(f.There, "RESUME")
+}
+
+// refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. Without their state a mirror can neither
+// scale nor replace such a stream, so the failback would never end.
+func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (err error) {
+	for page := (streams.FeedHeads{}); page.Next < streams.SlotCursor(kv.Slots); {
+		if page, err = here.heads(ctx, m, page.Next); err != nil {
+			return err
+		}
+		for _, h := range page.Heads {
+			if h.Scheduled == 0 {
+				continue
+			}
+			there, err := source.head(ctx, h.Name)
+			if err != nil && !unserved(err) { // a source below level 3 has no partitions
+				return err
+			}
+			name, fits := h.Name, there.Part == nil
+			if h.IsPartition() {
+				name, _, _ = partition.ParseName(h.Name)
+				fits = isOrigin(&h) || there.IsPartition() && slices.Equal(there.Part.Cuts, h.Part.Cuts)
+			}
+			if fits && h.IsPartition() {
+				if fits, err = rootFits(ctx, here, source, name); err != nil {
+					return err
+				}
+			}
+			if !fits {
+				return fmt.Errorf("%q has delayed entries here, and other partitions in the other cluster; nothing was changed. "+
+					"List them with XSCHED LIST, cancel them with XSCHED CANCEL, and fail back again", name)
+			}
+		}
+	}
+	return nil
+}
+
+// rootFits reports whether the partitioned stream here can become a copy of the source's without being replaced.
+func rootFits(ctx context.Context, here, source Feed, name []byte) (_ bool, err error) {
+	var p pair
+	if p.here, err = here.head(ctx, name); err == nil {
+		p.there, err = source.head(ctx, name)
+	}
+	if unserved(err) { // a source below level 3 has no partitions
+		return false, nil
+	}
+	if err == nil {
+		err = p.skipEmptyOrigin(ctx, source)
+	}
+	return err == nil && p.here.IsRoot() && p.there.IsRoot() && grewFrom(p.there.Part.Layout, p.here.Part.Layout), err
+}
+
+// confirm asks the operator, unless the delayed entries of this side forbid the failback. self is the ID of this side.
+func (f *FailBack) confirm(ctx context.Context, m streams.Mirror, self string) error {
+	var cluster string
+	if err := f.There.Operate(&cluster, "FEED", "ID"); err != nil {
+		return err
+	}
+	here, there := Over(f.Here, self), Over(f.There, cluster)
+	stakes, err := stakesOf(ctx, here, there, m)
+	if err == nil && stakes.Partial {
+		err = refuseDelayed(ctx, here, there, m)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Confirm(stakes)
+}
+
+// catchUp waits until this side has all that the other one has now.
+func (f *FailBack) catchUp(ctx context.Context) error {
+	for began := time.Now(); tick.Sleep(ctx, 100*time.Millisecond); {
+		waited := time.Since(began)
+		m, err := f.Here.Mirror(f.Name)
+		switch {
+		case admin.Refused(err, "TRYAGAIN", "OVERLOADED"):
+		case err != nil || m.Ordered() != streams.MirrorFollowing:
+			return cmp.Or(err, errChanged)
+		case m.LagMS >= 0 && m.LagMS < waited.Milliseconds():
+			return nil
+		}
+		f.Progress("%d entries are missing here. %s", m.LagEntries, m.Problem)
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,190 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"millrace/stream"
+)
+
+// Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the JSON in result.
+type Feed func(ctx context.Context, result any, words ...string) error
+
+// errChanged ends the work on a stream until the next round.
+var errChanged = errors.New("the stream or the mirror has changed meanwhile")
+
+// pages returns the entries of a stream between two IDs, in reverse order if from is the greater one. No page is empty, and a side
+// that lacks the stream has none.
+func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[[]streams.FeedEntry, error] {
+	return func(yield func([]streams.FeedEntry, error) bool) {
+		for page, err := range f.replies(ctx, h, from, to) {
+			if !yield(page.Entries, err) {
+				return
+			}
+		}
+	}
+}
+
+// replies is pages with all that the cluster has answered.
+func (f Feed) replies(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[streams.FeedEntries, error] {
+	return func(yield func(streams.FeedEntries, error) bool) {
+		for h.Number != 0 {
+			var page streams.FeedEntries
+			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
+			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
+				yield(streams.FeedEntries{}, cmp.Or(err, errChanged))
+				return
+			}
+			if len(page.Entries) == 0 || !yield(page, nil) || !page.More {
+				return
+			}
+			if last := page.Entries[len(page.Entries)-1].ID; to.Less(from) {
+				from, _ = last.Pred() // the range goes on, so there is one
+			} else {
+				from, _ = last.Succ()
+			}
+		}
+	}
+}
+
+// pair is a stream on both sides. A side that lacks it has the Number 0.
+type pair struct {
+	here, there streams.FeedHead
+	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
+	forgotten bool
+	// carries says that both clusters can copy the state of streams; see state.go.
+	carries bool
+}
+
+// stray reports whether a mirror has copied the stream here from a value that does not have this name any more.
+func (p *pair) stray(epoch uint64) bool {
+	waits := p.there.Number == 0 && p.here.Length == 0 && p.ownsDelayed(epoch)
+	return p.here.Origin.Epoch == epoch && p.here.Origin.Number != p.there.Number && !p.forgotten && !waits
+}
+
+// listing has the streams of both sides between two cursors.
+type listing struct {
+	pairs   map[string]pair
+	next    uint64
+	carries bool   // see pair
+	tagged  []byte // a stream of the source that only a Tagged mirror has
+}
+
+// heads returns the streams of a mirror from a cursor on.
+func (f Feed) heads(ctx context.Context, m streams.Mirror, cursor uint64) (page streams.FeedHeads, err error) {
+	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
+	if err == nil && page.Version < streams.FeedVersion {
+		return page, ErrOldSource
+	}
+	if page.Unfold(); err == nil && m.Tagged && page.Tagged != nil {
+		var more streams.FeedHeads
+		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), streams.TagPrefix(m.Prefix))
+		more.Unfold()
+		page.Stateful = page.Stateful && more.Stateful
+		page.Next, page.Tagged = min(page.Next, more.Next), nil
+		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h streams.FeedHead) bool { return h.Cursor >= page.Next })
+	}
+	return page, err
+}
+
+// head returns one stream. Only a cluster at feature level 3 answers.
+func (f Feed) head(ctx context.Context, name []byte) (h streams.FeedHead, err error) {
+	err = f(ctx, &h, "HEAD", string(name))
+	return h, err
+}
+
+// list returns the streams from a cursor on. It reads the target first, so that a stream that only the target has is really gone at the source.
+func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uint64) (listing, error) {
+	here, err := target.heads(ctx, m, cursor)
+	if err != nil {
+		return listing{}, err
+	}
+	there, err := source.heads(ctx, m, cursor)
+	if err != nil {
+		return listing{}, err
+	}
+	l := listing{pairs: make(map[string]pair), next: min(here.Next, there.Next), tagged: there.Tagged, carries: here.Stateful && there.Stateful}
+	if l.next <= cursor {
+		return listing{}, errors.New("the cursor of the source does not advance")
+	}
+	for _, h := range here.Heads {
+		if h.Cursor < l.next {
+			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified, carries: l.carries}
+		}
+	}
+	for _, h := range there.Heads {
+		if h.Cursor < l.next {
+			p := l.pairs[string(h.Name)]
+			p.there, p.carries = h, l.carries
+			l.pairs[string(h.Name)] = p
+		}
+	}
+	return l, nil
+}
+
+// counts returns the numbers of entries between IDs; see _COUNTS.
+func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ...streams.ID) (counts streams.FeedCounts, err error) {
+	words := []string{"COUNTS", name, after.String()}
+	for _, id := range ends {
+		words = append(words, id.String())
+	}
+	err = f(ctx, &counts, words...)
+	return counts, err
+}
+
+// lacks returns the entries of a page for which a stream has no equal one. With deadlines, it must also have those of the page.
+func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.FeedEntry, deadlines bool) ([]streams.FeedEntry, error) {
+	open := make(map[streams.ID]streams.FeedEntry)
+	for _, e := range page {
+		open[e.ID] = e
+	}
+	for others, err := range f.pages(ctx, h, page[0].ID, page[len(page)-1].ID) {
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range others {
+			want := open[e.ID]
+			lacksDeadline := deadlines && want.EndMS != 0 && want.EndMS != e.EndMS
+			if slices.EqualFunc(want.Words, e.Words, bytes.Equal) && !lacksDeadline {
+				delete(open, e.ID)
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return open[e.ID].Words == nil }), nil
+}
+
+// side is a stream in one cluster.
+type side struct {
+	Feed
+	head *streams.FeedHead
+}
+
+// firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
+func firstLacking(ctx context.Context, a, b side, to streams.ID, deadlines bool) (streams.ID, error) {
+	a.Feed, b.Feed = a.patient(), b.patient()
+	for page, err := range a.pages(ctx, a.head, streams.ID{}, to) {
+		if err == nil {
+			page, err = b.lacks(ctx, b.head, page, deadlines)
+		}
+		if err != nil {
+			return streams.ID{}, err
+		}
+		if len(page) > 0 {
+			return page[0].ID, nil
+		}
+	}
+	return streams.ID{}, nil
+}
+
+// has reports whether the stream has an entry with an ID.
+func (s side) has(ctx context.Context, id streams.ID) (bool, error) {
+	for _, err := range s.patient().pages(ctx, s.head, id, id) {
+		return err == nil, err
+	}
+	return false, nil
+}

@@ -1,0 +1,109 @@
+package streams
+
+import (
+	"millrace/internal/keyspace"
+	"millrace/resp"
+	"millrace/stream/rdb"
+)
+
+// Type is the data type of streams.
+var Type = keyspace.DataType{
+	Number:   keyspace.TypeStream,
+	Name:     "stream",
+	Commands: commands,
+	Counted:  true,
+	Kinds: string([]byte{
+		kindEntry, kindHoles, kindGaps, kindChunk, kindEnd, kindNewest, kindLayout, kindScheduled, kindRepeating,
+		kindGroup, kindName, kindConsumer, kindPending, kindOwned, kindDue, kindOrder, kindRetry,
+		kindIID, kindIIDOrder, kindIIDAge, kindProducer,
+	}),
+	Knows:       knownHead,
+	Decode:      decodeHead,
+	PrintKey:    printValueKey,
+	PrintRecord: printValueRecord,
+	CheckRecord: checkValueRecord,
+	Restorer: &keyspace.Restorer{
+		Holds: func(v *rdb.Value) bool { return v.Stream != nil },
+		Check: func(v *rdb.Value, _ int) *resp.Value { return checkRestoredStream(v.Stream) },
+		Admit: func(tx *keyspace.Tx, name []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error) {
+			return txOf(tx).admitRestored(name, v.Stream, checked)
+		},
+		Create: func(tx *keyspace.Tx, name []byte, v *rdb.Value, expireAtMS int64) error {
+			return txOf(tx).restoreStream(name, v.Stream, expireAtMS)
+		},
+	},
+}
+
+var commands = []*keyspace.Command{
+	// entries and retention
+	&xadd, &xcfgset, &xdel, &xdelex, &xfence, &xidmprecord, &xinfo, &xlen, &xrange, &xread, &xreadOn, &xrevrange, &xsetid, &xtrim,
+	&dueCmd, &lastID, &lateCmd,
+	// groups and queues
+	&xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
+	&xrecall, &xreviewed, &xweigh, &xsched, &outdatedCmd, &rezoneCmd, &cleanupCmd,
+	// partitions
+	&xadopt, &xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions, &xready, &xretake,
+	&xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold,
+	// the limits of a partitioned stream's groups
+	&xallow, &xallowed, &xsettled, &xwant,
+	// cold entries
+	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
+	// mirrors
+	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
+	&stateCmd, &setStateCmd, &mirrorDue,
+	// census
+	&censusStreams, &censusGroups, &censusParts,
+}
+
+// The methods below make Head a keyspace.Value, with AppendMeta and PrintMeta.
+
+// RecordCount estimates the number of records. It takes all runs of pending entries for full ones.
+func (h *Head) RecordCount() uint64 {
+	return 1 + h.Length + h.ends.count + h.sched.count + h.sched.repeating + h.compaction.keys + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
+}
+
+// EachRecord calls f on all records but the head, and leaves out trimmed entries.
+func (h *Head) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, error)) error {
+	return txOf(tx).eachRecord(h, f)
+}
+
+// FewRecords returns the keys of all records but the head, or keyspace.ErrManyRecords.
+func (h *Head) FewRecords(tx *keyspace.Tx) ([][]byte, error) { return txOf(tx).fewRecords(h) }
+
+// Size returns the bytes of the records in the shard. With samples above zero it estimates them.
+func (h *Head) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
+	if samples > 0 {
+		return txOf(tx).sampleRecords(h, samples)
+	}
+	return txOf(tx).measureRecords(h)
+}
+
+// Encoding returns the answer of OBJECT ENCODING.
+func (*Head) Encoding(*keyspace.Tx) (string, error) { return "stream", nil }
+
+// Dump returns the payload of DUMP. It refuses a stream with cold entries.
+func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
+	if h.hasCold() {
+		return nil, notWithCold("DUMP"), nil
+	}
+	s, err := txOf(tx).dumpStream(h)
+	if err != nil {
+		return nil, nil, err
+	}
+	return rdb.EncodeStream(s), nil, nil
+}
+
+// Export fills in out. The entries are read only when the caller ranges over out.Chunks.
+func (h *Head) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
+	s, holders, err := txOf(tx).exportStream(h)
+	out.Stream = s
+	out.Chunks = func(yield func(*rdb.Chunk) bool) {
+		if *walkErr == nil {
+			*walkErr = exportChunks(h.Name, holders, s, yield)
+		}
+	}
+	return err
+}
+
+// NewChecker returns the consistency check of the stream.
+func (h *Head) NewChecker() keyspace.Checker { return newValueCheck(h) }

@@ -1,0 +1,214 @@
+package streams
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/internal/format/cold"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+)
+
+// tierCheck collects the records of tiered storage; see [Check]. It reads no bucket. Manifests stand apart from their
+// streams, so that both are kept until the end.
+type tierCheck struct {
+	streams  []coldStream
+	segments map[string]cold.Segment // by their keys, until a stream claims them
+	keys     []string                // of segments, in order
+	orphans  []orphans
+	objects  map[string]bool // of manifests, uploads and garbage
+	hints    map[string][]byte
+	loaded   *loadedList     // nil: there was no list
+	blocks   map[string]bool // the references in the keys of loaded blocks
+}
+
+// coldStream is the part of a valueCheck that the manifest has to agree with.
+type coldStream struct {
+	head   *Head
+	chunks []chunk     // the cold ones
+	gaps   map[ID]gaps // by the last IDs of their blocks
+}
+
+func newTierCheck() tierCheck {
+	return tierCheck{segments: map[string]cold.Segment{}, objects: map[string]bool{}, hints: map[string][]byte{}, blocks: map[string]bool{}}
+}
+
+// add takes a system key of tiered storage.
+func (c *tierCheck) add(key, value []byte) error {
+	if _, err := printTierValue(key, value); err != nil {
+		return fmt.Errorf("%s: %w", printKey(key), err)
+	}
+	switch key[4] { // printTierValue has decoded each record before
+	case kv.SystemSegment:
+		s, _ := cold.DecodeSegment(value)
+		c.segments[string(key)], c.keys = s, append(c.keys, string(key))
+		return c.addObject(s.Object)
+	case kv.SystemGarbage:
+		g, _ := decodeGarbage(key, value)
+		return c.addObject(g.Object)
+	case kv.SystemOrphans:
+		o, _ := decodeOrphans(key, value)
+		c.orphans = append(c.orphans, o)
+	case kv.SystemTierHint:
+		c.hints[string(key)] = bytes.Clone(value)
+	case kv.SystemLoaded:
+		c.loaded, _ = decodeLoaded(value)
+	case kv.SystemBlock:
+		c.blocks[string(key[systemKeyLen:])] = true
+	}
+	return nil
+}
+
+// addObject fails for an object that has a record already. For example, it must not be both garbage and in a manifest.
+func (c *tierCheck) addObject(name string) error {
+	if c.objects[name] {
+		return fmt.Errorf("stream: the object %s has two records", name)
+	}
+	c.objects[name] = true
+	return nil
+}
+
+// finish verifies that each record belongs to a stream or is an orphan, and that each loaded block is listed.
+func (c *tierCheck) finish(sys *keyspace.System, firstSlot uint16) error {
+	err := keyspace.Findings{}
+	err.That(sys.Tiered || len(c.streams)+len(c.objects)+len(c.blocks) == 0, "stream: the shard has records of tiering, and does not say so")
+	for _, s := range c.streams {
+		if e := c.finishStream(&s, kv.SectionSlot(firstSlot, kv.Slot(s.head.Name))); e != nil {
+			return fmt.Errorf("stream %q: %w", s.head.Name, e)
+		}
+	}
+	for key := range c.segments {
+		err.That(c.orphaned(key), "%s: a segment without a stream", printKey([]byte(key)))
+	}
+	for key := range c.hints {
+		err.That(false, "%s: a hint without work", printKey([]byte(key)))
+	}
+	listed := 0
+	if c.loaded != nil {
+		listed = len(c.loaded.blocks)
+		for _, b := range c.loaded.blocks {
+			err.That(c.blocks[string(b.ref.Append(nil))], "stream: the loaded block %v of %s is not stored", b.ref.Last, b.ref.Object)
+		}
+	}
+	err.Count("loaded blocks", uint64(listed), uint64(len(c.blocks)))
+	return err.First
+}
+
+// orphaned reports whether _TIERSWEEP will move the segment at key to the garbage list.
+func (c *tierCheck) orphaned(key string) bool {
+	return slices.ContainsFunc(c.orphans, func(o orphans) bool {
+		return string(o.from) <= key && key < string(segmentKey(o.home, o.number+1, ID{}))
+	})
+}
+
+// claim takes the record at key for a stream.
+func (c *tierCheck) claim(err *keyspace.Findings, key string) cold.Segment {
+	s, ok := c.segments[key]
+	err.That(ok, "%s is missing", printKey([]byte(key)))
+	err.That(!c.orphaned(key), "%s is in use and an orphan", printKey([]byte(key)))
+	delete(c.segments, key)
+	return s
+}
+
+// finishStream compares a stream with its hint, its upload and its manifest.
+func (c *tierCheck) finishStream(s *coldStream, home uint16) error {
+	h, t, err := s.head, s.head.tier, keyspace.Findings{}
+	hintKey := string(append(kv.SystemKey(home, kv.SystemTierHint), h.Name...))
+	err.That(bytes.Equal(c.hints[hintKey], t.hint()), "the hint is %x, not %x", c.hints[hintKey], t.hint())
+	delete(c.hints, hintKey)
+	if t.upload.object != "" {
+		u := c.claim(&err, string(segmentKey(home, h.Number, ID{})))
+		err.That(u.Object == t.upload.object, "the upload is %q, but its record says %q", t.upload.object, u.Object)
+	}
+	if !h.hasCold() {
+		return err.First
+	}
+	var rows []cold.Row
+	from, _ := slices.BinarySearch(c.keys, string(segmentKey(home, t.number, ID{Seq: 1})))
+	to, _ := slices.BinarySearch(c.keys, string(segmentKey(home, t.number+1, ID{})))
+	for _, key := range c.keys[from:to] {
+		rows = append(rows, c.claim(&err, key).Rows...)
+	}
+	err.Count("segments", t.segments, uint64(to-from))
+	s.checkRows(&err, rows)
+	return err.First
+}
+
+// checkRows verifies that each block with live entries has one chunk, and that the head names the live ends.
+func (s *coldStream) checkRows(err *keyspace.Findings, rows []cold.Row) {
+	h, chunks, gapsFound := s.head, s.chunks, 0
+	var first, last span // the live entries of the first and the last block that has any
+	for i := range rows {
+		ids := spanOf(&rows[i])
+		err.That(!ids.from.Less(h.tier.from) && h.isCold(ids.to), "the block %v is outside the cold range", ids.to)
+		err.That(i == 0 || ID(rows[i-1].Last).Less(ids.from), "the cold block %v overlaps the one before", ids.to)
+		g, deleted := s.gaps[ids.to]
+		if deleted {
+			gapsFound++
+			err.That(g.none() || !g.live.from.Less(ids.from) && !ids.to.Less(g.live.to), "the gaps of %v are outside their block", ids.to)
+		} else {
+			g.live = ids
+		}
+		if g.none() || g.live.to.Less(h.First) {
+			continue
+		}
+		if len(chunks) == 0 {
+			err.That(false, "the cold block %v has no chunk", ids.to)
+			return
+		}
+		c, whole := chunks[0], !deleted && !ids.from.Less(h.First)
+		if last, chunks = g.live, chunks[1:]; first.to.IsZero() {
+			first = last
+			err.That(!g.has(h.First), "the first entry %v is not in the first cold block %v", h.First, ids.to)
+		}
+		err.That(!maxID(g.live.from, h.First).Less(c.First) && !c.Last.Less(g.live.to), "chunk %v is not that of the cold block %v", c.First, ids.to)
+		count := uint64(rows[i].Count)
+		err.That(c.Live == count || c.Live < count && !whole, "chunk %v has %d live entries, and its block %d", c.First, c.Live, count)
+	}
+	err.That(len(chunks) == 0, "%d cold chunks have no block", len(chunks))
+	err.That(gapsFound == len(s.gaps), "%d gaps have no block", len(s.gaps)-gapsFound)
+	err.That(!h.isCold(h.LastEntry) || h.LastEntry == last.to, "last entry %v, not %v", h.LastEntry, last.to)
+}
+
+// addGaps takes the gaps of a cold block. rest is their key after the kind.
+func (c *valueCheck) addGaps(rest, value []byte) (err error) {
+	if len(rest) != idBytes {
+		return fmt.Errorf("stream: %d bytes after the kind", len(rest))
+	}
+	if c.cold.gaps == nil {
+		c.cold.gaps = make(map[ID]gaps)
+	}
+	c.cold.gaps[idOfKey(rest)], err = decodeGaps(value)
+	return err
+}
+
+// checkCold verifies the counts of the cold entries against their chunks, and that no cold entry is stored. It runs after
+// checkChunks.
+func (c *valueCheck) checkCold(err *keyspace.Findings) {
+	h, t := c.head, c.head.tier
+	err.That(len(c.cold.gaps) == 0 || h.hasCold() && t.deletedMS != 0, "there are gaps of cold blocks, and no rewrite is due")
+	if t == nil {
+		return
+	}
+	var entries, size uint64
+	for _, n := range c.cold.chunks {
+		entries, size = entries+n.Live, size+h.sizeOf(&n)
+	}
+	err.Count("cold entries", t.entries, entries)
+	err.Count("cold bytes", t.bytes, size)
+	err.That(h.hasCold() == (entries > 0), "the manifest number is %d, with %d cold entries", t.number, entries)
+	for b := range c.stored.blocks {
+		err.That(!h.isCold(b[0].id), "an entry up to %v is both stored and cold", t.last)
+		break
+	}
+}
+
+// segmentOfKey returns the number and the ID in the key of a segment.
+func segmentOfKey(key []byte) (number uint64, last ID, ok bool) {
+	if len(key) != systemKeyLen+8+idBytes {
+		return 0, ID{}, false
+	}
+	return binary.BigEndian.Uint64(key[systemKeyLen:]), idOfKey(key), true
+}

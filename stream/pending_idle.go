@@ -1,0 +1,205 @@
+package streams
+
+import (
+	"container/heap"
+	"fmt"
+	"slices"
+
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+)
+
+// The two walks of eachIdle alternate after this many runs. In most calls the walk by ID
+// finds the answer at once, or the walk in order of claims has few runs to look at.
+const (
+	idleStrideByID    = 64
+	idleStrideByClaim = 16
+)
+
+// eachIdle calls f on the pending entries of g, or only on those of c when c is not nil,
+// with IDs from a.from to a.to that have been idle for a.minIdleMS. It calls f in the order
+// of the IDs, at most a.count times.
+//
+// Neither index alone is fast enough. By ID, a million young entries may come before the
+// first idle one. In the order of claims, a million entries may be idle although the call
+// wants only the lowest ID. Therefore both indexes are walked in turns, and the walk that
+// ends first gives the answer.
+func (tx *Tx) eachIdle(h *Head, g *group, c *consumer, a *pendingArgs, f func(id ID, p pendingEntry) (bool, error)) error {
+	below := claimableBelow(tx.NowMS, a.minIdleMS)
+	if g.pending == 0 || a.to.Less(a.from) || a.to.Less(g.minPending) || g.maxPending.Less(a.from) || g.retry == nil && below <= g.minDue {
+		return nil
+	}
+	if c != nil && (c.pending == 0 || a.to.Less(c.minOwned)) {
+		return nil
+	}
+	if err := tx.writeRuns(h, g); err != nil {
+		return err
+	}
+	w := idleWalk{h: h, g: g, c: c, a: a, nowMS: tx.NowMS, runs: tx.runCursor(h, g), tx: tx}
+	err := keyspace.FirstError(w.walk(tx.KV, below), w.runs.close())
+	for _, e := range w.found {
+		if err != nil {
+			break
+		}
+		_, err = f(e.id, e.p)
+	}
+	if err != nil {
+		return fmt.Errorf("idle entries of group %q of %q: %w", g.name, h.Name, err)
+	}
+	return nil
+}
+
+// idleEntry is a pending entry that eachIdle has found.
+type idleEntry struct {
+	id ID
+	p  pendingEntry
+}
+
+// idleWalk is the state of one eachIdle.
+type idleWalk struct {
+	h     *Head
+	g     *group
+	c     *consumer // nil: entries of any owner
+	a     *pendingArgs
+	nowMS int64
+
+	tx    *Tx
+	runs  *cursor
+	run   run         // the latest
+	found []idleEntry // the walk by ID: idle entries so far, in order
+	least lowestIdle  // the walk in order of claims: the a.count lowest IDs so far
+}
+
+func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {
+	lo, hi := pendingBounds(w.h, w.g)
+	first := appendPendingKey(nil, w.h.Prefix, w.g.gid, w.a.from)
+	if w.c != nil {
+		lo, hi = ownedBounds(w.h, w.g, w.c)
+		first = appendOwnedKey(nil, w.h.Prefix, w.g.gid, w.c.cid, w.a.from)
+	}
+	byID, err := kv.Iter(lo, hi)
+	if err != nil {
+		return err
+	}
+	defer func() { err = keyspace.FirstError(err, byID.Close()) }()
+	byClaim, err := kv.Iter(dueBounds(w.h, w.g, below))
+	if err != nil {
+		return err
+	}
+	defer func() { err = keyspace.FirstError(err, byClaim.Close()) }()
+
+	idOK := byID.SeekLT(append(first, 0)) || byID.First()
+	claimOK := byClaim.First()
+	for {
+		if err := w.tx.Step(idleStrideByID + idleStrideByClaim); err != nil {
+			return err
+		}
+		for range idleStrideByID {
+			if !idOK || int64(len(w.found)) == w.a.count || w.a.to.Less(idOfKey(byID.Key())) {
+				return byID.Error()
+			}
+			if err := w.visitByID(byID); err != nil {
+				return err
+			}
+			idOK = byID.Next()
+		}
+		for range idleStrideByClaim {
+			if w.g.retry != nil { // its order of claims is another one
+				break
+			}
+			if !claimOK {
+				w.found = w.least
+				slices.SortFunc(w.found, func(a, b idleEntry) int { return a.id.Compare(b.id) })
+				return byClaim.Error()
+			}
+			if err := w.visitByClaim(byClaim); err != nil {
+				return err
+			}
+			claimOK = byClaim.Next()
+		}
+	}
+}
+
+// visitByID adds the wanted entries of the run at it to found if they are idle. it walks in the
+// order of IDs.
+func (w *idleWalk) visitByID(it kv.Iterator) (err error) {
+	start, record := idOfKey(it.Key()), it.Value()
+	if w.c != nil {
+		if record, err = w.runs.indexed(start); err != nil {
+			return err
+		}
+	}
+	if _, err := w.run.describe(record); err != nil || w.g.hides(w.run.pendingEntry) || !w.run.claimable(w.nowMS, w.a.minIdleMS) {
+		return err
+	}
+	if err := w.run.decode(start, record); err != nil {
+		return err
+	}
+	for _, id := range w.wanted() {
+		if int64(len(w.found)) == w.a.count {
+			break
+		}
+		w.found = append(w.found, idleEntry{id, w.run.pendingEntry})
+	}
+	return nil
+}
+
+// wanted returns the IDs of the latest run that the call asks for.
+func (w *idleWalk) wanted() []ID {
+	from, _ := w.run.find(w.a.from)
+	to, ok := w.run.find(w.a.to)
+	if ok {
+		to++
+	}
+	return w.run.ids[from:max(from, to)]
+}
+
+// visitByClaim adds the wanted entries of the run at it to least, as far as their IDs are among
+// the lowest so far. it walks in the order of claims, over idle entries only.
+func (w *idleWalk) visitByClaim(it kv.Iterator) error {
+	start := idOfKey(it.Key())
+	full := int64(len(w.least)) == w.a.count
+	if w.a.to.Less(start) || full && !start.Less(w.least[0].id) {
+		return nil
+	}
+	if w.c != nil && dueOfKey(it.Key()) < claimOwned {
+		return nil // it was released, and has no owner
+	}
+	record, err := w.runs.indexed(start)
+	if err == nil {
+		err = w.run.decode(start, record)
+	}
+	if err != nil || w.c != nil && w.run.cid != w.c.cid || w.g.hides(w.run.pendingEntry) {
+		return err
+	}
+	for _, id := range w.wanted() {
+		e := idleEntry{id, w.run.pendingEntry}
+		if int64(len(w.least)) < w.a.count {
+			heap.Push(&w.least, e)
+			continue
+		}
+		if !id.Less(w.least[0].id) {
+			break
+		}
+		w.least[0] = e
+		heap.Fix(&w.least, 0)
+	}
+	return nil
+}
+
+// lowestIdle is a heap with the greatest ID on top.
+type lowestIdle []idleEntry
+
+func (m lowestIdle) Len() int           { return len(m) }
+func (m lowestIdle) Less(i, j int) bool { return m[j].id.Less(m[i].id) }
+func (m lowestIdle) Swap(i, j int)      { m[i], m[j] = m[j], m[i] }
+
+// Push implements heap.Interface.
+func (m *lowestIdle) Push(x any) { *m = append(*m, x.(idleEntry)) }
+
+// Pop implements heap.Interface.
+func (m *lowestIdle) Pop() any {
+	last := (*m)[len(*m)-1]
+	*m = (*m)[:len(*m)-1]
+	return last
+}
