@@ -1,4 +1,5 @@
-# Millrace. `make` alone lists the targets. Single measurements and drills are in test/drills.mk.
+# Millrace. `make` alone lists the everyday targets, and `make help-all` lists all.
+# Single measurements and drills are in test/drills.mk.
 
 GO       ?= go
 DATA     ?= data
@@ -41,13 +42,6 @@ build: ## Build bin/millrace, static
 run: build ## Build and start one node on 127.0.0.1:6379, data in $(DATA)
 	bin/millrace server --data $(DATA) $(ARGS)
 
-# PREFIX=~/.local needs no root. make does not expand the ~ itself, and not every shell does.
-PREFIX ?= /usr/local
-BINDIR  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
-
-install: build ## Build, and copy the program to PREFIX/bin (/usr/local/bin; PREFIX=~/.local needs no root)
-	@./tools/install.sh bin/millrace "$(BINDIR)"
-
 dev: build ## Start a local cluster of three nodes
 	bin/millrace dev $(ARGS)
 
@@ -66,7 +60,7 @@ WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|
 # All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
 # results, because the cache does not know that this binary changed. Most tests wait for clusters,
 # so four packages run at once, and four tests in each. The slowest packages start first.
-test cover test-all: export TEST_SERVER = $(CURDIR)/bin/millrace
+test test-pkg cover test-all: export TEST_SERVER = $(CURDIR)/bin/millrace
 ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./stream ./state ./test/compat/... ./shard ./...
 
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
@@ -74,17 +68,10 @@ test: build ## The tests that need nothing but Go, without the long ones
 	RAPID_CHECKS=$${RAPID_CHECKS:-50} $(RUNNER) -without test/long.txt -- $(ALL_TESTS)
 	$(GO) test -C examples/gotest -count=1 .
 
-# -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
-# the packages in SEQUENTIAL are of that kind; those of shard and router run their code in several goroutines.
-SEQUENTIAL = internal/(keyspace|txn|format|lang|protocol|kv)|router/(courier|fanout|internal/(merged|stop))|node/placement|shard/internal/(format|writeback)
-RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
-
-race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
-	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router \
-		$$($(GO) list ./node/... ./raftlog/... ./transfer/backup ./transfer/legacy ./router/... ./shard/... ./internal/... | grep -vE '^millrace/($(SEQUENTIAL))')
-	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
-
-RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
+# The server is built first, so that a package that starts clusters tests this tree.
+test-pkg: build ## The tests of one package, the long ones too (PKG=./shard, RUN=TestName, ARGS=-v)
+	@test -n "$(PKG)" || { echo "usage: make test-pkg PKG=./shard [RUN=TestName] [ARGS=-v]"; exit 2; }
+	$(GO) test $(PKG) -count=1 -vet=off -parallel 4 -timeout 30m -run '$(value RUN)' $(ARGS)
 
 lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-ed:"; gofmt -l .; exit 1; }
@@ -104,20 +91,31 @@ docs: ## Rewrite the pages that are made from code
 	$(GO) test ./deploy/helm -rewrite
 	$(GO) test ./cmd/millrace ./test/docs -run TestReference -rewrite
 
-bench: ## Compare Millrace with Redis and NATS JetStream on this machine (ARGS="-quick")
-	$(GO) build -o bin/judge ./test/bench/judge
-	bin/judge $(ARGS)
-
-bench-compare: ## Compare the Go benchmarks of BASE (main) and this tree (PKG, BENCH, COUNT)
-	./tools/bench-compare.sh $(BENCHSTAT) $(BASE)
-
 clean: ## Remove everything that make built, but not the secrets of make compose
 	rm -rf bin
 
-help: ## Show the targets
-	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^##@ / && sections++ { exit } $(PRINT_TARGET)' Makefile
+	@printf '\nmake help-all lists the other targets.\n'
+
+help-all:
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } $(PRINT_TARGET)' $(MAKEFILE_LIST)
+
+PRINT_TARGET = /^[a-z-]+:.*\#\# / { printf "  %-16s %s\n", $$1, $$2 }
 
 ##@ More tests
+
+# -short shortens or skips tests of one goroutine, where the race detector finds nothing. All tests of
+# the packages in SEQUENTIAL are of that kind; those of shard and router run their code in several goroutines.
+SEQUENTIAL = internal/(keyspace|txn|format|lang|protocol|kv)|router/(courier|fanout|internal/(merged|stop))|node/placement|shard/internal/(format|writeback)
+RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
+
+race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
+	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router \
+		$$($(GO) list ./node/... ./raftlog/... ./transfer/backup ./transfer/legacy ./router/... ./shard/... ./internal/... | grep -vE '^millrace/($(SEQUENTIAL))')
+	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
+
+RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
 
 test-long: ## All that the gate leaves out: test-all, test-cgo, race-all, cross, mutants, chaos-short, abuse-short; goes on after a failure
 	$(MAKE) -j1 --keep-going test-all test-cgo race-all cross mutants chaos-short abuse-short
@@ -231,6 +229,15 @@ mixed: build ## Upgrade three nodes from the commit or tag OLD, of 1.2 or later,
 	$(GO) test ./test/cluster -run 'TestMixed(Mirrors)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
 	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 
+##@ Benchmarks
+
+bench: ## Compare Millrace with Redis and NATS JetStream on this machine (ARGS="-quick")
+	$(GO) build -o bin/judge ./test/bench/judge
+	bin/judge $(ARGS)
+
+bench-compare: ## Compare the Go benchmarks of BASE (main) and this tree (PKG, BENCH, COUNT)
+	./tools/bench-compare.sh $(BENCHSTAT) $(BASE)
+
 ##@ Faults and overload
 
 chaos-short: ## Break a cluster of three for a minute and check all invariants (DURATION, REPLAY, SEED)
@@ -310,6 +317,13 @@ kube-test: build ## Run the Helm chart in a real Kubernetes, which it builds fir
 
 unit-check: ## Let systemd-analyze judge the unit of systemd
 	$(GO) test ./test/packages -count=1 -run TestUnit -systemd
+
+# PREFIX=~/.local needs no root. make does not expand the ~ itself, and not every shell does.
+PREFIX ?= /usr/local
+BINDIR  = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
+
+install: build ## Build, and copy the program to PREFIX/bin (/usr/local/bin; PREFIX=~/.local needs no root)
+	@./tools/install.sh bin/millrace "$(BINDIR)"
 
 uninstall: ## Remove the program from PREFIX/bin; data stays
 	rm -f "$(BINDIR)/millrace"
