@@ -9,7 +9,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
-	"millrace/state"
 )
 
 // slowRefusals is a machine whose refusals with the whole budget take half a second of the fake clock.
@@ -17,7 +16,7 @@ type slowRefusals struct{ streamMachine }
 
 func (m slowRefusals) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) ([]resp.Value, *resp.Value, error) {
 	replies, refusal, err := m.streamMachine.Apply(b, nowMS, cmds)
-	if m.Overspent() && !state.LastCall(m.State).Trial {
+	if m.Overspent() && !m.LastCall().Trial {
 		time.Sleep(500 * time.Millisecond)
 	}
 	return replies, refusal, err

@@ -116,7 +116,7 @@ func TestCachesCostNothing(t *testing.T) {
 		if cold.Spent() != warm.State.Spent() {
 			t.Fatalf("command %d, %s: cold %d units, warm %d", i, cmd, cold.Spent(), warm.State.Spent())
 		}
-		if c, w := state.LastCall(cold).Memory, state.LastCall(warm.State).Memory; c != w {
+		if c, w := cold.LastCall().Memory, warm.State.LastCall().Memory; c != w {
 			t.Fatalf("command %d, %s: cold memory %+v, warm %+v", i, cmd, c, w)
 		}
 	}

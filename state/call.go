@@ -239,7 +239,7 @@ func (tx *call) runBare(c *keyspace.Command, argv [][]byte) (resp.Value, error) 
 }
 
 // LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.
-func LastCall(s *State) *streams.Tx {
+func (s *State) LastCall() *streams.Tx {
 	s.tx.UseCaches(&s.streams)
 	return &s.tx.Tx
 }

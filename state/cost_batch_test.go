@@ -9,7 +9,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/kv/pebblekv"
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -94,7 +93,7 @@ func TestBatchesCostNothing(t *testing.T) {
 		if a, b := one.State.Spent(), many.spend(line...); a != b {
 			t.Fatalf("command %d, %s: %d units in a batch of its own, and %d with others", i, line, a, b)
 		}
-		if a, b := state.LastCall(one.State).Memory, state.LastCall(many.State).Memory; a != b {
+		if a, b := one.State.LastCall().Memory, many.State.LastCall().Memory; a != b {
 			t.Fatalf("command %d, %s: the memory is %+v in a batch of its own, and %+v with others", i, line, a, b)
 		}
 		one.NowMS, many.NowMS = one.NowMS+5, many.NowMS+5

@@ -174,7 +174,7 @@ func TestFlushAtOnce(t *testing.T) {
 	r.Commit(func(b kv.Batch) error {
 		flush, _ := inDatabase(1, "_FLUSHATONCE")
 		_, _, err := r.State.Apply(b, r.NowMS, [][][]byte{flush})
-		if ranges := state.LastCall(r.State).Store.Removed; len(ranges) > 0 {
+		if ranges := r.State.LastCall().Store.Removed; len(ranges) > 0 {
 			t.Errorf("it leaves %d range tombstones", len(ranges))
 		}
 		return err

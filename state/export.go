@@ -52,7 +52,7 @@ func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition boo
 }
 
 // ReturnLeases puts the leased elements of the wanted keys in the slots first to last back, so that an export has them.
-func ReturnLeases(s *State, b kv.Batch, nowMS int64, first, last uint16, wanted func(name []byte) bool) error {
+func (s *State) ReturnLeases(b kv.Batch, nowMS int64, first, last uint16, wanted func(name []byte) bool) error {
 	tx, err := s.writing(b, nowMS)
 	if err != nil {
 		return err

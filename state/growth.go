@@ -12,10 +12,10 @@ import (
 var errGrowth = resp.Err("NOSPACE The disks are nearly full, and the result is too large. The command was not done.")
 
 // LimitGrowth sets the limit that the leader has written into the call that s applies next.
-func LimitGrowth(s *State, l growth.Limit) { s.growthLimit = l }
+func (s *State) LimitGrowth(l growth.Limit) { s.growthLimit = l }
 
 // Growth returns the report of the last call of Apply.
-func Growth(s *State) growth.Report { return s.growth }
+func (s *State) Growth() growth.Report { return s.growth }
 
 // noteGrowth counts the bytes that a command which needs room has written. before is tx.Written at its start.
 //

@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/format/growth"
 	"millrace/resp"
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -56,12 +55,12 @@ func TestGrowthIsLimited(t *testing.T) {
 		if tc.moves {
 			limit = growth.Limit{Bytes: 4 * size, MoveBytes: size / 2}
 		}
-		state.LimitGrowth(c.State, limit)
-		if v := tc.run(c); !strings.Contains(v, "NOSPACE") || state.Growth(c.State) != (growth.Report{}) || !unchanged() {
+		c.State.LimitGrowth(limit)
+		if v := tc.run(c); !strings.Contains(v, "NOSPACE") || c.State.Growth() != (growth.Report{}) || !unchanged() {
 			t.Errorf("%s beyond its limit: %.60s", name, v)
 		}
-		state.LimitGrowth(c.State, growth.Limit{Bytes: limit.MoveBytes, MoveBytes: 4 * size})
-		if v, r := tc.run(c), state.Growth(c.State); r.Bytes < size || (r.Made() == 0) != tc.moves {
+		c.State.LimitGrowth(growth.Limit{Bytes: limit.MoveBytes, MoveBytes: 4 * size})
+		if v, r := tc.run(c), c.State.Growth(); r.Bytes < size || (r.Made() == 0) != tc.moves {
 			t.Errorf("%s within its limit: %.60s, %+v", name, v, r)
 		}
 	}
@@ -71,7 +70,7 @@ func TestGrowthIsLimited(t *testing.T) {
 func TestRemovalsDoNotGrow(t *testing.T) {
 	c := statetest.Caller{Rig: statetest.NewRig(t), DB: 1}
 	c.Apply(linesInOne("RPUSH list a b c d", "ZADD z 1 a 2 b", "SET k v")...)
-	state.LimitGrowth(c.State, growth.Limit{Bytes: 1, MoveBytes: 1})
+	c.State.LimitGrowth(growth.Limit{Bytes: 1, MoveBytes: 1})
 	if v := c.Apply(linesInOne("LREM list 1 b", "LMOVE list other LEFT LEFT", "ZREM z a", "DEL k")...); v[0].IsErr() {
 		t.Errorf("%s", v[0].Str)
 	}
@@ -85,7 +84,7 @@ func TestRewritesDoNotGrow(t *testing.T) {
 		elements += fmt.Sprint(" ", i)
 	}
 	c.Apply(linesInOne("SETRANGE log 200000 x", "PFADD seen"+elements, "PFADD other a b c")...)
-	state.LimitGrowth(c.State, growth.Limit{Bytes: 1000, MoveBytes: 1000})
+	c.State.LimitGrowth(growth.Limit{Bytes: 1000, MoveBytes: 1000})
 	for _, line := range []string{"APPEND log x", "SETRANGE log 5 x", "BITFIELD log SET u1 9 1", "PFADD seen d e f g h i", "PFMERGE seen other"} {
 		if v := c.Apply(linesInOne("ZADD retry 1 job", line)...); v[0].IsErr() {
 			t.Errorf("%s: %s", line, v[0].Str)

@@ -152,11 +152,11 @@ func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }
 // CountChanges makes s add to n the number of commands that change something.
 func (s *State) CountChanges(n *atomic.Uint64) { s.changes = n }
 
-// LimitFronts bounds the memory of what the trims of s read ahead. It is no method, because package stream exports those.
-func LimitFronts(s *State, bytes func() int) { s.streams.FrontBytes = bytes }
+// LimitFronts bounds the memory of what the trims of s read ahead.
+func (s *State) LimitFronts(bytes func() int) { s.streams.FrontBytes = bytes }
 
 // LimitCopies is LimitFronts for the copies of lists that are searched often.
-func LimitCopies(s *State, bytes func() int) { s.streams.Copies.MaxBytes = bytes }
+func (s *State) LimitCopies(bytes func() int) { s.streams.Copies.MaxBytes = bytes }
 
 // ObserveTakes makes s tell o about the calls that take jobs.
 func (s *State) ObserveTakes(o keyspace.TakeObserver) { s.takes = o }

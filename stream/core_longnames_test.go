@@ -8,7 +8,6 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/state"
 	"millrace/state/statetest"
 	"millrace/stream"
 )
@@ -48,7 +47,7 @@ func TestLongNamesInMemory(t *testing.T) {
 	tail := strings.Repeat("k", keyspace.MaxKeyLen-10)
 	for i := range 700 {
 		r.Apply(statetest.Argv("XGROUP", "CREATE", strconv.Itoa(i)+tail, "g", "0", "MKSTREAM"), statetest.Argv("XREADGROUP", "GROUP", "g", "c", "STREAMS", strconv.Itoa(i)+tail, ">"))
-		if got := streams.NamesCached(state.LastCall(r.State)); got > most {
+		if got := streams.NamesCached(r.State.LastCall()); got > most {
 			t.Fatalf("names of %d MiB are kept", got>>20)
 		}
 	}
@@ -60,7 +59,7 @@ func TestLongNamesInMemory(t *testing.T) {
 			lines = append(lines, statetest.Argv("XGROUP", "CREATECONSUMER", name, "g", strconv.Itoa(100*i+k)+tail))
 		}
 		r.Apply(lines...)
-		if got := streams.NamesCached(state.LastCall(r.State)); got > most {
+		if got := streams.NamesCached(r.State.LastCall()); got > most {
 			t.Fatalf("names of %d MiB are kept", got>>20)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // The State must drop some, and none may be lost.
 func TestManyGroupsAndConsumers(t *testing.T) {
 	r := statetest.NewRig(t)
-	_, bound := streams.GroupsCached(state.LastCall(r.State), "s")
+	_, bound := streams.GroupsCached(r.State.LastCall(), "s")
 	n := bound/2 + bound/4
 	r.Do("XADD s 1-0 f v")
 	for i := range n {
@@ -23,11 +23,11 @@ func TestManyGroupsAndConsumers(t *testing.T) {
 			statetest.Argv("XGROUP", "CREATE", "s", fmt.Sprintf("g%d", i), "0"),
 			statetest.Argv("XREADGROUP", "GROUP", "g0", fmt.Sprintf("c%d", i), "STREAMS", "s", ">"),
 		)
-		if cached, _ := streams.GroupsCached(state.LastCall(r.State), "s"); cached >= bound {
+		if cached, _ := streams.GroupsCached(r.State.LastCall(), "s"); cached >= bound {
 			t.Fatalf("%d groups and consumers are kept", cached)
 		}
 	}
-	if cached, _ := streams.GroupsCached(state.LastCall(r.State), "s"); cached >= 2*n {
+	if cached, _ := streams.GroupsCached(r.State.LastCall(), "s"); cached >= 2*n {
 		t.Fatalf("all %d are kept", cached)
 	}
 	if got := len(r.Do("XINFO GROUPS s").Elems); got != n {
@@ -58,7 +58,7 @@ func TestManyGroupsAndConsumers(t *testing.T) {
 // for itself, but a State must not keep all of them decoded.
 func TestConsumersOfManyStreams(t *testing.T) {
 	r := statetest.NewRig(t)
-	_, bound := streams.Decoded(state.LastCall(r.State))
+	_, bound := streams.Decoded(r.State.LastCall())
 	const consumers = 4000
 	streamCount := bound/consumers + 2
 	for i := range streamCount {
@@ -67,7 +67,7 @@ func TestConsumersOfManyStreams(t *testing.T) {
 			lines = append(lines, fmt.Sprintf("XGROUP CREATECONSUMER s%d g c%d", i, j))
 		}
 		r.Apply(statetest.Commands(lines...)...)
-		if n, _ := streams.Decoded(state.LastCall(r.State)); n >= bound {
+		if n, _ := streams.Decoded(r.State.LastCall()); n >= bound {
 			t.Fatalf("%d groups and consumers of %d streamCount are kept", n, i+1)
 		}
 	}

@@ -107,7 +107,7 @@ func (p *player) actions() map[string]func() {
 	out := map[string]func(){
 		"wait":    func() { p.m.nowMS += int64(p.intn("ms", 40)) },
 		"restart": func() { p.first.State.Reset() },
-		"forget":  func() { streams.ForgetRuns(state.LastCall(p.second.State)) },
+		"forget":  func() { streams.ForgetRuns(p.second.State.LastCall()) },
 		"commit":  func() { p.second.Commit() },
 	}
 	maps.Copy(out, p.entryActions())

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/state"
 	"millrace/state/statetest"
 	"millrace/stream"
 )
@@ -55,7 +54,7 @@ func TestRecentIsBounded(t *testing.T) {
 	for i := range 2500 {
 		r.Do(fmt.Sprintf("XGROUP CREATE s%d g 0 MKSTREAM", i))
 		r.Do(fmt.Sprintf("XADD s%d 1-0 f v", i))
-		most = max(most, streams.WithRecent(state.LastCall(r.State)))
+		most = max(most, streams.WithRecent(r.State.LastCall()))
 	}
 	if most != 1000 {
 		t.Errorf("up to %d streams had copies, want 1000", most)

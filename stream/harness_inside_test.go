@@ -14,7 +14,7 @@ func inCall(s *state.State, b kv.Batch, nowMS int64) *streams.Tx {
 	if _, _, err := s.Apply(b, nowMS, [][][]byte{{[]byte("_dbsize")}}); err != nil {
 		panic(err)
 	}
-	return state.LastCall(s)
+	return s.LastCall()
 }
 
 // keysOf returns the key of the metadata of name, and the prefix of the records of its value.

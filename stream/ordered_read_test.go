@@ -153,7 +153,7 @@ func TestOrderedPositionStops(t *testing.T) {
 	wantOrdered(r, 1)
 	fillOrdered(r, 3, 4, oneKey)
 	fillOrdered(r, 5, 5, strconv.Itoa)
-	streams.PretendParked(state.LastCall(r.State), "s", "g", 1_000_000-2)
+	streams.PretendParked(r.State.LastCall(), "s", "g", 1_000_000-2)
 	wantOrdered(r)
 	wantAvailable(r, 0)
 	r.Do("XACK s g 1-0")

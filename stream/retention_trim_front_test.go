@@ -8,7 +8,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/kv"
-	"millrace/state"
 	"millrace/state/statetest"
 	"millrace/stream"
 )
@@ -60,7 +59,7 @@ func TestFrontsChangeNothing(t *testing.T) {
 	for seed, at := range []uint8{level.Three, level.Five, level.Six, level.Six} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 93))
 		rigs := []*statetest.Rig{statetest.NewRig(t), statetest.NewRig(t), statetest.NewRig(t)}
-		state.LimitFronts(rigs[1].State, func() int { return 0 })
+		rigs[1].State.LimitFronts(func() int { return 0 })
 		last, limit := 0, 100
 		for step := range 900 {
 			var cmds [][][]byte
@@ -108,7 +107,7 @@ func TestFrontsChangeNothing(t *testing.T) {
 func TestFrontsStayWithinTheirMemory(t *testing.T) {
 	const budget, count = 20 << 10, 20
 	r := statetest.NewRig(t)
-	state.LimitFronts(r.State, func() int { return budget })
+	r.State.LimitFronts(func() int { return budget })
 	for i := range count {
 		addSized(r, fmt.Sprint("s", i), 150, 2000)
 	}
@@ -116,7 +115,7 @@ func TestFrontsStayWithinTheirMemory(t *testing.T) {
 		for i := range count {
 			r.Do(fmt.Sprint("XTRIM s", i, " MAXLEN ", length))
 		}
-		if n := streams.LongFrontBytes(state.LastCall(r.State)); n > budget {
+		if n := streams.LongFrontBytes(r.State.LastCall()); n > budget {
 			t.Fatalf("the fronts take %d bytes", n)
 		}
 	}

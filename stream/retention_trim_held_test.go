@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/state"
 	"millrace/state/statetest"
 	"millrace/stream"
 )
@@ -19,7 +18,7 @@ func TestHeldEntriesAreRemembered(t *testing.T) {
 		r, forgetful := statetest.NewRig(t), statetest.NewRig(t)
 		both := func(line string) {
 			t.Helper()
-			streams.ForgetHeld(state.LastCall(forgetful.State), "s")
+			streams.ForgetHeld(forgetful.State.LastCall(), "s")
 			if got, want := r.Show(line), forgetful.Show(line); got != want {
 				t.Fatalf("seed %d, %s: answers %.200s, without memory %.200s", seed, line, got, want)
 			}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -60,7 +59,7 @@ func BenchmarkEvalSHA(b *testing.B) {
 // reportCall reports what the last call has taken of its budgets.
 func reportCall(b *testing.B, c statetest.Caller) {
 	b.ReportMetric(float64(c.State.Spent()), "units")
-	b.ReportMetric(float64(state.LastCall(c.State).Memory.Held>>20), "MiB")
+	b.ReportMetric(float64(c.State.LastCall().Memory.Held>>20), "MiB")
 }
 
 // BenchmarkManyJobs measures the largest calls that frameworks are promised.

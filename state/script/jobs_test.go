@@ -9,7 +9,6 @@ import (
 
 	"millrace/internal/keyspace"
 	"millrace/resp"
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -142,7 +141,7 @@ func TestManyJobsFitOneCall(t *testing.T) {
 					t.Fatal(resp.Print(reply, 2))
 				}
 			}
-			units, bytes := c.State.Spent(), state.LastCall(c.State).Memory.Held
+			units, bytes := c.State.Spent(), c.State.LastCall().Memory.Held
 			if units*(manyJobs/n) > keyspace.MaxWork || bytes*(manyJobs/n) > keyspace.MaxMemory {
 				t.Errorf("%d jobs take %d units and %d MiB", n, units, bytes>>20)
 			}

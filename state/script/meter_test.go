@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -29,7 +28,7 @@ func TestCachedPendingEntriesCostNothing(t *testing.T) {
 	var costs []string
 	for _, c := range []statetest.Caller{{Rig: warm.FromSnapshot(t), DB: 1}, warm} {
 		c.Want(read, "0 b 6000", "read")
-		costs = append(costs, fmt.Sprint(c.State.Spent(), " units and ", state.LastCall(c.State).Memory.Held, " bytes"))
+		costs = append(costs, fmt.Sprint(c.State.Spent(), " units and ", c.State.LastCall().Memory.Held, " bytes"))
 	}
 	if costs[0] != costs[1] {
 		t.Errorf("%s after a snapshot, and %s with the cache", costs[0], costs[1])

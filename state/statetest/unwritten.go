@@ -22,7 +22,7 @@ var CachedParts func(k *keyspace.Key) iter.Seq2[[]byte, []byte]
 // Then a command has changed the record without marking it. A replica that keeps it in memory would write the
 // change later, and one that restarts would lose it.
 func Unwritten(s *state.State, r kv.Reader) error {
-	store := state.LastCall(s).Store
+	store := s.LastCall().Store
 	c := comparison{r: r}
 	if store.Sys != nil {
 		if _, stored, _ := r.Get(kv.SystemKey(store.FirstSlot, kv.SystemState)); stored {

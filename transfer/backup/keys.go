@@ -209,7 +209,7 @@ func (r *Repository) VisitKeys(ctx context.Context, p *Point, sel Selection, vis
 func (s *lazyState) returnLeases(shard placement.Shard, in keyRange, wanted func([]byte) bool, p *Point) error {
 	first, last := binary.BigEndian.Uint16(in.lo), min(binary.BigEndian.Uint16(in.hi), shard.Last)
 	return s.write(func(b kv.Batch) error {
-		return state.ReturnLeases(state.New(shard.First, shard.Last), b, p.ByClocks().UnixMilli(), first, last, wanted)
+		return state.New(shard.First, shard.Last).ReturnLeases(b, p.ByClocks().UnixMilli(), first, last, wanted)
 	})
 }
 

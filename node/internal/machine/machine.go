@@ -16,8 +16,8 @@ import (
 // that need room. In a build with the tag faults, the machine cannot apply some records.
 func New(s *state.State, memoryBytes int64, replicas func() int, noSpace func() bool, headroom *room.Headroom) shard.Machine {
 	ofReplica := func() int { return int(memoryBytes / int64(max(replicas(), 1))) }
-	state.LimitFronts(s, func() int { return ofReplica() / frontShare })
-	state.LimitCopies(s, func() int { return ofReplica() / copyShare })
+	s.LimitFronts(func() int { return ofReplica() / frontShare })
+	s.LimitCopies(func() int { return ofReplica() / copyShare })
 	return withFaults(streamMachine{s, noSpace, headroom, memoryBytes, replicas})
 }
 
@@ -57,18 +57,12 @@ func (m streamMachine) OwnMemoryHalvings() uint8 { return state.MemoryHalvings(m
 // Apply is that of the state, and counts the call's result against the room on the disk.
 func (m streamMachine) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
 	replies, refusal, err = m.State.Apply(b, nowMS, cmds)
-	m.headroom.Wrote(state.Growth(m.State).Bytes)
+	m.headroom.Wrote(m.Growth().Bytes)
 	return replies, refusal, err
 }
 
 // OwnGrowthLimit implements ability.GrowthBounded.
 func (m streamMachine) OwnGrowthLimit(cmds [][][]byte) growth.Limit { return m.headroom.Limit(cmds) }
-
-// LimitGrowth implements ability.GrowthBounded.
-func (m streamMachine) LimitGrowth(l growth.Limit) { state.LimitGrowth(m.State, l) }
-
-// Growth implements ability.GrowthBounded.
-func (m streamMachine) Growth() growth.Report { return state.Growth(m.State) }
 
 // The replicas of a node divide 1/cacheShare of its memory among their caches of deferred writes. One needs the least to hold a
 // batch, and has no use for more than the most.

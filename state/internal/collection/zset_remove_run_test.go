@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/resp"
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -36,7 +35,7 @@ func TestRunsGoByRanges(t *testing.T) {
 			r.Run(statetest.Argv(add...))
 			replies := r.Apply(statetest.Commands(tc.removal, "ZCARD z")...)
 			removed := members + 2 - int(replies[1].Int)
-			if copies := float64(state.LastCall(r.State).Memory.Held) / float64(removed*memberBytes); (copies <= tc.copies) != (l == level.RunsDeleteRanges) {
+			if copies := float64(r.State.LastCall().Memory.Held) / float64(removed*memberBytes); (copies <= tc.copies) != (l == level.RunsDeleteRanges) {
 				t.Errorf("%s at level %d takes %.2f copies", tc.removal, l, copies)
 			}
 			r.Check(t)

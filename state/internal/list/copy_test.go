@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"millrace/internal/kv"
-	"millrace/state"
 	"millrace/state/statetest"
 )
 
@@ -15,7 +14,7 @@ import (
 func TestCopiesChangeNothing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(9, 3))
 	rigs := []*statetest.Rig{statetest.NewRig(t), statetest.NewRig(t), statetest.NewRig(t)}
-	state.LimitCopies(rigs[1].State, func() int { return 16_000 })
+	rigs[1].State.LimitCopies(func() int { return 16_000 })
 	common := []string{"LREM k 0 %d", "LREM k 1 %d", "LREM k -1 %d", "LPUSH k %d", "RPUSH k %d"}
 	rare := []string{
 		"LSET k 20 %d", "LINSERT k BEFORE %d 7", "LINSERT k AFTER %d 8", "LPOP k", "RPOP k 3", "LTRIM k 2 -3", "LMOVE k k LEFT RIGHT",
@@ -58,7 +57,7 @@ func TestRunningJobsAreSearchedInMemory(t *testing.T) {
 	const jobs = 200
 	for budget, copied := range map[int]bool{1 << 20: true, 1 << 10: false} {
 		r := statetest.NewRig(t)
-		state.LimitCopies(r.State, func() int { return budget })
+		r.State.LimitCopies(func() int { return budget })
 		for job := range jobs {
 			r.Do(fmt.Sprint("LPUSH k ", job))
 		}
