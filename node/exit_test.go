@@ -20,10 +20,10 @@ func TestExitCode(t *testing.T) {
 	}{
 		{nil, 0},
 		{errors.New("anything"), 1},
-		{ErrInUse, 1},
+		{datadir.ErrInUse, 1},
 		{fs.ErrPermission, 1},
 		{syscall.EROFS, 1},
-		{ErrForeign, 1},
+		{datadir.ErrForeign, 1},
 		{level.ErrMisfit, 13},
 		{datadir.Classify(disk.ErrNewerFormat), 13},
 		{datadir.Classify(disk.ErrLocked), 1},
@@ -35,7 +35,7 @@ func TestExitCode(t *testing.T) {
 		{fmt.Errorf("sync: %w", syscall.EIO), 11},
 		{datadir.Classify(syscall.EIO), 11},
 		{&datadir.DiskError{Class: disk.Hung, Err: syscall.EIO}, 15},
-		{ErrIdentity, 12},
+		{datadir.ErrIdentity, 12},
 		{datadir.Classify(fmt.Errorf("open: %w", disk.ErrCorrupt)), 12},
 		{errors.Join(errors.New("also"), fmt.Errorf("shard 1: %w", datadir.Corrupt(errors.New("x")))), 12},
 	} {

@@ -21,7 +21,7 @@ import (
 	"millrace/raftlog/disk"
 	"millrace/router"
 	"millrace/shard"
-	"millrace/stream"
+	streams "millrace/stream"
 )
 
 // exporter turns the state of other parts into metrics. A scrape reads memory, and asks no other node.
@@ -42,7 +42,7 @@ type exporter struct {
 // registry returns the metrics of /metrics.
 func (x *exporter) registry() *prometheus.Registry {
 	reg, stages := prometheus.NewRegistry(), x.replicas.counts.stages
-	parts := append([]func(scrape){x.nodeMetrics, x.routerMetrics, stages.collect, x.shardMetrics, x.diskMetrics, x.peerMetrics, x.queueMetrics, x.censusMetrics, x.summedAliases}, x.more...)
+	parts := append([]func(scrape){x.nodeMetrics, x.routerMetrics, stages.collect, x.shardMetrics, x.diskMetrics, x.peerMetrics, x.queueMetrics, x.censusMetrics}, x.more...)
 	reg.MustRegister(
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), stages.calls, stages.bytes,
 		collector(func(s scrape) {
@@ -238,14 +238,6 @@ func (m *stageMetrics) collect(s scrape) {
 		s.with("stage", stage).histogram("write_stage_seconds", h, "Time that the first call of a record was queued, that the record took to reach a majority of disks, and that a batch of records took to apply.")
 	}
 	s.histogram("read_index_seconds", &m.readIndex, "Time that a leader took to confirm its term for some reads.")
-}
-
-// summedAliases adds the aliases that stand for a sum of several series.
-func (x *exporter) summedAliases(s scrape) {
-	syncs := x.disks.log.Metrics().Syncs
-	s.counter("raftlog_syncs_total", float64(syncs.Count()), sameAs("millrace_raftlog_sync_seconds_count"))
-	s.counter(syncSecondsAlias, syncs.Sum().Seconds(), sameAs("millrace_raftlog_sync_seconds_sum"))
-	s.counter("router_error_replies_total", float64(x.router.Activity().Errors), sameAs("sum(millrace_errors_total)"))
 }
 
 // collectScheme writes the metric from which alerts make the address of the runbook. t is the TLS of the HTTP address.

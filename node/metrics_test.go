@@ -108,8 +108,6 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 | metric | labels | type | meaning |
 |---|---|---|---|
 `)
-	var aliases strings.Builder
-	aliases.WriteString("\n## Older names\n\nA node also serves some metrics under older names.\n\n| metric | labels | the same as |\n|---|---|---|\n")
 	for _, f := range families {
 		if !strings.HasPrefix(f.GetName(), "millrace_") {
 			continue
@@ -118,13 +116,8 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			labels = append(labels, "`"+l.GetName()+"`")
 		}
-		if parts := strings.Split(f.GetHelp(), "`"); len(parts) == 3 && f.GetHelp() == sameAs(parts[1]) {
-			fmt.Fprintf(&aliases, "| `%s` | %s | `%s` |\n", f.GetName(), strings.Join(labels, ", "), parts[1])
-			continue
-		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.GetName(), strings.Join(labels, ", "), strings.ToLower(f.GetType().String()), f.GetHelp())
 	}
-	b.WriteString(aliases.String())
 	if *rewrite {
 		if err := os.WriteFile(page, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)

@@ -14,7 +14,8 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/protocol/call"
-	"millrace/stream"
+	"millrace/node/offline"
+	streams "millrace/stream"
 )
 
 // The last leader has left a mirror that is a minute behind, and the source hangs up.
@@ -60,7 +61,7 @@ func TestRestoreRaisesFences(t *testing.T) {
 	if err := lost.end(t); err != nil {
 		t.Fatal(err)
 	}
-	if err := Restore(dir, m, slog.New(slog.DiscardHandler), func(*pebble.DB) error { return nil }); err != nil {
+	if err := offline.Restore(dir, m, slog.New(slog.DiscardHandler), func(*pebble.DB) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	r := runNode(t, testConfig(dir))

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	dto "github.com/prometheus/client_model/go"
-	"github.com/redis/go-redis/v9"
 
 	"millrace/internal/base/level"
 	"millrace/node/datadir"
+	"millrace/raftlog/disk"
 	"millrace/test/released"
 )
 
@@ -59,54 +59,13 @@ func canceled(t *testing.T) context.Context {
 	return ctx
 }
 
-// An alias has the value of its metric, and no two families of a page have one name in either format.
-func TestMetricAliases(t *testing.T) {
-	r := runNode(t, testConfig(t.TempDir()))
-	client := redis.NewClient(&redis.Options{Addr: r.Addresses().Client})
-	defer client.Close()
-	if client.Do(t.Context(), "XADD", "s", "0-0", "f", "v").Err() == nil {
-		t.Fatal("XADD takes the ID 0-0")
-	}
-	for accept, kind := range map[string]string{"text/plain": "counter", "application/openmetrics-text": "unknown"} {
-		request, w := httptest.NewRequest(http.MethodGet, "/metrics", nil), httptest.NewRecorder()
-		request.RemoteAddr = "127.0.0.1:5"
-		request.Header.Set("Accept", accept)
-		r.http.Pages.ServeHTTP(w, request)
-		values, types := make(map[string]string), make(map[string]string)
-		for line := range strings.Lines(strings.ReplaceAll(w.Body.String(), metricPrefix, "")) {
-			if words := strings.Fields(line); words[0] != "#" {
-				values[words[0]] = strings.TrimSuffix(words[1], ".0")
-			} else if words[1] == "TYPE" {
-				types[words[2]] += words[3]
-			}
-		}
-		if types["raftlog_sync_seconds"] != "histogram" || types[syncSecondsAlias] != kind {
-			t.Errorf("%s: the types are %s and %s", accept, types["raftlog_sync_seconds"], types[syncSecondsAlias])
-		}
-		for alias, name := range map[string]string{
-			`disk_bytes{database="state"}`:       `pebble_disk_bytes{database="state"}`,
-			`router_commands_total{kind="xadd"}`: `commands_total{command="xadd"}`,
-			"router_bytes_read_total":            `network_bytes_total{direction="in"}`,
-			"router_bytes_written_total":         `network_bytes_total{direction="out"}`,
-			"router_error_replies_total":         `errors_total{code="ERR"}`,
-		} {
-			if values[alias] == "" || values[alias] != values[name] {
-				t.Errorf("%s: %s is %q, and %s is %q", accept, alias, values[alias], name, values[name])
-			}
-		}
-	}
-	if err := r.end(t); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestErrNewerFormat(t *testing.T) {
 	c := testConfig(t.TempDir())
 	id := datadir.Identity{Format: level.Served.Max + 1, NodeID: datadir.RandomID()}
 	if err := id.Save(c.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(c); !errors.Is(err, ErrNewerFormat) {
+	if _, err := Open(c); !errors.Is(err, disk.ErrNewerFormat) {
 		t.Error(err)
 	}
 }
