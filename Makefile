@@ -5,7 +5,7 @@ GO       ?= go
 DATA     ?= data
 ARGS     ?=
 FUZZTIME ?= 30s
-PACKAGES ?= 4
+PACKAGES ?= 3
 BASE     ?= main
 
 # Programs that use the Go names in the manual of this release must go on compiling.
@@ -55,23 +55,35 @@ test-quick: ## The tests that start no process, shortened; little more than a mi
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.
-WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster|examples|frameworks|packages|releases)|test/compat/(clients|diff|golden|suites|twins)
+WITH_SERVERS = examples/.*|test/(abuse|chaos/netlab|cluster.*|examples|frameworks|packages|releases)|test/compat/(clients|diff|golden|suites|twins)
 
 # All clusters of the tests run the one binary that TEST_SERVER names. -count=1 ignores cached
-# results, because the cache does not know that this binary changed. Most tests wait for clusters,
-# so four packages run at once, and four tests in each. The slowest packages start first.
+# results, because the cache does not know that this binary changed.
 test test-pkg cover test-all: export TEST_SERVER = $(CURDIR)/bin/millrace
-ALL_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 30m ./test/cluster ./stream ./state ./test/compat/... ./shard ./...
+TESTS = -count=1 -vet=off -timeout 30m
 
+# Both lists begin with the slowest packages. go test runs a package once, even if a list has it twice.
+CLUSTER_PACKAGES = $(addprefix ./test/cluster/,faults placement imports streams features operation backups resources tiering ...)
+OTHER_PACKAGES   = ./stream ./state ./test/compat/... ./shard $$($(GO) list ./... | grep -vE '^millrace/test/cluster(/|$$)')
+
+# Most tests wait for clusters, so several run at once. With more than four tests of test/cluster, two processors starve
+# the nodes. So its folders have a go test of their own, beside that of the others: two folders at once, and two tests in each.
 # RAPID_CHECKS is the number of random cases of each property; make test-long takes rapid's 100.
+test: export RAPID_CHECKS ?= 50
 test: build ## The tests that need nothing but Go, without the long ones
-	RAPID_CHECKS=$${RAPID_CHECKS:-50} $(RUNNER) -without test/long.txt -- $(ALL_TESTS)
+	@$(MAKE) --no-print-directory --keep-going -j2 test-clusters test-others
 	$(GO) test -C examples/gotest -count=1 .
+
+test-clusters:
+	$(RUNNER) -without test/long.txt -- $(TESTS) -p 2 -parallel 2 $(CLUSTER_PACKAGES)
+
+test-others:
+	$(RUNNER) -without test/long.txt -- $(TESTS) -p $(PACKAGES) -parallel 4 $(OTHER_PACKAGES)
 
 # The server is built first, so that a package that starts clusters tests this tree.
 test-pkg: build ## The tests of one package, the long ones too (PKG=./shard, RUN=TestName, ARGS=-v)
 	@test -n "$(PKG)" || { echo "usage: make test-pkg PKG=./shard [RUN=TestName] [ARGS=-v]"; exit 2; }
-	$(GO) test $(PKG) -count=1 -vet=off -parallel 4 -timeout 30m -run '$(value RUN)' $(ARGS)
+	$(GO) test $(TESTS) -parallel 4 $(PKG) -run '$(value RUN)' $(ARGS)
 
 lint: ## Formatting, go.mod, vet and the linters of .golangci.yml
 	@test -z "$$(gofmt -l .)" || { echo "not gofmt-ed:"; gofmt -l .; exit 1; }
@@ -113,29 +125,30 @@ RACE = -race -short -count=1 -vet=off -parallel 2 -timeout 30m
 race: ## The race detector on the concurrent packages and on a few real clusters; needs a C compiler
 	$(RUNNER) -without test/long.txt,test/slow.txt -- $(RACE) -p 3 ./shard ./router \
 		$$($(GO) list ./node/... ./raftlog/... ./transfer/backup ./transfer/legacy ./router/... ./shard/... ./internal/... | grep -vE '^millrace/($(SEQUENTIAL))')
-	$(RUNNER) -- $(RACE) -run '^Test($(RACE_CLUSTERS))$$' ./test/cluster
+	$(RUNNER) -- $(RACE) -p 1 -run '^Test($(RACE_CLUSTERS))$$' $(addprefix ./test/cluster/,faults placement streams operation)
 
 RACE_CLUSTERS = KillNodes|StopAndMove|GroupOverAllShards|UsersOnAllNodes|TimeWakesBlockedReaders
 
 test-long: ## All that the gate leaves out: test-all, test-cgo, race-all, cross, mutants, chaos-short, abuse-short; goes on after a failure
 	$(MAKE) -j1 --keep-going test-all test-cgo race-all cross mutants chaos-short abuse-short
 
-# With TEST_LONG, some tests make more rounds. test/cluster runs alone, because its long tests send gigabytes,
+# With TEST_LONG, some tests make more rounds. Each folder of test/cluster runs alone, because its long tests send gigabytes,
 # and require that no node is starved until it loses a leadership.
-LONG_TESTS = -count=1 -vet=off -p $(PACKAGES) -parallel 4 -timeout 1h
+LONG_TESTS = -count=1 -vet=off -parallel 4 -timeout 1h
 
 test-all: build ## make test with the long tests and more seeds
-	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) ./test/cluster; failed=$$?; \
-	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) $$($(GO) list ./... | grep -vx millrace/test/cluster) && exit $$failed
+	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) -p 1 $(CLUSTER_PACKAGES); failed=$$?; \
+	TEST_LONG=1 $(RUNNER) -- $(LONG_TESTS) -p 4 $(OTHER_PACKAGES) && exit $$failed
 
 test-cgo: ## The memory budget of a server that is built with cgo, as by a plain go build; needs a C compiler
-	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^Test(Large(Values|Transactions|CommandsAtOnce)|ThreadsShareFreedBlocks)$$' ./test/cluster ./cmd/millrace
+	TEST_SERVER= $(RUNNER) -- $(LONG_TESTS) -run '^Test(Large(Values|Transactions|CommandsAtOnce)|ThreadsShareFreedBlocks)$$' ./test/cluster/resources ./cmd/millrace
 
 race-all: ## The race detector on all packages and all clusters
 	$(RUNNER) -- $(RACE) -p 2 $$($(GO) list ./... | grep -vE '^millrace/(stream|state|internal/(keyspace|txn))(/|$$)')
 
-cover: build ## Run all tests with coverage, and print the functions that they do not reach
-	$(RUNNER) -- -coverprofile=bin/coverage.out $(ALL_TESTS)
+# The tests of test/cluster would add nothing, because their servers are other processes.
+cover: build ## Run the tests with coverage, and print the functions that they do not reach
+	$(RUNNER) -- -coverprofile=bin/coverage.out $(TESTS) -p 4 -parallel 4 $(OTHER_PACKAGES)
 	@$(GO) tool cover -func=bin/coverage.out | awk '$$NF == "0.0%" || $$1 == "total:"'
 
 fuzz: ## Every fuzz target for FUZZTIME (30s)
@@ -208,7 +221,7 @@ migrate-sources: ## Run the tests of import against Redis 6.0, 7.0 and 8.6 and V
 	set -e; for get in "command -v redis-server" test/compat/redis86.sh "test/compat/unpack.sh redis bullseye" \
 			"test/compat/unpack.sh valkey trixie" "test/compat/unpack.sh valkey sid"; do \
 		server=$$($$get); $$server --version; \
-		$(GO) test ./test/cluster -run 'TestImport|TestMigration' -count=1 -source=$$server; \
+		$(GO) test ./test/cluster/imports -run 'TestImport|TestMigration' -count=1 -source=$$server; \
 	done
 
 # build-old builds the server of the commit or tag $(1) as bin/old/millrace.
@@ -221,12 +234,12 @@ endef
 
 refused: build ## Show that this version and release 1.1 refuse each other, and that a restart of all nodes upgrades
 	$(call build-old,b7bace4)
-	$(GO) test ./test/cluster -run 'TestRefused(Upgrade|Join|Source)$$' -count=1 -refused=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/cluster/operation -run 'TestRefused(Upgrade|Join|Source)$$' -count=1 -refused=$(CURDIR)/bin/old/millrace
 
 mixed: build ## Upgrade three nodes from the commit or tag OLD, of 1.2 or later, to this version and back, under load
 	@test -n "$(OLD)" || { echo "usage: make mixed OLD=<commit or tag>"; exit 2; }
 	$(call build-old,$(OLD))
-	$(GO) test ./test/cluster -run 'TestMixed(Mirrors)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
+	$(GO) test ./test/cluster/operation -run 'TestMixed(Mirrors)?$$' -count=1 -v -timeout 20m -old=$(CURDIR)/bin/old/millrace
 	$(GO) test ./test/compat/diff -run TestThreeNodes -count=1 -timeout 20m -commands=$(or $(COMMANDS),100000) -old=$(CURDIR)/bin/old/millrace
 
 ##@ Benchmarks

@@ -11,14 +11,15 @@ import (
 	"millrace/internal/base/level"
 )
 
-// binary builds the server once for all tests of a process. faultyBinary does the same for
+// ServerBinary builds the server once for all tests of a process. faultyBinary does the same for
 // a server whose disks fail on demand.
 var (
-	binary       = sync.OnceValues(func() (string, error) { return build() })
-	faultyBinary = sync.OnceValues(func() (string, error) { return build("-tags", "faults") })
+	ServerBinary = sync.OnceValues(func() (string, error) { return BuildTemp() })
+	faultyBinary = sync.OnceValues(func() (string, error) { return BuildTemp("-tags", "faults") })
 )
 
-func build(flags ...string) (string, error) {
+// BuildTemp builds the server with flags, in a directory that RunMain removes, and returns its path.
+func BuildTemp(flags ...string) (string, error) {
 	dir, err := os.MkdirTemp("", "millrace-bin-")
 	if err != nil {
 		return "", err

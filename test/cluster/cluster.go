@@ -21,7 +21,7 @@ const (
 	ListenTimeout  = 60 * time.Second
 	HealthyTimeout = 90 * time.Second
 	StopTimeout    = 30 * time.Second
-	poll           = 20 * time.Millisecond
+	Poll           = 20 * time.Millisecond
 )
 
 // Options describe the cluster that a test needs.
@@ -70,7 +70,7 @@ type Node struct {
 
 	host    Host
 	bin     string // the server binary of its next process; empty: the cluster's
-	emptied bool   // Empty was called, so it joins through every other node
+	emptied bool   // Empty or JoinThroughAll was called, so it joins through every other node
 	remains remains
 
 	outsider bool // it is no node of the cluster, and joins through none
@@ -96,13 +96,13 @@ func New(bin, dir string, o Options) *Cluster {
 	}
 	c := &Cluster{bin: bin, dir: dir, opt: o}
 	for range o.Nodes {
-		c.place()
+		c.Place()
 	}
 	return c
 }
 
-// place adds a node without starting it.
-func (c *Cluster) place() *Node {
+// Place adds a node without starting it.
+func (c *Cluster) Place() *Node {
 	n := &Node{Index: len(c.Nodes), Dir: filepath.Join(c.dir, fmt.Sprintf("node%d", len(c.Nodes)+1))}
 	if c.opt.Hosts != nil {
 		n.host = c.opt.Hosts(n.Index)
@@ -124,7 +124,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	if o.Expect == 0 {
 		o.Expect = o.Nodes
 	}
-	builder := binary
+	builder := ServerBinary
 	if o.Faults {
 		builder = faultyBinary
 		o.Args = append([]string{"--enable-debug"}, o.Args...)
@@ -137,7 +137,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		tb.Fatal(err)
 	}
 	c := &Cluster{tb: tb, bin: bin, dir: tb.TempDir(), opt: o}
-	tb.Cleanup(c.stop)
+	tb.Cleanup(c.Stop)
 	for range o.Nodes {
 		c.Add()
 	}
@@ -159,12 +159,12 @@ func StartAheadOn(tb testing.TB, dir string, args ...string) *Cluster {
 
 func startOn(tb testing.TB, dir string, opt Options) *Cluster {
 	tb.Helper()
-	bin, err := binary()
+	bin, err := ServerBinary()
 	if err != nil {
 		tb.Fatal(err)
 	}
 	c := &Cluster{tb: tb, bin: bin, dir: tb.TempDir(), opt: opt}
-	tb.Cleanup(c.stop)
+	tb.Cleanup(c.Stop)
 	c.Nodes = []*Node{{Dir: dir}}
 	c.Restart(c.Nodes[0])
 	c.SettledStatus(c.Nodes[0])
@@ -174,7 +174,7 @@ func startOn(tb testing.TB, dir string, opt Options) *Cluster {
 // Add starts one more node. Each node but the first joins through the first.
 func (c *Cluster) Add() *Node {
 	c.tb.Helper()
-	n := c.place()
+	n := c.Place()
 	if err := c.Launch(n); err != nil {
 		c.tb.Fatal(err)
 	}
@@ -185,10 +185,25 @@ func (c *Cluster) Add() *Node {
 // its last value.
 func (c *Cluster) AddArgs(args ...string) { c.opt.Args = append(c.opt.Args, args...) }
 
+// Args returns the additional arguments of every server.
+func (c *Cluster) Args() []string { return c.opt.Args }
+
+// SetArgs replaces the additional arguments of the servers that are started from now on.
+func (c *Cluster) SetArgs(args ...string) { c.opt.Args = args }
+
+// Binary returns the path of the server binary, which also has the tools.
+func (c *Cluster) Binary() string { return c.bin }
+
+// Dir returns the directory that holds the nodes' directories and logs.
+func (c *Cluster) Dir() string { return c.dir }
+
+// ReportTo names the test that fails if a method without an error result does.
+func (c *Cluster) ReportTo(tb testing.TB) { c.tb = tb }
+
 // Close kills all processes, and releases their ports.
 func (c *Cluster) Close() {
 	for _, n := range c.Nodes {
-		n.signal(syscall.SIGCONT)
+		n.Signal(syscall.SIGCONT)
 		n.end(syscall.SIGKILL)
 	}
 	for _, n := range c.Nodes {
@@ -196,12 +211,12 @@ func (c *Cluster) Close() {
 	}
 }
 
-// stop kills all processes, and shows their logs if the test has failed. It looks for data
+// Stop kills all processes, and shows their logs if the test has failed. It looks for data
 // races in the logs, because a killed process cannot report them by its exit code.
-func (c *Cluster) stop() {
+func (c *Cluster) Stop() {
 	c.Close()
 	for _, n := range c.Nodes {
-		if log := c.LogTail(n, 1<<20); len(raceFlags) > 0 && strings.Contains(log, "WARNING: DATA RACE") {
+		if log := c.LogTail(n, 1<<20); Race && strings.Contains(log, "WARNING: DATA RACE") {
 			c.tb.Errorf("node %d has a data race:\n%s", n.Index+1, log[strings.Index(log, "WARNING: DATA RACE"):])
 		}
 		if c.tb.Failed() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 )
@@ -22,7 +23,7 @@ func Exec(tb testing.TB, args ...string) (code int, output string) {
 // ExecEnv is Exec with additional environment variables.
 func ExecEnv(tb testing.TB, env []string, args ...string) (code int, output string) {
 	tb.Helper()
-	bin, err := binary()
+	bin, err := ServerBinary()
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -57,4 +58,31 @@ func (c *Cluster) Run(args ...string) (code int, output string, err error) {
 		return exit.ExitCode(), string(out), nil
 	}
 	return 0, string(out), err
+}
+
+// MustExec runs millrace, which must end with an exit code, and returns its output.
+func MustExec(t *testing.T, want int, args ...string) string {
+	t.Helper()
+	code, out := Exec(t, args...)
+	if code != want {
+		t.Fatalf("%v: exit code %d, want %d\n%s", args, code, want, out)
+	}
+	return out
+}
+
+// Background runs a program until kill is called, or the test ends.
+func Background(t *testing.T, name string, args ...string) (kill func()) {
+	var out bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stdout, cmd.Stderr = &out, &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	kill = sync.OnceFunc(func() { cmd.Process.Kill(); _ = cmd.Wait() })
+	t.Cleanup(func() {
+		if kill(); t.Failed() {
+			t.Logf("%v:\n%s", args, &out)
+		}
+	})
+	return kill
 }

@@ -187,8 +187,8 @@ func (l *Ledger) CheckFinal(where, stream string, items []Item) {
 
 // CompareIDs compares two stream IDs. The empty ID is less than all others.
 func CompareIDs(a, b string) int {
-	am, as := splitID(a)
-	bm, bs := splitID(b)
+	am, as := SplitID(a)
+	bm, bs := SplitID(b)
 	switch {
 	case am < bm || am == bm && as < bs:
 		return -1
@@ -198,7 +198,8 @@ func CompareIDs(a, b string) int {
 	return 1
 }
 
-func splitID(id string) (ms, seq uint64) {
+// SplitID returns the two numbers of an entry's ID.
+func SplitID(id string) (ms, seq uint64) {
 	a, b, _ := strings.Cut(id, "-")
 	ms, _ = strconv.ParseUint(a, 10, 64) // the empty ID is 0-0
 	seq, _ = strconv.ParseUint(b, 10, 64)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"testing"
 )
 
 // FreePort returns a port of the loopback address on which nobody listens, for a server that cannot choose one itself. The
@@ -51,4 +52,14 @@ func (n *Node) releasePorts() {
 		socket.Close()
 	}
 	n.reserved = nil
+}
+
+// MustFreePort returns a port that nobody listens on.
+func MustFreePort(t *testing.T) string {
+	t.Helper()
+	port, err := FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return port
 }

@@ -20,7 +20,7 @@ import (
 // that case Launch tries again until the port is free. Different nodes may be launched at
 // the same time.
 func (c *Cluster) Launch(n *Node) error {
-	for deadline := time.Now().Add(ListenTimeout); ; time.Sleep(10 * poll) {
+	for deadline := time.Now().Add(ListenTimeout); ; time.Sleep(10 * Poll) {
 		err := c.launchOnce(n)
 		taken := err != nil && n.Addr.PID != 0 && strings.Contains(err.Error(), "address already in use")
 		if !taken || time.Now().After(deadline) {
@@ -36,7 +36,7 @@ func (c *Cluster) launchOnce(n *Node) error {
 		return err
 	}
 	defer log.Close() // the process has its own descriptor
-	proc := exec.Command(cmp.Or(n.bin, c.bin), c.serverArgs(n)...)
+	proc := exec.Command(cmp.Or(n.bin, c.bin), c.ServerArgs(n)...)
 	proc.Stdout, proc.Stderr = log, log
 	start := n.host.Start
 	if start == nil {
@@ -53,8 +53,8 @@ func (c *Cluster) launchOnce(n *Node) error {
 	return c.awaitAddresses(n, proc, done)
 }
 
-// serverArgs returns the arguments of n's process.
-func (c *Cluster) serverArgs(n *Node) []string {
+// ServerArgs returns the arguments of n's process.
+func (c *Cluster) ServerArgs(n *Node) []string {
 	client, peer, gossip, httpAddr := "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	if n.Addr.Client != "" {
 		client, peer, gossip, httpAddr = n.Addr.Client, n.Addr.Peer, n.Addr.Gossip, n.Addr.HTTP
@@ -72,7 +72,7 @@ func (c *Cluster) serverArgs(n *Node) []string {
 
 // awaitAddresses waits until proc has reported its listen addresses, and keeps them in n.
 func (c *Cluster) awaitAddresses(n *Node, proc *exec.Cmd, done <-chan struct{}) error {
-	for deadline := time.Now().Add(ListenTimeout); ; time.Sleep(poll) {
+	for deadline := time.Now().Add(ListenTimeout); ; time.Sleep(Poll) {
 		b, err := os.ReadFile(filepath.Join(n.Dir, node.AddressesFile))
 		var a node.Addresses
 		if err == nil && json.Unmarshal(b, &a) == nil && a.PID == proc.Process.Pid {
@@ -121,6 +121,15 @@ func (n *Node) Install(bin string) (changed bool) {
 	changed, n.bin = bin != n.bin, bin
 	return changed
 }
+
+// AddArgs adds arguments for n's next processes.
+func (n *Node) AddArgs(args ...string) { n.host.Args = append(n.host.Args, args...) }
+
+// StartWith replaces Host.Start for n's next processes.
+func (n *Node) StartWith(start func(*exec.Cmd) error) { n.host.Start = start }
+
+// JoinThroughAll makes the --join of n's next processes name every other node, and not only the first.
+func (n *Node) JoinThroughAll() { n.emptied = true }
 
 // Move starts a node that was killed or stopped, on new ports that the system chooses.
 func (c *Cluster) Move(n *Node) {
@@ -195,7 +204,7 @@ func (c *Cluster) Ended(n *Node) int {
 // Pause stops n's process with SIGSTOP.
 // In a test, it waits until the process has stopped: on a busy machine, threads run on for a moment after the signal.
 func (c *Cluster) Pause(n *Node) {
-	n.signal(syscall.SIGSTOP)
+	n.Signal(syscall.SIGSTOP)
 	if c.tb != nil {
 		AwaitStopped(n.PID())
 	}
@@ -221,9 +230,10 @@ func mayRun(pid int) bool {
 }
 
 // Resume continues a process stopped by Pause.
-func (c *Cluster) Resume(n *Node) { n.signal(syscall.SIGCONT) }
+func (c *Cluster) Resume(n *Node) { n.Signal(syscall.SIGCONT) }
 
-func (n *Node) signal(sig syscall.Signal) {
+// Signal sends sig to n's process, if there is one.
+func (n *Node) Signal(sig syscall.Signal) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.proc != nil {
@@ -282,4 +292,16 @@ func (c *Cluster) LogTail(n *Node, lines int) string {
 	}
 	all := strings.Split(strings.TrimRight(string(b), "\n"), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
+}
+
+// Alive is Running, but false also for a process that has ended by itself.
+func (n *Node) Alive() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	select {
+	case <-n.done:
+		return false
+	default:
+		return n.proc != nil
+	}
 }

@@ -4,8 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"regexp"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"millrace/admin"
@@ -74,7 +78,7 @@ func (c *Cluster) AwaitHealthy(within time.Duration) error {
 			if time.Now().After(deadline) {
 				return fmt.Errorf("node %d: not healthy after %v: %w\n%s", n.Index+1, within, err, c.LogTail(n, 30))
 			}
-			time.Sleep(5 * poll)
+			time.Sleep(5 * Poll)
 		}
 	}
 	return nil
@@ -84,7 +88,7 @@ func (c *Cluster) AwaitHealthy(within time.Duration) error {
 // WaitHealthy: a shard has no leader while its leadership moves, which it does some seconds after a restart or a join.
 func (c *Cluster) HealthyStatus(n *Node) admin.Status {
 	c.tb.Helper()
-	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * Poll) {
 		st, err := c.Status(n)
 		if err == nil {
 			return st
@@ -98,9 +102,9 @@ func (c *Cluster) HealthyStatus(n *Node) admin.Status {
 // SettledStatus returns the first status of node n in which the cluster is healthy, or lacks only nodes.
 func (c *Cluster) SettledStatus(n *Node) admin.Status {
 	c.tb.Helper()
-	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * Poll) {
 		st, err := c.Status(n)
-		if err == nil || lacksOnlyNodes(st) {
+		if err == nil || LacksOnlyNodes(st) {
 			return st
 		}
 		if time.Now().After(deadline) {
@@ -109,8 +113,8 @@ func (c *Cluster) SettledStatus(n *Node) admin.Status {
 	}
 }
 
-// lacksOnlyNodes reports whether few-replicas is the one reason why a cluster is not healthy.
-func lacksOnlyNodes(st admin.Status) bool {
+// LacksOnlyNodes reports whether few-replicas is the one reason why a cluster is not healthy.
+func LacksOnlyNodes(st admin.Status) bool {
 	others := slices.DeleteFunc(slices.Clone(st.Problems), func(p admin.Problem) bool { return p.Code == admin.FewReplicas.Code })
 	return !admin.Problems(st.Problems).Healthy() && admin.Problems(others).Healthy()
 }
@@ -118,7 +122,7 @@ func lacksOnlyNodes(st admin.Status) bool {
 // Leader waits until shard has a leader in the view of node n, and returns it.
 func (c *Cluster) Leader(n *Node, shard uint32) *Node {
 	c.tb.Helper()
-	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * poll) {
+	for deadline := time.Now().Add(HealthyTimeout); ; time.Sleep(5 * Poll) {
 		st, err := c.Status(n)
 		for _, s := range st.Shards {
 			for _, m := range c.Nodes {
@@ -140,4 +144,75 @@ func (c *Cluster) Addrs() []string {
 		out = append(out, n.Addr.Client)
 	}
 	return out
+}
+
+// Leads returns the number of shards that node n leads in the view of node by.
+func Leads(t *testing.T, c *Cluster, by, n *Node) int {
+	t.Helper()
+	st, _ := c.Status(by)
+	count := 0
+	for _, s := range st.Shards {
+		if s.Leader == n.Addr.NodeID {
+			count++
+		}
+	}
+	return count
+}
+
+// HasProblem reports whether the status of n has a problem with a code.
+func HasProblem(c *Cluster, n *Node, code string) bool {
+	st, _ := c.Status(n)
+	return slices.ContainsFunc(st.Problems, func(p admin.Problem) bool { return p.Code == code })
+}
+
+// HasMetric reports whether the metrics of n match a regular expression.
+func HasMetric(c *Cluster, n *Node, pattern string) bool {
+	r, err := c.Get(n, "/metrics", 10*time.Second)
+	if err != nil {
+		return false
+	}
+	defer r.Body.Close()
+	page, err := io.ReadAll(r.Body)
+	return err == nil && regexp.MustCompile(pattern).Match(page)
+}
+
+// AnswersOK reports whether an HTTP page of n has the status 200.
+func AnswersOK(c *Cluster, n *Node, page string) bool {
+	r, err := c.Get(n, page, 5*time.Second)
+	if err == nil {
+		r.Body.Close()
+	}
+	return err == nil
+}
+
+// CaughtUp reports whether the replicas of n have caught up with their leaders.
+func CaughtUp(c *Cluster, n *Node) bool { return AnswersOK(c, n, "/readyz?caught-up") }
+
+// Others returns the nodes of c except n.
+func Others(c *Cluster, n *Node) []*Node {
+	var out []*Node
+	for _, o := range c.Nodes {
+		if o != n {
+			out = append(out, o)
+		}
+	}
+	return out
+}
+
+// AddrList returns the client addresses of all nodes, separated by commas.
+func AddrList(c *Cluster) string { return strings.Join(c.Addrs(), ",") }
+
+// AddrFlag returns the flag --addr with the address of the first node.
+func AddrFlag(c *Cluster) string { return "--addr=" + c.Nodes[0].Addr.Client }
+
+// Logged returns the lines of all nodes' logs that have a text.
+func Logged(c *Cluster, text string) (lines []string) {
+	for _, n := range c.Nodes {
+		for line := range strings.Lines(c.LogTail(n, 100_000)) {
+			if strings.Contains(line, text) {
+				lines = append(lines, strings.TrimSpace(line))
+			}
+		}
+	}
+	return lines
 }

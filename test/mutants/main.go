@@ -79,7 +79,7 @@ var catchers = []catcher{
 	{"I", "a replica that has lost its leader stands without a majority", "shard", "^TestOneVoterUnseatsNobody$", time.Minute},
 	{"J", "a view skips the deferred writes of the state", "shard", "^TestDeferredWritesAreSeen$", time.Minute},
 	{"O", "a partition's group does not wait for the origin", "test/chaos", "^TestKeyedWithoutFaults$", time.Minute},
-	{"R", "a new leader forgets the deliveries under a RATE", "test/cluster", "^TestLimitsSurviveTheLeader$", 3 * time.Minute},
+	{"R", "a new leader forgets the deliveries under a RATE", "test/cluster/streams", "^TestLimitsSurviveTheLeader$", 3 * time.Minute},
 	{"U", "an unfit node keeps its leaderships", "test/chaos", "^TestServiceBesideSlowDisk$", 5 * time.Minute},
 	{"S", "the status ignores links and disks", "test/chaos", "^TestStatusBesideBrokenLink$", 5 * time.Minute},
 }

@@ -1,0 +1,9 @@
+package placement
+
+import (
+	"testing"
+
+	"millrace/test/cluster"
+)
+
+func TestMain(m *testing.M) { cluster.Main(m) }

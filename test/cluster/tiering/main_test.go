@@ -1,0 +1,9 @@
+package tiering
+
+import (
+	"testing"
+
+	"millrace/test/cluster"
+)
+
+func TestMain(m *testing.M) { cluster.Main(m) }
