@@ -2,10 +2,11 @@ package admin
 
 import (
 	"encoding/json"
-	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
 
 	"millrace/resp"
 )
@@ -77,13 +78,7 @@ var globSigns = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
 func Literal(s string) string { return globSigns.Replace(s) }
 
 // Number returns n with commas, such as 41,000.
-func Number(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func Number(n int64) string { return humanize.Comma(n) }
 
 // Counted returns a number with its noun, such as "1 entry" or "41,000 entries".
 func Counted(n int64, noun string) string {
@@ -133,17 +128,5 @@ func Age(ms int64) string {
 	return Seconds(float64(ms) / 1e3)
 }
 
-// Size returns a number of bytes for people to read, such as "3.2 GiB".
-func Size(bytes uint64) string {
-	v, unit := float64(bytes), "B"
-	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if v < 1024 {
-			break
-		}
-		v, unit = v/1024, next
-	}
-	if unit == "B" {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	return fmt.Sprintf("%.1f %s", v, unit)
-}
+// Size returns a number of bytes for people to read, such as "3.2 GiB" or "293 KiB".
+func Size(bytes uint64) string { return humanize.IBytes(bytes) }

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/base/tick"
-	"millrace/node/datadir"
 	"millrace/node/internal/peer"
 )
 
@@ -42,7 +42,7 @@ func (a Addresses) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(filepath.Join(dir, AddressesFile), append(b, '\n'))
+	return durable.WriteFile(filepath.Join(dir, AddressesFile), append(b, '\n'))
 }
 
 // advertise fills in the addresses under which clients and other nodes reach this node.

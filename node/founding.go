@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/format/op"
 	"millrace/internal/protocol/call"
 	"millrace/node/datadir"
@@ -87,7 +88,7 @@ func (f *founding) load(cfg *Config) error {
 // save replaces the record, on disk first. f.mu is held.
 func (f *founding) save(r foundingRecord) error {
 	b, _ := json.Marshal(r) // cannot fail for these types
-	if err := datadir.WriteFile(f.path(), b); err != nil {
+	if err := durable.WriteFile(f.path(), b); err != nil {
 		return err
 	}
 	f.record.Store(&r)

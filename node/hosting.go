@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/base/wake"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
@@ -436,7 +437,7 @@ func (r retirement) mark(dir string) error {
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(r.path(dir), append(b, '\n'))
+	return durable.WriteFile(r.path(dir), append(b, '\n'))
 }
 
 // retire removes a replica that the map no longer gives this node, once the shard's leader

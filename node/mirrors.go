@@ -28,7 +28,7 @@ import (
 	"millrace/resp"
 	"millrace/router"
 	"millrace/router/courier"
-	"millrace/stream"
+	streams "millrace/stream"
 )
 
 // mirrors runs MILLRACE MIRROR and FEED, and copies streams for the shards that this node leads.
@@ -386,10 +386,8 @@ func (mr *mirrors) logIn(c *admin.Conn, user string) error {
 	if err != nil {
 		return err
 	}
-	return password.Try(func(password string) error {
-		_, err := c.Do("AUTH", user, password)
-		return err
-	})
+	_, err = c.Do("AUTH", user, password.Text)
+	return err
 }
 
 // MILLRACE FEED lets a mirror of another cluster read this one; package streams has the replies.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/base/wake"
 	"millrace/internal/protocol/acl"
-	"millrace/node/datadir"
 	"millrace/node/internal/password"
 	"millrace/node/placement"
 	"millrace/resp"
@@ -225,7 +225,7 @@ func (h *passwordHistory) save() error {
 	if !unsaved || err != nil {
 		return err
 	}
-	if err = datadir.WriteFile(h.path, b); err != nil {
+	if err = durable.WriteFile(h.path, b); err != nil {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.unsaved = true

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/base/durable"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
 	"millrace/internal/protocol/call"
@@ -102,7 +103,7 @@ func (p startPolicies) run(ctx context.Context) error {
 	if given == string(last) {
 		return nil
 	}
-	if err := datadir.WriteFile(p.path, []byte(given)); err != nil {
+	if err := durable.WriteFile(p.path, []byte(given)); err != nil {
 		return datadir.Classify(err)
 	}
 	return nil

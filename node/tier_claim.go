@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"millrace/admin"
+	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/internal/protocol/call"
 	"millrace/node/datadir"
@@ -41,7 +42,7 @@ func (n *Node) openClaimant() error {
 			return nil
 		}
 		b, _ := json.Marshal(here) // cannot fail for these types
-		return datadir.WriteFile(path, b)
+		return durable.WriteFile(path, b)
 	}
 	env := claimEnv{n.shards, n.tier}
 	n.tier.claimant = owner.New(owner.Config{

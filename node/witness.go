@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
 	"millrace/node/datadir"
@@ -44,7 +45,7 @@ func (w *logWitness) start(dir string, d *disks, log *slog.Logger) error {
 	}
 	w.isNew, w.remembered = w.members.dir.ClusterID() == "", remembered(dir)
 	started, err := witness.Start(witness.Config{
-		Stored: stored, Save: func(b []byte) error { return datadir.WriteFile(path, b) },
+		Stored: stored, Save: func(b []byte) error { return durable.WriteFile(path, b) },
 		Cluster: w.members.dir.ClusterID, Found: d.log.Found(), Synced: d.log.Position, Circle: w.circle, Logger: log,
 		KeepsStarts: func() bool { return w.members.level() >= level.StartsAreKept },
 	})

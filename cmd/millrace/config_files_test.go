@@ -37,7 +37,7 @@ func savedForms(text string) map[string]string {
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string]string{
 		"plain": text, "no last line end": strings.TrimSuffix(text, "\n"), "CRLF": crlf, "CR": strings.ReplaceAll(text, "\n", "\r"), "BOM": "\ufeff" + crlf,
-		"UTF-16LE": wide(binary.LittleEndian, "\ufeff"+crlf), "UTF-16BE": wide(binary.BigEndian, "\ufeff"+text), "UTF-16 without a BOM": wide(binary.LittleEndian, text),
+		"UTF-16LE": wide(binary.LittleEndian, "\ufeff"+crlf), "UTF-16BE": wide(binary.BigEndian, "\ufeff"+text),
 	}
 }
 
@@ -149,7 +149,7 @@ func TestSavedUsers(t *testing.T) {
 	}
 }
 
-// TestSavedClusterSecrets shows that a file gives the secret that it gives in release 0.1, if that accepts it,
+// TestSavedClusterSecrets shows that a file gives the secret that release 1.2.0 derives from it,
 // and that the server and secret rotate agree.
 func TestSavedClusterSecrets(t *testing.T) {
 	const secret, next = "sixteen bytes or more", "the next secret of all"
@@ -161,7 +161,12 @@ func TestSavedClusterSecrets(t *testing.T) {
 		{secret + "\r\n" + next + "\r\n", secret + "\n" + next, false},
 		{"\ufeff" + secret + "\r\n", "\ufeff" + secret, true},
 		{"\ufeff" + secret + "\n" + next, "\ufeff" + secret + "\n" + next, true},
-		{random, random, false},
+		{secret + "\n", secret, false},
+		{random, random, true},
+		{random[2:] + " of Zo\xeb\n", random[2:] + " of Zo\xeb", false},
+		{savedForms(secret + "\n" + next + "\n")["UTF-16LE"], secret + "\n" + next, false},
+		{"\xff\xfea\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", "\xff\xfea\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", true},
+		{"\xfe\xff\x00a\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00\n", "\xfe\xff\x00a\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", true},
 		{savedForms(secret + "\n")["UTF-16LE"], secret, false},
 	} {
 		path := privateFile(t, tc.saved)
@@ -176,6 +181,19 @@ func TestSavedClusterSecrets(t *testing.T) {
 		code := run(t.Context(), []string{"config", "check", "--data=d", "--cluster-secret-file", path}, &stderr, &stderr)
 		if code != exitOK || strings.Contains(stderr.String(), "byte order mark") != tc.warns {
 			t.Errorf("%q: exit code %d, %s", tc.saved, code, &stderr)
+		}
+	}
+}
+
+// TestFilesThatAreNoText shows that each refusal names the file and the cause.
+func TestFilesThatAreNoText(t *testing.T) {
+	unmarked := savedForms("sixteen bytes or more\n")["UTF-16LE"][2:]
+	for _, flag := range []string{"--config", "--requirepass-file", "--http-token-file", "--stream-policies-file", "--cluster-secret-file"} {
+		for saved, cause := range map[string]string{unmarked: "UTF-16 without a byte order mark", "Zo\xeb\n": "Latin-1"} {
+			path := privateFile(t, saved)
+			if _, err := configOf("--data=d", flag, path); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), cause) {
+				t.Errorf("%s with %q: %v", flag, saved, err)
+			}
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/cmd/millrace/internal/columns"
+	"millrace/internal/base/durable"
 	"millrace/internal/base/textfile"
 )
 
@@ -93,10 +94,10 @@ func (c *contexts) save() error {
 		return errors.New("contexts need a home directory: set HOME")
 	}
 	b, _ := json.MarshalIndent(c, "", "  ") // cannot fail for strings
-	if err := errors.Join(os.MkdirAll(filepath.Dir(c.path), 0o700), os.WriteFile(c.path+".new", b, 0o600)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(c.path), 0o700); err != nil {
 		return err
 	}
-	return os.Rename(c.path+".new", c.path)
+	return durable.WriteFile(c.path, b)
 }
 
 func (c *contexts) check(name string) error {

@@ -60,14 +60,15 @@ It also lists the directives that are unnecessary or have no equivalent.
 
 ## Encodings of files
 
-Settings, passwords, tokens, certificates, keys, users and rules may be in UTF-8 or UTF-16, with or without a byte order mark, and with
-any line ends. Each kind has [a limit of size](limits.md#files).
+Settings, passwords, tokens, certificates, keys, users and rules may be in UTF-8, or in UTF-16 with a byte order mark, and may have
+any line ends. Another file is refused with its name and the line. Each kind has [a limit of size](limits.md#files).
 
 | file | special case |
 |---|---|
-| a password or a token | Bytes that are not such text count as they are. Blanks at both ends do not count. |
+| a password or a token | Blanks at both ends do not count. |
 | '--requirepass-file' with a byte order mark | The node accepts the password with and without the mark, because a client may read the same file. |
-| the cluster secret | A byte order mark is part of the secret, so all nodes need the same bytes. The server and 'config check' warn of it. |
+| certificates and keys | The remarks between the blocks may be in any encoding. |
+| the cluster secret | It may be any bytes. A byte order mark is part of the secret, so all nodes need the same bytes. The server and 'config check' warn of it. |
 `, "'", "`")
 
 // frequentFlags has a noun, a verb and a flag of that verb for each flag that the page explains only at its top.

@@ -6,10 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/agnivade/levenshtein"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"millrace/internal/base/input"
 )
 
 // flagError returns a usage error for an error of pflag, in words for a person at a terminal:
@@ -64,7 +63,7 @@ func nearestFlag(fs *pflag.FlagSet, name string) string {
 	}
 	best, least := "", min(3, len(name)/2+1) // names at this distance are not near
 	fs.VisitAll(func(f *pflag.Flag) {
-		if d := input.Distance(name, f.Name); d < least {
+		if d := levenshtein.ComputeDistance(name, f.Name); d < least {
 			best, least = f.Name, d
 		}
 	})

@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/agnivade/levenshtein"
+
 	"millrace/admin"
-	"millrace/internal/base/input"
 )
 
 var errNoStream = errors.New("there is no stream")
@@ -93,7 +94,7 @@ func nearestName(typed string, names []string) string {
 		if name == typed || max(len(name)-len(typed), len(typed)-len(name)) >= least {
 			continue
 		}
-		if d := input.Distance(strings.ToLower(typed), strings.ToLower(name)); d < least {
+		if d := levenshtein.ComputeDistance(strings.ToLower(typed), strings.ToLower(name)); d < least {
 			best = name
 			least = d
 		}

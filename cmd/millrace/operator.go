@@ -21,7 +21,6 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/address"
 	"millrace/internal/base/input"
-	"millrace/internal/base/textfile"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/database"
 	"millrace/node"
@@ -31,7 +30,6 @@ import (
 // subcommands that do so have its flags.
 type operator struct {
 	addr, user, password, output string
-	passwordFile                 textfile.Secret
 	passwordFrom                 string // the file or the variable, for errors
 	addrName                     string // where addr comes from, for errors; empty: --addr
 	timeout                      time.Duration
@@ -175,8 +173,7 @@ func (o *operator) load(fs *pflag.FlagSet) (err error) {
 	if err := cmp.Or(o.loadOutput(fs), fillConnection(fs)); err != nil {
 		return err
 	}
-	o.passwordFile, err = readSecret(fs, "password-file")
-	o.password = o.passwordFile.Text
+	o.password, err = secretFile(fs, "password-file")
 	o.passwordFrom = fs.Lookup("password-file").Value.String()
 	for _, name := range []string{passwordEnv, "REDISCLI_AUTH"} {
 		if o.password == "" {
@@ -212,11 +209,6 @@ func (o *operator) connect(ctx context.Context) (*admin.Conn, error) {
 // a certificate only after the client's handshake is done, and a change must not be in doubt for that.
 func (o *operator) logIn(c *admin.Conn) (err error) {
 	switch {
-	case o.password != "" && o.password == o.passwordFile.Text:
-		err = o.passwordFile.Try(func(password string) error {
-			_, err := c.Do("AUTH", o.user, password)
-			return err
-		})
 	case o.password != "" || o.user != "default":
 		_, err = c.Do("AUTH", o.user, o.password)
 	case o.secure.on:

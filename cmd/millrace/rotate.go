@@ -16,8 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/internal/base/secure"
-	"millrace/internal/base/textfile"
 	"millrace/node"
 )
 
@@ -199,15 +197,12 @@ func (r *rotation) load(begin bool) (step int, err error) {
 
 // readSecrets returns the lines of a file with secrets.
 func readSecrets(path string) ([]string, error) {
-	if err := secure.CheckPrivate(path); err != nil {
-		return nil, err
-	}
-	file, err := textfile.ReadSecret(path)
+	text, err := readClusterSecret(path)
 	if err != nil {
 		return nil, err
 	}
 	var lines []string
-	for line := range strings.Lines(clusterSecretText(file)) {
+	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); len(line) < node.MinSecretBytes {
 			return nil, usageError("%s: a secret has %d bytes; at least %d are needed", path, len(line), node.MinSecretBytes)
 		}

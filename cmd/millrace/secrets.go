@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,7 +31,7 @@ func loadSecrets(fs *pflag.FlagSet, c *node.Config) error {
 	case password.Text != "" && c.RequirePass != "":
 		return usageError("requirepass-file: requirepass is set too")
 	case password.Text != "":
-		c.RequirePass, c.SecondPass = password.Text, password.Raw()
+		c.RequirePass, c.SecondPass = password.Text, password.Raw
 	}
 	for _, flag := range []string{"tls-key-file", "peer-tls-key-file", "http-tls-key-file", "tier-identity-file"} {
 		if path := fs.Lookup(flag).Value.String(); path != "" {
@@ -45,11 +46,18 @@ func loadSecrets(fs *pflag.FlagSet, c *node.Config) error {
 // clusterSecrets returns the one or two lines of the file with the cluster secret, or nil if the
 // flag is not set.
 func clusterSecrets(fs *pflag.FlagSet) (first, second []byte, err error) {
-	file, err := readSecret(fs, "cluster-secret-file")
-	if file.Text == "" || err != nil {
-		return nil, nil, err
+	path := fs.Lookup("cluster-secret-file").Value.String()
+	if path == "" {
+		return nil, nil, nil
 	}
-	one, two, hasTwo := strings.Cut(clusterSecretText(file), "\n")
+	lines, err := readClusterSecret(path)
+	switch {
+	case err != nil:
+		return nil, nil, usageError("cluster-secret-file: %v", err)
+	case lines == "":
+		return nil, nil, usageError("cluster-secret-file: %s is empty", path)
+	}
+	one, two, hasTwo := strings.Cut(lines, "\n")
 	if !hasTwo {
 		return []byte(one), nil, nil
 	}
@@ -59,22 +67,34 @@ func clusterSecrets(fs *pflag.FlagSet) (first, second []byte, err error) {
 	return []byte(strings.TrimSpace(one)), []byte(strings.TrimSpace(two)), nil
 }
 
-// clusterSecretText returns the lines of a file with cluster secrets. The bytes count as they are, with
-// a byte order mark, because a node of release 0.1 accepts no other secret during an upgrade. Only a
-// file that release 0.1 refuses is decoded, such as UTF-16 from PowerShell.
-func clusterSecretText(file textfile.Secret) string {
-	lines := strings.Split(file.Raw(), "\n")
-	if len(lines) > 2 || slices.ContainsFunc(lines, func(l string) bool { return len(strings.TrimSpace(l)) < node.MinSecretBytes }) {
-		return file.Text
+// readClusterSecret returns the lines of a file with cluster secrets, without blanks around them.
+//
+// A secret is bytes and not text: a byte order mark is part of it, and all releases must derive the same
+// secret from one file. Only a file whose bytes are not one or two secrets is decoded. PowerShell writes
+// such a file, because in UTF-16 a zero byte follows the last line end.
+func readClusterSecret(path string) (string, error) {
+	if err := secure.CheckPrivate(path); err != nil {
+		return "", err
 	}
-	return file.Raw()
+	b, err := textfile.ReadBytes(path, textfile.MaxSecretBytes)
+	if err != nil {
+		return "", err
+	}
+	raw := strings.TrimSpace(string(b))
+	lines := strings.Split(raw, "\n")
+	tooShort := func(line string) bool { return len(strings.TrimSpace(line)) < node.MinSecretBytes }
+	if len(lines) <= 2 && !slices.ContainsFunc(lines, tooShort) {
+		return raw, nil
+	}
+	text, err := textfile.Decode(b)
+	if err != nil {
+		return "", fmt.Errorf("%s has neither one or two lines of at least %d bytes, nor text: %w", path, node.MinSecretBytes, err)
+	}
+	return strings.TrimSpace(text), nil
 }
 
 // secretIsUndecoded reports whether the cluster secret differs from the text that an editor shows.
-func secretIsUndecoded(fs *pflag.FlagSet) bool {
-	file, err := readSecret(fs, "cluster-secret-file")
-	return err == nil && clusterSecretText(file) != file.Text
-}
+func secretIsUndecoded(c *node.Config) bool { return textfile.HasMark(string(c.Secret)) }
 
 // secretFile returns the text of the file that a flag names, without blanks around it, or ""
 // if the flag is not set.

@@ -47,7 +47,7 @@ Exit codes: 0 stopped, 1 error, 2 wrong usage, 10 disk full, 11 disk failing,
 		if s.node.Logger, s.node.LogLevel, err = newLogger(s.logLevel, s.logFormat); err != nil {
 			return err
 		}
-		if secretIsUndecoded(cmd.Flags()) {
+		if secretIsUndecoded(&s.node) {
 			s.node.Logger.Warn("the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are")
 		}
 		syscall.Umask(0o077) // nobody else reads what this process writes

@@ -33,18 +33,18 @@ func configCommand() *cobra.Command {
 			return c.Settings(cmp.Or(optional(args, 0), "*"))
 		}),
 		set,
-		settingsCommand("check", "Check the flags, environment and file that a server would get; exit code 2 if one is wrong", func(cmd *cobra.Command) error {
+		settingsCommand("check", "Check the flags, environment and file that a server would get; exit code 2 if one is wrong", func(cmd *cobra.Command, s serverSettings) error {
 			if _, err := openTier(cmd); err != nil { // reads the identities, and asks the bucket nothing
 				return err
 			}
-			if secretIsUndecoded(cmd.Flags()) {
+			if secretIsUndecoded(&s.node) {
 				cmd.PrintErrln("warning: cluster-secret-file has a byte order mark or is UTF-16, and its bytes count as they are: " +
 					"give all nodes the same bytes, or replace the secret with millrace cluster secret rotate")
 			}
 			cmd.PrintErrln("the settings are valid")
 			return nil
 		}),
-		settingsCommand("print", "Show the settings that a server would have, as YAML without the password", func(cmd *cobra.Command) error {
+		settingsCommand("print", "Show the settings that a server would have, as YAML without the password", func(cmd *cobra.Command, _ serverSettings) error {
 			return (&operator{output: "yaml"}).print(cmd.OutOrStdout(), settingsOf(cmd.Flags()), nil)
 		}))
 }
@@ -73,7 +73,7 @@ func parameterValue(args []string, file string) (value string, err error) {
 }
 
 // settingsCommand returns a subcommand that reads the settings of a server, and calls then if they are valid.
-func settingsCommand(use, short string, then func(*cobra.Command) error) *cobra.Command {
+func settingsCommand(use, short string, then func(*cobra.Command, serverSettings) error) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		s, err := loadServerSettings(cmd.Flags())
 		if err == nil {
@@ -82,7 +82,7 @@ func settingsCommand(use, short string, then func(*cobra.Command) error) *cobra.
 		if err != nil {
 			return err
 		}
-		return then(cmd)
+		return then(cmd, s)
 	}}
 	serverFlags(cmd.Flags())
 	return cmd

@@ -6,21 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/minio/minio-go/v7"
-
-	"millrace/internal/base/tick"
 )
 
 const (
-	// The pause between two tries doubles from firstPause to maxPause. Up to half of it is left out at random, so that
+	// The pause between two tries doubles from firstPause to maxPause. It varies at random by the share jitter, so that
 	// the transfers do not return together.
-	firstPause, maxPause = 100 * time.Millisecond, 5 * time.Second
+	firstPause, maxPause = 75 * time.Millisecond, 4 * time.Second
+	jitter               = 0.3
 	// reachFor is how long an endpoint is tried that has never answered as S3, because its address is probably wrong.
 	reachFor = 5 * time.Second
 )
@@ -31,35 +30,44 @@ func retryTime(stall time.Duration) time.Duration { return stall * 3 / 2 }
 
 // do repeats a request until it succeeds, fails for good, or has failed for b.retryFor. Its error names the operation and the file.
 func (b *Bucket) do(ctx context.Context, operation, name string, request func(*minio.Client) error) error {
-	var firstFailure time.Time
-	mended := false
-	for tries, pause := 1, firstPause; ; tries, pause = tries+1, min(2*pause, maxPause) {
-		err := explain(request(b.client.Load()))
+	var (
+		err          error // of the latest try
+		tries        int
+		firstFailure time.Time
+		mended       bool
+	)
+	try := func() (struct{}, error) {
+		tries++
+		err = explain(request(b.client.Load()))
 		if !isDialError(err) && !errors.Is(err, errNotS3) {
 			b.reached.Store(true)
-		}
-		if err == nil {
-			return nil
 		}
 		if tries == 1 {
 			firstFailure = time.Now()
 		}
-		failing := time.Since(firstFailure)
-		if !mended && b.mend(err) {
+		switch {
+		case err == nil:
+			return struct{}{}, nil
+		case !mended && b.mend(err):
 			mended = true
-			continue
+			return struct{}{}, backoff.RetryAfter(0)
+		case time.Since(firstFailure) >= b.timeFor(err):
+			return struct{}{}, backoff.Permanent(err)
 		}
-		if failing < b.timeFor(err) && tick.Sleep(ctx, pause-rand.N(pause/2)) {
-			continue
-		}
-		if cause := ctx.Err(); cause != nil && !errors.Is(err, cause) {
-			err = fmt.Errorf("%w after: %w", cause, err)
-		}
-		if tries > 1 {
-			err = fmt.Errorf("%w (%d tries in %v)", err, tries, failing.Round(time.Second))
-		}
-		return fmt.Errorf("%s %s: %w", operation, b.object(name), err)
+		return struct{}{}, err
 	}
+	pauses := &backoff.ExponentialBackOff{InitialInterval: firstPause, MaxInterval: maxPause, Multiplier: 2, RandomizationFactor: jitter}
+	// The time limit depends on the error, so try keeps it. When ctx ends, Retry drops the error of the request.
+	if _, failed := backoff.Retry(ctx, try, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0)); failed == nil {
+		return nil
+	}
+	if cause := ctx.Err(); cause != nil && !errors.Is(err, cause) {
+		err = fmt.Errorf("%w after: %w", cause, err)
+	}
+	if tries > 1 {
+		err = fmt.Errorf("%w (%d tries in %v)", err, tries, time.Since(firstFailure).Round(time.Second))
+	}
+	return fmt.Errorf("%s %s: %w", operation, b.object(name), err)
 }
 
 // mend corrects the region or renews the credentials if err asks for that, and reports whether it has.

@@ -6,7 +6,6 @@
 package datadir
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -226,28 +225,6 @@ func Marks(dir string) ([]string, error) {
 		}
 	}
 	return out, nil
-}
-
-// WriteFile replaces the file at path with b. It writes and syncs a new file, renames
-// it, and syncs the directory, so that a crash leaves either the old file or the new one.
-func WriteFile(path string, b []byte) error {
-	tmp := path + ".new"
-	// The file is always a new one: somebody may have put a symbolic link to another file there.
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err = cmp.Or(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return durable.SyncDir(filepath.Dir(path))
 }
 
 // RemoveFile removes the file at path, and returns once a crash cannot bring it back.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/node/placement"
 	"millrace/raftlog/disk"
@@ -115,7 +116,7 @@ func (id Identity) SaveAs(path string) error {
 	if err != nil {
 		return err
 	}
-	return WriteFile(path, append(b, '\n'))
+	return durable.WriteFile(path, append(b, '\n'))
 }
 
 // RandomID returns 40 random hex digits, the form of a Redis Cluster node ID.

@@ -126,26 +126,16 @@ func TestPrepare(t *testing.T) {
 	}
 }
 
-// TestWriteFile replaces a file by a shorter one, and leaves no other file behind.
-func TestWriteFile(t *testing.T) {
-	dir := t.TempDir()
-	path := filepath.Join(dir, "f")
-	for _, content := range []string{"a longer content", "short"} {
-		if err := WriteFile(path, []byte(content)); err != nil {
-			t.Fatal(err)
-		}
-		if b, err := os.ReadFile(path); string(b) != content || err != nil {
-			t.Errorf("%q, %v", b, err)
-		}
-	}
-	if left, _ := os.ReadDir(dir); len(left) != 1 {
-		t.Errorf("files left: %v", left)
-	}
-	if err := WriteFile(filepath.Join(dir, "f", "g"), nil); err == nil {
-		t.Error("a file was written below a file")
+func TestRemoveFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "f")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
 	if err := RemoveFile(path); err != nil {
 		t.Error(err)
+	}
+	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("after the removal: %v", err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/base/durable"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
 	"millrace/node/placement"
@@ -62,7 +63,7 @@ func ApplyRecovery(dir string, plan RecoveryPlan, logger *slog.Logger) (err erro
 		if err := o.checkFit(&plan, parts); err != nil {
 			return err
 		}
-		if err := datadir.WriteFile(filepath.Join(dir, datadir.RecoveryFile), mark); err != nil {
+		if err := durable.WriteFile(filepath.Join(dir, datadir.RecoveryFile), mark); err != nil {
 			return err
 		}
 	}

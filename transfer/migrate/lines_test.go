@@ -136,7 +136,7 @@ func TestLinesAsTheyAreSaved(t *testing.T) {
 		"empty lines":      "\n" + strings.ReplaceAll(want, "\n", "\n \t\n"),
 		"no last line end": strings.TrimSpace(want),
 		"UTF-16 LE":        inUTF16("\ufeff"+strings.ReplaceAll(want, "\n", "\r\n"), binary.LittleEndian),
-		"UTF-16 BE":        inUTF16(want, binary.BigEndian),
+		"UTF-16 BE":        inUTF16("\ufeff"+want, binary.BigEndian),
 	} {
 		if got, err := rewritten(text); got != want || err != nil {
 			t.Errorf("%s: %v\n%s", name, err, got)
@@ -190,7 +190,7 @@ func TestFaultsOfLines(t *testing.T) {
 		"item,count\ntea,1":                                                    "stream add",
 		"{\n  \"key\": \"s\"\n}":                                               "line 1: an object is spread",
 		str + `{"value":` + strings.Repeat("[", 1e6):                           "line 2: it nests deeper than the limit of 4",
-		str + strings.Repeat("x", maxLineBytes+1):                              "line 2: it is longer than the limit of 104.0 MiB",
+		str + strings.Repeat("x", maxLineBytes+1):                              "line 2: it is longer than the limit of 104 MiB",
 		str + releasedLines + str:                                              "line 14: it repeats the key, the field or the member of line 1",
 		str + str:                                                              "line 2: a line of the type string does not fit",
 		strings.TrimSpace(str) + str:                                           "line 1: more text follows",

@@ -1,12 +1,14 @@
 package textfile
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"os/user"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // ReadBytes returns the bytes of a file. It refuses one with more than maxBytes, and does not read the rest.
@@ -39,26 +41,27 @@ func Read(path string, maxBytes int64) (string, error) {
 // MaxPEMBytes limits a file of certificates or keys. All public authorities together need about 250 KiB.
 const MaxPEMBytes = 4 << 20
 
-// ReadPEM returns the content of a PEM file in the form that package pem reads.
+// ReadPEM returns the content of a PEM file in the form that package pem reads. It does not demand UTF-8,
+// because the blocks are ASCII, and OpenSSL writes the remarks between them in any encoding.
 func ReadPEM(path string) ([]byte, error) {
 	b, err := ReadBytes(path, MaxPEMBytes)
 	if err != nil {
 		return nil, err
 	}
-	if text, err := Decode(b); err == nil { // the remarks between blocks may be in any encoding
-		b = []byte(text)
+	if b, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), b); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	text := lineEnds.Replace(string(b))
+	if before, _, found := strings.Cut(text, "\x00"); found {
+		return nil, fmt.Errorf("%s is not in the format PEM: line %d: %s", path, 1+strings.Count(before, "\n"), zeroByte)
 	}
 	// A chain that was joined from several files has several marks, and each would hide a block.
-	return bytes.ReplaceAll(b, []byte(markUTF8), nil), nil
+	return []byte(strings.ReplaceAll(text, markUTF8, "")), nil
 }
 
-// Path replaces a leading ~ or ~/ by the home directory. It returns s unchanged if there is no home,
-// or if a file has this very name: release 0.1 kept the data of "~/millrace" in a directory named "~".
+// Path replaces a leading ~ or ~/ by the home directory. It returns s unchanged if there is no home.
 func Path(s string) string {
 	if s != "~" && !strings.HasPrefix(s, "~/") {
-		return s
-	}
-	if _, err := os.Lstat(s); err == nil {
 		return s
 	}
 	if home, err := os.UserHomeDir(); err == nil {

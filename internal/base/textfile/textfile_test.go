@@ -3,11 +3,10 @@ package textfile
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -25,8 +24,7 @@ func inUTF16(order binary.AppendByteOrder, text string) string {
 
 // encodings returns text in each encoding. The first three have a mark.
 func encodings(text string) []string {
-	le, be := inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text)
-	return []string{markUTF8 + text, markLE + le, markBE + be, text, le, be}
+	return []string{markUTF8 + text, markLE + inUTF16(binary.LittleEndian, text), markBE + inUTF16(binary.BigEndian, text), text}
 }
 
 func save(t *testing.T, content string) string {
@@ -56,11 +54,11 @@ func TestNotText(t *testing.T) {
 		{"a\r\nb\rc\nZo\xeb\n", "a\r\nb\rc\nZo", "Latin-1", 4},
 		{"caf\xc3", "caf", "not UTF-8", 1},
 		{"text\n\x00", "text\n", "zero byte", 2},
-		{markLE + "a\x00\n\x00b", "a\n", "UTF-16", 2},
-		{markLE + "a\x00\x00\xd8b\x00", "a", "UTF-16", 1},
+		{inUTF16(binary.LittleEndian, "a\n"), "a", "UTF-16 without a byte order mark", 1},
+		{inUTF16(binary.BigEndian, "a\n"), "", "UTF-16 without a byte order mark", 1},
 		{markLE + "\x00\x00a\x00\x00\x00", "", "UTF-32", 1},
-		{"\x1f\x8b\x08\x00", "", "gzip", 1},
-		{"PK\x03\x04", "", "xlsx", 1},
+		{"\x1f\x8b\x08\x00", "\x1f", "compressed", 1},
+		{"PK\x03\x04\x14\x00", "PK\x03\x04\x14", "binary", 1},
 	} {
 		got, err := io.ReadAll(NewReader(strings.NewReader(tc.saved)))
 		if e, ok := errors.AsType[*EncodingError](err); !ok || e.Line != tc.line || !strings.Contains(e.Cause, tc.cause) || string(got) != tc.before {
@@ -96,17 +94,10 @@ func TestReadPEM(t *testing.T) {
 
 func TestPath(t *testing.T) {
 	t.Setenv("HOME", "/the-home")
-	t.Chdir(t.TempDir())
 	for s, want := range map[string]string{"~": "/the-home", "~/a": "/the-home/a", "~bob/a": "~bob/a", "a/~": "a/~", "": ""} {
 		if got := Path(s); got != want {
 			t.Errorf("%q: %q, want %q", s, got, want)
 		}
-	}
-	if err := os.MkdirAll("~/old", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if got := Path("~/old"); got != "~/old" {
-		t.Errorf("a directory that exists has become %q", got)
 	}
 }
 
@@ -114,7 +105,7 @@ func TestSecretAsText(t *testing.T) {
 	for _, password := range []string{"correct-horse-42", "p пароль"} {
 		for _, end := range []string{"", "\n", " \r\n"} {
 			for _, saved := range encodings(password + end) {
-				if s, err := ReadSecret(save(t, saved)); s.Text != password || err != nil {
+				if s, err := ReadSecret(save(t, saved)); s.Text != password || s.Raw != strings.TrimSpace(saved) || err != nil {
 					t.Errorf("%q: %q, %v", saved, s.Text, err)
 				}
 			}
@@ -122,33 +113,29 @@ func TestSecretAsText(t *testing.T) {
 	}
 }
 
-// TestSecretAsBytes shows that random bytes stay as they are, also if they begin like UTF-16.
-func TestSecretAsBytes(t *testing.T) {
-	random, b := rand.NewChaCha8([32]byte{}), make([]byte, 32)
-	for range 2000 {
-		for _, start := range []string{"", markLE, markBE, markUTF8, "a\x00", "a\r\nb"} {
-			random.Read(b)
-			copy(b, start)
-			if got := parseSecret(b).Text; got != strings.TrimSpace(string(b)) {
-				t.Fatalf("%q has become %q", b, got)
-			}
-		}
+func TestSecretKeepsInnerLineEnds(t *testing.T) {
+	if s, err := ReadSecret(save(t, "a\r\nb\rc\n")); s.Text != "a\r\nb\rc" || err != nil {
+		t.Errorf("%q, %v", s.Text, err)
 	}
 }
 
-func TestTry(t *testing.T) {
-	for saved, want := range map[string][]string{"pw\r\n": {"pw"}, markUTF8 + "pw\n": {"pw", markUTF8 + "pw"}, "pw \n": {"pw", "pw "}} {
-		var tried []string
-		err := parseSecret([]byte(saved)).Try(func(password string) error {
-			if tried = append(tried, password); password != want[len(want)-1] {
-				return errors.New("wrong")
-			}
-			return nil
-		})
-		if err != nil || !slices.Equal(tried, want) {
-			t.Errorf("%q: tried %q, %v", saved, tried, err)
+// TestErrorsNameFileAndCause also shows that no error quotes the file.
+func TestErrorsNameFileAndCause(t *testing.T) {
+	latin1, unmarked := save(t, "hunter2\xe9\n"), save(t, inUTF16(binary.LittleEndian, "hunter2\r\n"))
+	check := func(err error, path, cause string) {
+		t.Helper()
+		if text := fmt.Sprint(err); !strings.Contains(text, path) || !strings.Contains(text, cause) || strings.Contains(text, "hunter2") {
+			t.Errorf("want %q: %v", cause, err)
 		}
 	}
+	for path, cause := range map[string]string{latin1: notUTF8, unmarked: zeroByte} {
+		_, err := Read(path, 100)
+		check(err, path, cause)
+		_, err = ReadSecret(path)
+		check(err, path, cause)
+	}
+	_, err := ReadPEM(unmarked)
+	check(err, unmarked, zeroByte)
 }
 
 // FuzzReader checks that the result is UTF-8 however the input is cut, and that text survives each encoding.

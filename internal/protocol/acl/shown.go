@@ -4,7 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"millrace/internal/base/input"
+	"github.com/agnivade/levenshtein"
+
 	"millrace/internal/protocol/command"
 )
 
@@ -62,7 +63,7 @@ func isSlip(word, name string) bool {
 		}
 	}
 	slips := min(max(len(name)/4, 1), 2)
-	return len(word) <= len(name)+slips && input.Distance(word, name) <= slips
+	return len(word) <= len(name)+slips && levenshtein.ComputeDistance(word, name) <= slips
 }
 
 // withoutPassword cuts a word where a password may follow without a space, as in ann>secret.

@@ -8,9 +8,10 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
+
+	"millrace/internal/base/durable"
 )
 
 const (
@@ -73,7 +74,7 @@ func loadPeers(path string) (peers, error) {
 	return p, nil
 }
 
-// save replaces the file at path, by renaming a new file over it.
+// save replaces the file at path.
 func (p peers) save(path string) error {
 	out := peersFile{Version: peersVersion, Peers: slices.SortedFunc(maps.Values(p), func(a, b peer) int {
 		return cmp.Compare(a.ID, b.ID)
@@ -82,18 +83,7 @@ func (p peers) save(path string) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(b, '\n'))
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-	}
-	return err
+	return durable.WriteFile(path, append(b, '\n'))
 }
 
 // prune drops the peers not seen for peerLife, and the oldest beyond maxPeers.

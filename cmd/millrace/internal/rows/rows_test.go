@@ -63,7 +63,6 @@ var savings = map[string]func(string) string{
 	"no last line end":  func(s string) string { return strings.TrimSuffix(s, "\n") },
 	"UTF-16LE and CRLF": func(s string) string { return inUTF16(bom+strings.ReplaceAll(s, "\n", "\r\n"), false) },
 	"UTF-16BE":          func(s string) string { return inUTF16(bom+s, true) },
-	"UTF-16 unmarked":   func(s string) string { return inUTF16(s, false) },
 }
 
 type readCase struct {
@@ -168,6 +167,7 @@ var byteCases = map[string]readCase{
 	"no character":      {in: "a;b\n\x81;x\n", opts: Options{Encoding: "windows-1252"}, fails: "line 2: the byte 0x81"},
 	"mark against name": {in: bom + "a,b\n", opts: Options{Encoding: "latin1"}, fails: "leave --encoding out"},
 	"unknown encoding":  {in: "a,b\n", opts: Options{Encoding: "klingon"}, fails: "--encoding"},
+	"UTF-16 unmarked":   {in: inUTF16("a,b\n1,2\n", false), fails: "UTF-16 without a byte order mark"},
 	"workbook":          {in: "PK\x03\x04\x14\x00", fails: ".xlsx"},
 	"gzip":              {in: "\x1f\x8b\x08\x00", fails: "gunzip"},
 	"program":           {in: "\x7fELF\x02\x01\x01\x00\x00", fails: "binary file"},

@@ -54,7 +54,7 @@ func openText(r io.Reader, encoding string) (*bufio.Reader, error) {
 			return nil, fmt.Errorf("this is %s, not text; %s", k.name, k.remedy)
 		}
 	}
-	marked := slices.ContainsFunc([]string{bom, "\xff\xfe", "\xfe\xff"}, func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) })
+	marked := textfile.HasMark(string(head))
 	t := &text{src: raw, line: 1, suspect: !marked && slices.ContainsFunc(head, func(c byte) bool { return c > 0 && c < '\b' })}
 	switch t.charmap, _ = findCharmap(encoding); { // Options.Check has seen the error
 	case t.charmap == nil:
