@@ -14,6 +14,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/node/datadir"
 	"millrace/node/internal/peer"
+	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/shard"
 )
@@ -84,7 +85,7 @@ func (m *metaGroup) start() error {
 // open starts the replica. If create is set and the replica has no state yet, it becomes
 // the only voter of a new group.
 func (m *metaGroup) open(create bool) error {
-	cfg := m.hosting.config(placement.MetaShard, placement.MetaSlot, placement.MetaSlot, m.machine)
+	cfg := m.hosting.config(placement.MetaShard, placement.MetaSlot, placement.MetaSlot, machine.Meta(m.machine))
 	cfg.Timing.CommitTimeout = mapCommitTimeout
 	if create {
 		cfg.Founders = []string{m.id}

@@ -22,6 +22,9 @@ type Limits struct {
 	SkipLarge bool
 }
 
+// FillLimit is a limit for [Reader.Fill], in bytes, for callers that have none of their own.
+const FillLimit = 64 << 10
+
 const defaultMaxArgs = 1 << 20
 
 // DefaultLimits are for authenticated clients. Redis allows words of 512 MiB.

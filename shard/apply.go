@@ -205,9 +205,7 @@ func (a *applier) applySome(logs []*raft.Log) (n int, err error) {
 	if a.over.Load() != nil {
 		a.observer.ended()
 	}
-	if a.can.Tiered != nil { // before the answers, so that a wish still finds a load that this batch has ended
-		a.observer.wished(a.can.Tiered.Wishes())
-	}
+	a.observer.wished(a.cfg.Machine.Wishes()) // before the answers, so that a wish still finds a load that this batch has ended
 	// The answers come first, and the look at blocked calls last: a blocked call whose
 	// command found nothing must wait again by the time its key is looked at.
 	a.giveAnswers(start)
@@ -356,44 +354,35 @@ func (a *applier) applyRecord(kv kv.Batch, at *format.Position, l *raft.Log) (op
 	if mutant.ClockInApply {
 		at.ClockMS = a.cfg.Clock()
 	}
-	if m := a.can.Leveled; m != nil {
-		m.SetLevel(r.Level)
-	}
-	if a.meter.itemized != nil {
-		a.meter.itemized.SetProposed(ours != nil)
-	}
+	a.cfg.Machine.SetLevel(r.Level)
+	a.cfg.Machine.SetProposed(ours != nil)
 	if ours != nil && len(ours.calls) != len(r.Calls) {
 		return false, fmt.Errorf("%d calls in the record, %d wait", len(r.Calls), len(ours.calls))
 	}
-	m := a.can.Coalescer
-	if m != nil {
-		m.BeginRecord()
-	}
+	a.cfg.Machine.BeginRecord()
 	ran, err := a.runCalls(kv, *at, &r, ours)
-	if m != nil && err == nil {
-		err = m.EndRecord(kv)
+	if err == nil {
+		err = a.cfg.Machine.EndRecord(kv)
 	}
-	a.messages.stage(a.can.Publisher, l.Index)
+	a.messages.stage(a.cfg.Machine.Published(), l.Index)
 	a.counters.calls.Add(uint64(ran))
 	return ours != nil && ours.opening, err
 }
 
 // noteTimes tells the machine what the header of r says about time. beforeMS is the shard's time before r.
 func (a *applier) noteTimes(b kv.Batch, r *Record, beforeMS int64) error {
-	if m := a.can.SteadyClocked; m != nil {
-		if ms := jumpOf(r, beforeMS); ms > 0 {
-			if err := m.ClockJumped(b, ms); err != nil {
-				return err
-			}
-		}
-		if ms := stepOf(r, beforeMS); ms > 0 {
-			if err := m.ClockStepped(b, r.NowMS, ms); err != nil {
-				return err
-			}
+	if ms := jumpOf(r, beforeMS); ms > 0 {
+		if err := a.cfg.Machine.ClockJumped(b, ms); err != nil {
+			return err
 		}
 	}
-	if m := a.can.CutTimed; m != nil && r.CutMS != 0 {
-		return m.RaiseCutTime(b, r.CutMS)
+	if ms := stepOf(r, beforeMS); ms > 0 {
+		if err := a.cfg.Machine.ClockStepped(b, r.NowMS, ms); err != nil {
+			return err
+		}
+	}
+	if r.CutMS != 0 {
+		return a.cfg.Machine.RaiseCutTime(b, r.CutMS)
 	}
 	return nil
 }
@@ -412,7 +401,7 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 	}
 	for cost := 0; ran < len(r.Calls) && cost <= maxRecordCost && (a.over.Load() == nil || mutant.BeyondTheEnd); ran++ {
 		c := &r.Calls[ran]
-		if mutant.AckOnLeaderOnly && ours == nil && a.can.Mutable != nil && a.can.Mutable.IsAck(c.Commands[0]) {
+		if mutant.AckOnLeaderOnly && ours == nil && a.cfg.Machine.IsAck(c.Commands[0]) {
 			continue
 		}
 		v, spent, err := a.runCall(kv, at, c, ours == nil)
@@ -420,14 +409,14 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			return ran, fmt.Errorf("call %d: %w", ran, err)
 		}
 		cost += spent
-		if c.Proto != 0 && (a.can.Tiered == nil || a.can.Tiered.Missed() == nil) {
+		if c.Proto != 0 && a.cfg.Machine.Missed() == nil {
 			a.replies.add(c.RequestID(r.Term), resp.Encode(v, int(c.Proto)))
 		}
 		if ours == nil {
 			continue
 		}
-		if !c.Ends && a.can.Tiered != nil {
-			ans.noteMiss(ran, a.can.Tiered.Missed())
+		if !c.Ends {
+			ans.noteMiss(ran, a.cfg.Machine.Missed())
 		}
 		q := &ours.calls[ran]
 		took := laps.next()
@@ -441,8 +430,8 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			continue
 		}
 		timing.Report(q.call.Tag, 0, took)
-		if tag, ok := q.call.Tag.(*growth.Tag); ok && a.can.GrowthBounded != nil {
-			tag.Report = a.can.GrowthBounded.Growth()
+		if tag, ok := q.call.Tag.(*growth.Tag); ok {
+			tag.Report = a.cfg.Machine.Growth()
 		}
 		if spent > dearCost {
 			// Its reply may be large. Beside others in buf it would stay as long as they do.
@@ -469,18 +458,12 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 		v, err = a.endLog(kv, at, c.Commands[0])
 		return v, 0, err
 	}
-	if m := a.can.Mutable; m != nil && mutant.BudgetOnLeaderOnly {
-		m.IgnoreBudget(follows)
+	if mutant.BudgetOnLeaderOnly {
+		a.cfg.Machine.IgnoreBudget(follows)
 	}
-	if m := a.can.MemoryBounded; m != nil {
-		m.SetMemoryHalvings(c.Halvings)
-	}
-	if m := a.can.Rationed; m != nil {
-		m.SetTrial(c.Trial)
-	}
-	if m := a.can.GrowthBounded; m != nil {
-		m.LimitGrowth(c.Growth)
-	}
+	a.cfg.Machine.SetMemoryHalvings(c.Halvings)
+	a.cfg.Machine.SetTrial(c.Trial)
+	a.cfg.Machine.LimitGrowth(c.Growth)
 	replies, refusal, err := a.cfg.Machine.Apply(kv, at.ClockMS, c.Commands)
 	if err != nil {
 		return v, 0, err
@@ -488,9 +471,7 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 	if refusal == nil && len(replies) != len(c.Commands) {
 		return v, 0, fmt.Errorf("%d replies for %d commands", len(replies), len(c.Commands))
 	}
-	if m := a.can.Metered; m != nil {
-		cost = m.Spent()
-	}
+	cost = a.cfg.Machine.Spent()
 	if !follows || c.Proto != 0 {
 		v = replyOf(c.Multi, replies, refusal)
 	}

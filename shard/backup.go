@@ -77,8 +77,8 @@ func (s *Shard) BackupView() (*BackupView, error) {
 		at, err = format.DecodePosition(it.Value())
 	}
 	var cutMS int64
-	if m := s.can.CutTimed; m != nil && err == nil {
-		cutMS, err = m.CutTime(pebblekv.Reader{R: s.cfg.State}) // it only rises, so a newer value than the view's is safe
+	if err == nil {
+		cutMS, err = s.cfg.Machine.CutTime(pebblekv.Reader{R: s.cfg.State}) // it only rises, so a newer value than the view's is safe
 	}
 	if err != nil {
 		return nil, errors.Join(err, it.Close())

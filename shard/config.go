@@ -16,65 +16,11 @@ import (
 	"millrace/internal/base/account"
 	"millrace/internal/base/limit"
 	"millrace/internal/base/sizes"
-	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
-	"millrace/resp"
 	"millrace/shard/witness"
 )
-
-// Machine is the replicated state machine of a shard. Apply, Flush, Reset, Touched and
-// Committed are called by one goroutine at a time. Read, and the methods of Blocked and
-// Timed, may run beside them and beside each other.
-type Machine interface {
-	// Apply runs one call's commands at nowMS, which never goes back, and returns one
-	// reply for each command, or the refusal of the whole call, which then has changed
-	// nothing. It must be deterministic. An error halts the shard: the disk failed, or the
-	// command is unknown. The words stay valid, but they belong to the log. The slices that
-	// hold the words are used again once Apply has returned.
-	Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error)
-	// Flush writes into b the effects that Apply kept in memory. It is called once for
-	// each batch.
-	Flush(b kv.Batch) error
-	// Committed tells the machine that the batch has been committed.
-	Committed()
-	// Reset drops caches, because the state below was replaced.
-	Reset()
-	// Touched returns the keys that are worth a look for blocked calls since it was last
-	// called; all means that every key is. The keys are valid until the next Apply.
-	Touched() (keys [][]byte, all bool)
-	// Read runs one call's read-only commands on a view, and returns one reply for each, or
-	// the refusal of the whole call.
-	Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error)
-}
-
-// Blocked is the command of one blocked call. Its methods change nothing; they may run
-// beside each other and beside the applier.
-type Blocked interface {
-	// Keys returns the keys that the command waits on.
-	Keys() [][]byte
-	// Takes returns the group for which the command takes entries, and how many of one key at
-	// most. No other call of the group gets these entries. The command changes the state when it
-	// finds something, so it has to be proposed. ok is false for a command that only reads.
-	Takes() (group string, most int, ok bool)
-	// Ages reports whether time alone can make the command answer something. No record
-	// touches its keys then.
-	Ages() bool
-	// Ready reports whether the command, run now, would answer data or an error.
-	Ready(v kv.Reader, nowMS int64) (bool, error)
-	// Read runs a command that does not write, and that was found ready after it had
-	// waited. An error that would have refused it at the start need not end it.
-	Read(v kv.Reader, nowMS int64) (resp.Value, error)
-}
-
-// Popper is implemented by a Blocked that may pop an element of a list or a sorted set.
-type Popper interface {
-	// Pops reports whether it does. Then Takes is true, and the group has only pops.
-	Pops() bool
-	// Ignores reports whether a pop that has waited takes a reply for null, and goes on waiting.
-	Ignores(reply resp.Value) bool
-}
 
 // LogStore is one shard's part of package raftlog. *raftlog.Store implements it.
 type LogStore interface {
@@ -295,7 +241,7 @@ type Timing struct {
 	FlushWait time.Duration // 2 s
 	// Cold is how long a call waits for cold blocks. Then its reply is TRYAGAIN.
 	Cold time.Duration // 5 s
-	// LeaseGrace is how long a new leader waits for confirmations before it ends leases; see Leaser.
+	// LeaseGrace is how long a new leader waits for confirmations before it ends leases; see Scheduler.Overdue.
 	LeaseGrace time.Duration // 5 s
 	// absent is how long after a crash the replica waits for all voters before it votes.
 	absent time.Duration // 10 s

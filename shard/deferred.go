@@ -7,19 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/mutant"
-	"millrace/internal/format/ability"
 	"millrace/shard/internal/writeback"
 )
 
 // deferFor is the time after which the writes of an applied record go to Pebble.
 const deferFor = 500 * time.Millisecond
 
-// newCache returns the cache for a machine. Without the ability m, all batches pass it by.
-func newCache(cfg *Config, m ability.Deferrable, reads *readWatch) *writeback.Cache {
-	maxBytes := func() int { return 0 }
-	if m != nil {
-		maxBytes = m.CacheBytes
-	}
+// newCache returns the cache of the deferred writes. All batches pass it by if the machine grants it no memory.
+func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
+	maxBytes := func() int { return cfg.Machine.CacheBytes() }
 	return writeback.New(writeback.Config{
 		DB: cfg.State, MaxBytes: maxBytes, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
 		Written: func(bytes, ranges int, work time.Duration) {
@@ -53,7 +49,7 @@ func (a *applier) defers(logs []*raft.Log) bool {
 		bytes += len(l.Data)
 	}
 	small := bytes <= max(writeback.SmallBytes/4, len(logs)*smallRecord)
-	return a.can.Deferrable != nil && !a.still && a.now.Index > 0 && small
+	return !a.still && a.now.Index > 0 && small && a.cfg.Machine.CacheBytes() > 0
 }
 
 // newIter returns an iterator over the state with all records that were applied.

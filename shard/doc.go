@@ -25,8 +25,8 @@
 // # The ground
 //
 //	shard.go      the Shard, whose parts assemble builds on each other
-//	config.go     the Machine, the Config, the limits and the timing
-//	abilities.go  the optional interfaces of a Machine, from internal/format/ability
+//	config.go     the Config, the limits and the timing
+//	machine.go    the Machine and its parts; machine_defaults.go has the answers of one with few features
 //	shared.go     the state that all parts stand on; parts.go groups those that work only while this replica leads
 //	lead.go       begins to take calls when this replica is elected, and ends that when it is deposed
 //	clock.go      the stopwatch and the shard's clock; jump.go notices that the clock was set, and reset.go sets it back

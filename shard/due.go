@@ -64,10 +64,8 @@ func (s *Shard) DueBehind() time.Duration {
 
 // noteNext asks the machine when something will be due. The applier calls it after each batch of records.
 func (d *due) noteNext() {
-	if d.views.can.Timed != nil {
-		d.nextMS.Store(d.views.can.Timed.Next())
-		d.hurry()
-	}
+	d.nextMS.Store(d.cfg.Machine.Next())
+	d.hurry()
 }
 
 // hurry makes the supervisor set its timer if something will be due before the next tick, and before the timer ends.
@@ -99,7 +97,7 @@ func (d *due) ring(term uint64) {
 
 // tick asks the machine if there is a reason to. This replica leads in term.
 func (d *due) tick(term uint64) {
-	if d.views.can.Timed == nil || d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
+	if d.over.Load() != nil || !d.busy.CompareAndSwap(false, true) {
 		return
 	}
 	if term != d.term {
@@ -137,8 +135,8 @@ func (d *due) ask(term uint64) {
 		}
 		return
 	}
-	if s := d.can.Shortener; s != nil && d.backlog.gentle() {
-		argv = s.Shorten(argv)
+	if d.backlog.gentle() {
+		argv = d.cfg.Machine.Shorten(argv)
 	}
 	c := &call.Call{
 		Shard: d.cfg.ID, Term: term, Kind: call.Write, Cmds: [][][]byte{argv}, Proto: 2, TimeoutMS: dueTimeoutMS,
@@ -149,7 +147,7 @@ func (d *due) ask(term uint64) {
 	}
 }
 
-// next returns the command that is due, as Timed.Due does. Leases come first, because a backlog of other work may last long.
+// next returns the command that is due, as Scheduler.Due does. Leases come first, because a backlog of other work may last long.
 func (d *due) next(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
 	argv, leaseMS, err := d.views.overdue(v, nowMS)
 	if err != nil {

@@ -115,11 +115,11 @@ func (a *applier) endLog(b kv.Batch, at format.Position, argv [][]byte) (resp.Va
 		return resp.Value{}, fmt.Errorf("%w: %w", ErrRecord, err)
 	}
 	e := &End{Index: at.Index, Term: at.Term, At: uint16(slot), Heir: uint32(heir)}
-	m := a.can.Splitter
-	if m == nil || !m.MaySplit(e.At) || e.Heir <= a.cfg.ID {
+	m := a.cfg.Machine
+	if !m.MaySplit(e.At) || e.Heir <= a.cfg.ID {
 		return resp.Err(fmt.Sprintf("ERR the shard cannot be split at slot %d into %d and %d", slot, heir, heir+1)), nil
 	}
-	if err := a.cfg.Machine.Flush(b); err != nil {
+	if err := m.Flush(b); err != nil {
 		return resp.Value{}, err
 	}
 	if err := m.Split(b, e.At); err != nil {

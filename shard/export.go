@@ -138,7 +138,7 @@ func (e *export) writeKeys(to *tableWriter) error {
 		if err := e.ctx.Err(); err != nil { // Pebble reports a failed write only at the end of the table
 			return err
 		}
-		if mutant.SnapshotWithoutPending && e.can.Mutable != nil && e.can.Mutable.IsPending(e.it.Key()) {
+		if mutant.SnapshotWithoutPending && e.cfg.Machine.IsPending(e.it.Key()) {
 			continue
 		}
 		v, err := e.it.ValueAndErr()

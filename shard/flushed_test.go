@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"millrace/internal/format/ability"
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
 	"millrace/internal/protocol/call"
@@ -189,7 +188,7 @@ func testCrashSplit(t *testing.T) {
 // splitWhole checks a replica whose shard may have been split: the counter n is at least must.
 func (cl *clone) splitWhole(must int64) error {
 	m := streamMachine{state.New(0, kv.Slots-1)}
-	cl.applier.cfg.Machine, cl.applier.can = m, ability.Of[Blocked](m)
+	cl.applier.cfg.Machine = m
 	if err := errors.Join(cl.snapshots.recover(cl.store), cl.replay()); err != nil {
 		return err
 	}

@@ -25,19 +25,16 @@ func (s *Shard) OpenIntents() (open int, oldest time.Duration) { return s.openIn
 
 // A failed read counts as no intent here. The next command that needs the key reports it.
 func (sh *shared) openIntents() (open int, oldest time.Duration) {
-	m := sh.can.Coordinator
-	if m == nil || sh.over.Load() != nil { // after a split, the keys belong to other shards
+	if sh.over.Load() != nil { // after a split, the keys belong to other shards
 		return 0, 0
 	}
-	open, atMS, err := m.OpenIntents(pebblekv.Reader{R: sh.cfg.State})
+	open, atMS, err := sh.cfg.Machine.OpenIntents(pebblekv.Reader{R: sh.cfg.State})
 	if err != nil || atMS == 0 {
 		return 0, 0
 	}
 	oldest = time.Duration(max(sh.clock.own(), sh.clock.last.Load(), atMS)-atMS) * time.Millisecond
-	if lister := sh.can.IntentLister; lister != nil {
-		if first, err := lister.FirstIntents(pebblekv.Reader{R: sh.cfg.State}); err == nil {
-			oldest = max(oldest, sh.intents.longest(first, sh.watch.now()))
-		}
+	if first, err := sh.cfg.Machine.FirstIntents(pebblekv.Reader{R: sh.cfg.State}); err == nil {
+		oldest = max(oldest, sh.intents.longest(first, sh.watch.now()))
 	}
 	return open, oldest
 }
@@ -68,10 +65,6 @@ func (w *intentWatch) longest(open []intent.ID, nowNS int64) (age time.Duration)
 
 // HasReceipts reports whether this replica has receipts of intents.
 func (s *Shard) HasReceipts() bool {
-	m := s.can.Coordinator
-	if m == nil {
-		return false
-	}
-	has, err := m.HasReceipts(pebblekv.Reader{R: s.cfg.State})
+	has, err := s.cfg.Machine.HasReceipts(pebblekv.Reader{R: s.cfg.State})
 	return has && err == nil
 }

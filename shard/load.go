@@ -4,7 +4,6 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"millrace/internal/format/ability"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 )
@@ -25,9 +24,8 @@ const (
 
 // meter measures the load of a shard on its leader. Its counters cost a few nanoseconds a call and no memory.
 type meter struct {
-	first    uint16
-	keyed    Keyed            // nil: nothing is known about slots
-	itemized ability.Itemizer // nil: the machine is none
+	first   uint16
+	machine Profiler
 
 	busyNS, calls, bytes atomic.Uint64
 	slots                []atomic.Uint32 // one of slotEvery calls, by slot
@@ -46,12 +44,9 @@ type loadSample struct {
 	busyNS, calls, bytes uint64
 }
 
-func newMeter(cfg *Config, can *abilities) *meter {
-	m := &meter{first: cfg.FirstSlot, keyed: can.Keyed, itemized: can.Itemizer}
-	if m.keyed != nil {
-		m.slots = make([]atomic.Uint32, int(cfg.LastSlot)-int(cfg.FirstSlot)+1)
-	}
-	return m
+func newMeter(cfg *Config) *meter {
+	slots := make([]atomic.Uint32, int(cfg.LastSlot)-int(cfg.FirstSlot)+1)
+	return &meter{first: cfg.FirstSlot, machine: cfg.Machine, slots: slots}
 }
 
 // worked adds time that was spent on the shard.
@@ -60,13 +55,11 @@ func (m *meter) worked(ns int64) { m.busyNS.Add(uint64(ns)) }
 // call adds a call: a command, or an EXEC. Its slot is that of its first command.
 func (m *meter) call(cmds [][][]byte) {
 	n := m.calls.Add(1)
-	if m.keyed == nil || n*0x9E3779B97F4A7C15>>32%slotEvery != 0 { // the factor keeps a pipeline from being counted at the same place each time
+	if n*0x9E3779B97F4A7C15>>32%slotEvery != 0 { // the factor keeps a pipeline from being counted at the same place each time
 		return
 	}
-	if m.itemized != nil {
-		m.itemized.Sampled(cmds, slotEvery)
-	}
-	if key := m.keyed.Key(cmds[0]); key != nil {
+	m.machine.Sampled(cmds, slotEvery)
+	if key := m.machine.Key(cmds[0]); key != nil {
 		if i := int(kv.Slot(key)) - int(m.first); i >= 0 && i < len(m.slots) {
 			m.slots[i].Add(1)
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"millrace/internal/format/ability"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/state"
@@ -17,7 +16,7 @@ import (
 const second = int64(1e9)
 
 func testMeter(first, last uint16) *meter {
-	return newMeter(&Config{FirstSlot: first, LastSlot: last}, new(ability.Of[Blocked](streamMachine{state.New(first, last)})))
+	return newMeter(&Config{FirstSlot: first, LastSlot: last, Machine: streamMachine{state.New(first, last)}})
 }
 
 // xadd returns an XADD to a stream.

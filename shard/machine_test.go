@@ -21,6 +21,7 @@ import (
 //	AFTER key n        values after the n-th, null without; blocking, reads
 //	NOW                the time it runs at     FAIL, PANIC     what they say
 type listMachine struct {
+	Defaults
 	slot    uint16
 	heads   map[string]*listHead
 	dirty   map[string]bool
@@ -29,7 +30,7 @@ type listMachine struct {
 	hold    chan struct{} // HOLD runs until it is closed
 }
 
-// Spent implements Metered: a DEAR, and a TAKE from the key dear, cost as much as half a
+// Spent implements Budgeter: a DEAR, and a TAKE from the key dear, cost as much as half a
 // record may.
 func (m *listMachine) Spent() int { return m.spent }
 
@@ -213,15 +214,15 @@ func (m *listMachine) Touched() ([][]byte, bool) {
 	return t, false
 }
 
-func (m *listMachine) Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
+func (m *listMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, _ int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	for _, argv := range cmds {
 		reply, err := m.read(v, nowMS, argv)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, 0, err
 		}
 		replies = append(replies, reply)
 	}
-	return replies, nil, nil
+	return replies, nil, 0, nil
 }
 
 func (m *listMachine) read(v kv.Reader, nowMS int64, argv [][]byte) (resp.Value, error) {

@@ -50,11 +50,9 @@ func newMessages(watch stopwatch) *messages {
 }
 
 // stage takes the messages of the record at index from p, which may be nil.
-func (m *messages) stage(p Publisher, index uint64) {
-	if p != nil {
-		if published := p.Published(); len(published) > 0 {
-			m.staged = append(m.staged, feed.Record{Index: index, Messages: published, AddedNS: m.watch.now()})
-		}
+func (m *messages) stage(published []byte, index uint64) {
+	if len(published) > 0 {
+		m.staged = append(m.staged, feed.Record{Index: index, Messages: published, AddedNS: m.watch.now()})
 	}
 }
 

@@ -7,11 +7,6 @@ import (
 	"millrace/internal/protocol/call"
 )
 
-// publishing is a Machine whose records all publish the same bytes.
-type publishing struct{ Machine }
-
-func (publishing) Published() []byte { return []byte("m") }
-
 func TestFollowWaitsForCommit(t *testing.T) { onFakeClock(t, testFollowWaitsForCommit) }
 
 func testFollowWaitsForCommit(t *testing.T) {
@@ -39,7 +34,7 @@ func testFollowWaitsForCommit(t *testing.T) {
 	ask(feed.Now)
 	ask(4)
 	m.committed(5, nil) // without messages
-	m.stage(publishing{}, 6)
+	m.stage([]byte("m"), 6)
 	want(1, "", 4, false)
 	m.committed(7, nil)
 	want(2, "m", 7, false)

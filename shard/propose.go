@@ -318,19 +318,17 @@ func (p *proposer) takeBack(ans *answer) *proposal {
 
 // mayBeLong reports whether a call may run for seconds, as a transaction or a script does.
 func (p *proposer) mayBeLong(c *call.Call) bool {
-	return c.Multi || p.can.LongRunner != nil && p.can.LongRunner.MayBeLong(c.Cmds[0])
+	return c.Multi || p.cfg.Machine.MayBeLong(c.Cmds[0])
 }
 
 // encode returns the record of prop. Raft keeps its bytes, so they are never reused.
 func (p *proposer) encode(prop *proposal) raft.Log {
 	var causeMS int64
 	active := p.cfg.Level()
-	if m := p.can.Causal; m != nil {
-		for i := range prop.calls {
-			if ms := m.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
-				p.clock.follow(ms, active)
-				causeMS = max(causeMS, ms)
-			}
+	for i := range prop.calls {
+		if ms := p.cfg.Machine.Cause(prop.calls[i].call.Cmds[0]); ms > 0 {
+			p.clock.follow(ms, active)
+			causeMS = max(causeMS, ms)
 		}
 	}
 	header := format.Record{Level: active, Origin: p.inflight.origin, Seq: prop.seq, Term: prop.term}
@@ -346,16 +344,16 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	}
 	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), header, len(prop.calls))
 	var halvings uint8
-	if m := p.can.MemoryOwner; m != nil && active >= level.Four {
-		halvings = m.OwnMemoryHalvings()
+	if active >= level.Four {
+		halvings = p.cfg.Machine.OwnMemoryHalvings()
 	}
 	for i := range prop.calls {
 		c := prop.calls[i].call
 		stored := format.CallOf(c)
 		stored.Halvings, stored.Trial = halvings, prop.calls[i].trial
 		unlimited := stored.Growth == growth.Limit{} && !stored.Ends
-		if m := p.can.GrowthBounded; m != nil && unlimited && active >= level.GrowthLimits {
-			stored.Growth = m.OwnGrowthLimit(c.Cmds)
+		if unlimited && active >= level.GrowthLimits {
+			stored.Growth = p.cfg.Machine.OwnGrowthLimit(c.Cmds)
 		}
 		data = format.AppendCall(data, stored)
 		p.meter.call(c.Cmds)

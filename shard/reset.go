@@ -29,7 +29,7 @@ const mostAheadMS = 2 * maxSkewMS
 
 // resetTime sets the shard's time back to the clocks, and returns once it is no longer ahead of them. So it may be repeated.
 func (a *admin) resetTime(ctx context.Context, term uint64) error {
-	if a.can.TimeResetter == nil {
+	if !a.cfg.Machine.MayResetTime() {
 		return errors.New("the time of this shard cannot be reset")
 	}
 	if active := a.cfg.Level(); active < level.TimeResets {
@@ -62,10 +62,10 @@ func (p *proposer) wantReset(wanted bool) {
 // so even if no record had a later time, because reads may have moved it ahead.
 func (a *applier) resetTime(b kv.Batch, at *format.Position, toMS int64) error {
 	if toMS < at.ClockMS {
-		if a.can.TimeResetter == nil {
+		if !a.cfg.Machine.MayResetTime() {
 			return fmt.Errorf("%w: it resets the time, which this machine cannot do", ErrRecord)
 		}
-		if done, err := a.can.TimeResetter.ResetTime(b, at.ClockMS, toMS); err != nil || !done {
+		if done, err := a.cfg.Machine.ResetTime(b, at.ClockMS, toMS); err != nil || !done {
 			return err
 		}
 	}

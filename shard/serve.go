@@ -120,7 +120,7 @@ func (w *waits) board(calls, newcomers []queued) (early, servings, left []queued
 	known := len(w.ready)
 	for i := range calls {
 		for _, argv := range calls[i].call.Cmds {
-			if key := w.can.Blocker.Adds(argv); key != nil {
+			if key := w.cfg.Machine.Adds(argv); key != nil {
 				w.expectLocked(key)
 			}
 		}

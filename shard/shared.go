@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/base/wake"
-	"millrace/internal/format/ability"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
@@ -23,9 +22,8 @@ import (
 // part is built on it, and two parts that would need each other meet here instead.
 type shared struct {
 	cfg        *Config
-	can        abilities // of cfg.Machine
-	lo, hi     []byte    // the shard's range of keys
-	appliedKey []byte    // the key of the applied index, in that range
+	lo, hi     []byte // the shard's range of keys
+	appliedKey []byte // the key of the applied index, in that range
 
 	watch    stopwatch
 	clock    *shardClock
@@ -65,10 +63,9 @@ type shared struct {
 func newShared(cfg *Config) *shared {
 	var origin [8]byte
 	_, _ = rand.Read(origin[:]) // never fails
-	watch, can := newStopwatch(), ability.Of[Blocked](cfg.Machine)
+	watch := newStopwatch()
 	sh := &shared{
 		cfg:        cfg,
-		can:        can,
 		appliedKey: kv.SystemKey(cfg.FirstSlot, kv.SystemApplied),
 		watch:      watch,
 		clock:      newShardClock(cfg.Clock, watch),
@@ -79,13 +76,13 @@ func newShared(cfg *Config) *shared {
 		configs:    new(configs),
 		epochs:     new(epochs),
 		counters:   new(counters),
-		meter:      newMeter(cfg, &can),
+		meter:      newMeter(cfg),
 		messages:   newMessages(watch),
-		stalls:     &stalls{machine: can.Rationed, watch: watch, level: cfg.Level},
+		stalls:     &stalls{machine: cfg.Machine, watch: watch, level: cfg.Level},
 		standing:   new(standing),
 		orders:     newOrders(),
 	}
-	sh.cache = newCache(cfg, can.Deferrable, &sh.progress.reads)
+	sh.cache = newCache(cfg, &sh.progress.reads)
 	sh.lo, sh.hi = kv.SlotBounds(cfg.FirstSlot, cfg.LastSlot)
 	return sh
 }

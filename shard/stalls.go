@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/ability"
 	"millrace/internal/format/stall"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
@@ -19,7 +18,7 @@ const logTimePerByte = 10 * time.Nanosecond
 // stalls keeps the leader's stall.Table. The proposer asks it how calls run, and the applier tells it how they have ended.
 // Both cost one atomic load while no call is refused.
 type stalls struct {
-	machine ability.Rationed // nil: no call exceeds a budget
+	machine Budgeter
 	watch   stopwatch
 	level   func() uint8
 
@@ -72,7 +71,7 @@ func (s *stalls) screen(prop *proposal) (repeats []repeat) {
 // ran notes how the call that was just applied has ended, and returns its reply. If it has failed its trial, that is the refusal
 // from before its pause, because only that one names the limit.
 func (s *stalls) ran(q *queued, reply resp.Value, took time.Duration) resp.Value {
-	overspent := s.machine != nil && reply.IsErr() && s.machine.Overspent()
+	overspent := reply.IsErr() && s.machine.Overspent()
 	if !overspent && !s.inUse.Load() {
 		return reply
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/internal/format/growth"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
@@ -92,5 +93,9 @@ type streamMachine struct{ *state.State }
 var _ keyspace.MissingNoter = notedBatch{}
 
 func (streamMachine) CacheBytes() int { return 1 << 20 }
+
+func (streamMachine) OwnMemoryHalvings() uint8 { return 0 }
+
+func (streamMachine) OwnGrowthLimit([][][]byte) growth.Limit { return growth.Limit{} }
 
 func (m streamMachine) Block(argv [][]byte) Blocked { return m.State.Block(argv) }

@@ -32,9 +32,7 @@ func (s *Shard) Verification() Verification {
 
 // noteMark reports whether the record that was just applied has a mark, so that the batch has to end with it.
 func (d *digester) noteMark() bool {
-	if m := d.can.Marker; m != nil {
-		d.markToken, d.markRate = m.Marked()
-	}
+	d.markToken, d.markRate = d.cfg.Machine.Marked()
 	return d.markToken != 0
 }
 

@@ -98,7 +98,7 @@ func forget(v kv.Reader) {
 }
 
 // read runs a command that only reads, or those of an EXEC, on the view v. The reply may take so
-// many bytes of memory as within says; taken is as in Sizer. If a command fails, the reply is an
+// many bytes of memory as within says; taken is as in Querier. If a command fails, the reply is an
 // error.
 func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, within int) (val resp.Value, taken int, err error) {
 	defer vw.survive(&err, func() {
@@ -108,13 +108,7 @@ func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, wi
 	if vw.over.Load() != nil { // the view may show writes of the heirs
 		return val, 0, call.ErrMoved
 	}
-	var replies []resp.Value
-	var refusal *resp.Value
-	if vw.can.Sizer != nil {
-		replies, refusal, taken, err = vw.can.Sizer.ReadWithin(v, nowMS, cmds, within)
-	} else {
-		replies, refusal, err = vw.cfg.Machine.Read(v, nowMS, cmds)
-	}
+	replies, refusal, taken, err := vw.cfg.Machine.ReadWithin(v, nowMS, cmds, within)
 	if err != nil || taken == math.MaxInt {
 		return resp.Value{}, taken, err
 	}
@@ -163,7 +157,7 @@ func (vw *viewer) stock(key, group string) (n int) {
 	var err error
 	defer vw.survive(&err, func() { n = 0 })
 	err = vw.cache.Read(func(v kv.Reader) (err error) { // the caller holds the mutex of the waits, and a view may wait for the disk
-		n, err = vw.can.Blocker.Stock(v, vw.clock.now(), []byte(key), group)
+		n, err = vw.cfg.Machine.Stock(v, vw.clock.now(), []byte(key), group)
 		return err
 	})
 	if missIn(err) != nil { // the command of a call will miss too, and have the block loaded
@@ -176,17 +170,13 @@ func (vw *viewer) stock(key, group string) (n int) {
 // again.
 func (vw *viewer) due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
 	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })
-	return vw.can.Timed.Due(v, nowMS)
+	return vw.cfg.Machine.Due(v, nowMS)
 }
 
 // overdue is due for leases.
 func (vw *viewer) overdue(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
-	l := vw.can.Leaser
-	if l == nil {
-		return nil, 0, nil
-	}
 	defer vw.survive(&err, func() { argv, againMS, err = nil, 0, call.ErrStopping })
-	return l.Overdue(v, nowMS)
+	return vw.cfg.Machine.Overdue(v, nowMS)
 }
 
 // survive, deferred, ends a read that has panicked or has returned the error in err. A failure of the

@@ -16,18 +16,18 @@ type notingMachine struct {
 	read *atomic.Int64 // reads without notes
 }
 
-func (m notingMachine) Read(v kv.Reader, nowMS int64, cmds [][][]byte) ([]resp.Value, *resp.Value, error) {
+func (m notingMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) ([]resp.Value, *resp.Value, int, error) {
 	place := v.(kv.Noter).Notes()
 	if known, ok := (*place).([]resp.Value); ok {
 		if string(cmds[0][0]) == "PANIC" {
 			panic("poison")
 		}
-		return known, nil, nil
+		return known, nil, 0, nil
 	}
 	m.read.Add(1)
-	replies, refusal, err := m.listMachine.Read(v, nowMS, cmds)
+	replies, refusal, taken, err := m.listMachine.ReadWithin(v, nowMS, cmds, within)
 	*place = replies
-	return replies, refusal, err
+	return replies, refusal, taken, err
 }
 
 // Views of the same state share the notes, and views of another state do not. A panic drops them.

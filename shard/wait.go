@@ -91,10 +91,14 @@ func (w *waits) accept(c *call.Call) error {
 
 // waiter returns a waiter for a Block or Wait call, which is not registered yet.
 func (w *waits) waiter(c *call.Call) (*waiter, error) {
-	if w.can.Blocker == nil || len(c.Cmds) != 1 || len(c.Cmds[0]) == 0 {
+	if len(c.Cmds) != 1 || len(c.Cmds[0]) == 0 {
 		return nil, errEmptyCall
 	}
-	wt := &waiter{waits: w, call: c, blocked: w.can.Blocker.Block(c.Cmds[0]), timer: -1}
+	blocked := w.cfg.Machine.Block(c.Cmds[0])
+	if blocked == nil {
+		return nil, errEmptyCall
+	}
+	wt := &waiter{waits: w, call: c, blocked: blocked, timer: -1}
 	if group, most, ok := wt.blocked.Takes(); ok && c.Kind == call.Block {
 		wt.takes, wt.group, wt.most = true, group, most
 	}

@@ -35,6 +35,9 @@ func (s *State) ClockStepped(b kv.Batch, atMS, ms int64) error {
 	return nil
 }
 
+// MayResetTime reports that s can go on after the shard's time was set back.
+func (s *State) MayResetTime() bool { return true }
+
 // ResetTime sets the shard's time back from fromMS to toMS. It precedes the calls of a record. It changes nothing and returns false
 // while expired keys wait for their removal, because they would come back.
 func (s *State) ResetTime(b kv.Batch, fromMS, toMS int64) (done bool, err error) {

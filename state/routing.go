@@ -114,7 +114,7 @@ func (*State) MayBeLong(argv [][]byte) bool {
 // IsScript reports whether argv runs a script. It may run beside the owner of s.
 func (*State) IsScript(argv [][]byte) bool { return script.IsEval(argv) }
 
-// Cause implements shard.Causal. It may run beside the owner of s.
+// Cause implements shard.Timekeeper. It may run beside the owner of s.
 func (*State) Cause(argv [][]byte) (ms int64) {
 	if _, ms, ok := intent.Address(argv); ok {
 		return ms

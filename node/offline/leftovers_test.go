@@ -20,6 +20,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
+	"millrace/node/machine"
 	"millrace/node/offline"
 	"millrace/node/placement"
 	"millrace/raftlog"
@@ -46,7 +47,7 @@ func edited(t *testing.T, from string, edit func(cfg shard.Config, log *raftlog.
 	}
 	const last = placement.Slots - 1
 	err = edit(shard.Config{
-		ID: 1, NodeID: id.NodeID, LastSlot: last, Machine: state.New(0, last), Log: log.Store(1), State: db.DB,
+		ID: 1, NodeID: id.NodeID, LastSlot: last, Machine: machine.Plain(state.New(0, last)), Log: log.Store(1), State: db.DB,
 		StagingDir: filepath.Join(dir, datadir.StagingDir), FS: vfs.Default, Level: func() uint8 { return id.Format },
 	}, log)
 	if err := errors.Join(err, db.Flush(), db.Close(), log.Close()); err != nil {

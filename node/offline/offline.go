@@ -20,6 +20,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
+	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
@@ -98,7 +99,7 @@ func (o *stoppedNode) readMap() (_ *placement.Map, err error) {
 		return nil, err
 	}
 	cfg.State, cfg.FS, cfg.StagingDir = scratch.DB, mem, datadir.StagingDir
-	cfg.Machine = placement.NewMachine(func(read func(kv.Reader) error) error { return read(source) })
+	cfg.Machine = metaMachine(source)
 	if err := shard.Replay(cfg); err != nil {
 		return nil, err
 	}
@@ -107,6 +108,11 @@ func (o *stoppedNode) readMap() (_ *placement.Map, err error) {
 		return nil, datadir.Corrupt(err)
 	}
 	return m, nil
+}
+
+// metaMachine returns the machine of the meta group whose state is in source.
+func metaMachine(source kv.Reader) shard.Machine {
+	return machine.Meta(placement.NewMachine(func(read func(kv.Reader) error) error { return read(source) }))
 }
 
 // copyMeta copies the state of the meta group to another database.
@@ -131,14 +137,14 @@ func (o *stoppedNode) replica(m *placement.Map, id uint32, logger *slog.Logger) 
 	}
 	if id == placement.MetaShard {
 		cfg.FirstSlot, cfg.LastSlot = placement.MetaSlot, placement.MetaSlot
-		cfg.Machine = placement.NewMachine(func(read func(kv.Reader) error) error { return read(pebblekv.Reader{R: o.state.DB}) })
+		cfg.Machine = metaMachine(pebblekv.Reader{R: o.state.DB})
 		return cfg, nil
 	}
 	first, last, ok := slotsOf(m, id)
 	if !ok {
 		return cfg, fmt.Errorf("shard %d is not in this node's copy of the cluster map", id)
 	}
-	cfg.FirstSlot, cfg.LastSlot, cfg.Machine = first, last, state.New(first, last)
+	cfg.FirstSlot, cfg.LastSlot, cfg.Machine = first, last, machine.Plain(state.New(first, last))
 	cfg.Level = func() uint8 { return m.Level }
 	return cfg, nil
 }

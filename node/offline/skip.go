@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/node/datadir"
-	"millrace/node/internal/machine"
+	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/raftlog/disk"
 	"millrace/router/room"
@@ -137,8 +137,8 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 	if err != nil {
 		return RecordFailure{}, err
 	}
-	if state, ok := cfg.Machine.(*state.State); ok { // the machine of a running replica
-		cfg.Machine = machine.New(state, 0, func() int { return 1 }, func() bool { return false }, new(room.Headroom))
+	if cfg.ID != placement.MetaShard { // the machine of a running replica
+		cfg.Machine = machine.New(state.New(cfg.FirstSlot, cfg.LastSlot), 0, func() int { return 1 }, func() bool { return false }, new(room.Headroom))
 	}
 	defer begin(0)
 	return shard.Try(cfg, cmp.Or(o.Index, math.MaxUint64), begin)

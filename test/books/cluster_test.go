@@ -17,6 +17,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
+	"millrace/node/machine"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/router"
@@ -72,11 +73,10 @@ func (c *cluster) closeLater(closer interface{ Close() error }) {
 	})
 }
 
-// machine adapts the state machine to a shard, as a node does.
-type machine struct{ *state.State }
+// deferring is a machine whose shard defers writes, as on a node.
+type deferring struct{ shard.Machine }
 
-func (m machine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }
-func (machine) CacheBytes() int                     { return 1 << 20 }
+func (deferring) CacheBytes() int { return 1 << 20 }
 
 func (c *cluster) startReplicas(node string) {
 	fs := vfs.NewMem()
@@ -92,7 +92,7 @@ func (c *cluster) startReplicas(node string) {
 		sm.OnUnattended(c.network.unattended.Send)
 		replica, err := shard.Open(shard.Config{
 			ID: info.ID, NodeID: node, FirstSlot: slots.First, LastSlot: slots.Last, Founders: nodeIDs,
-			Machine: machine{sm}, Log: log.Store(info.ID), State: db.DB, Flusher: db.Flusher, StagingDir: "staging", FS: fs,
+			Machine: deferring{machine.Plain(sm)}, Log: log.Store(info.ID), State: db.DB, Flusher: db.Flusher, StagingDir: "staging", FS: fs,
 			Transport: func() raft.Transport { return c.network.transport(node, info.ID) },
 			Prober:    c.network,
 			AskLog: func(_ context.Context, node string, id uint32) (witness.View, error) {

@@ -258,8 +258,9 @@ var packageRules = []rule{
 		why:    "it works on the files of a stopped node, and talks to nobody",
 	},
 	{
-		pkg:    "millrace/node/internal/machine",
-		forbid: []string{"millrace/node/…", "millrace/router", "millrace/node/placement"},
+		pkg:    "millrace/node/machine",
+		forbid: []string{"millrace/node/…", "millrace/router"},
+		allow:  []string{"millrace/node/placement"},
 		why:    "a record has the same effect on a running node and on a stopped one",
 	},
 	{

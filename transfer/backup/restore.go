@@ -13,6 +13,7 @@ import (
 
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
+	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
@@ -160,7 +161,7 @@ func (r *Repository) Rebuild(ctx context.Context, p *Point, db *pebble.DB) error
 }
 
 func newRebuilder(s placement.Shard, db *pebble.DB) *shard.Rebuilder {
-	return shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: state.New(s.First, s.Last), State: db})
+	return shard.NewRebuilder(shard.Config{ID: s.ID, FirstSlot: s.First, LastSlot: s.Last, Machine: machine.Plain(state.New(s.First, s.Last)), State: db})
 }
 
 // records returns the pieces that lead from the state of a shard in the backup to p.

@@ -1,9 +1,6 @@
-// Package machine builds the state machine of a data shard. Packages stream and shard do not know each other, and meet here,
-// so that a running node and the trial of a record on a stopped one apply records in the same way.
 package machine
 
 import (
-	"millrace/internal/format/ability"
 	"millrace/internal/format/growth"
 	"millrace/internal/kv"
 	"millrace/resp"
@@ -18,7 +15,7 @@ func New(s *state.State, memoryBytes int64, replicas func() int, noSpace func() 
 	ofReplica := func() int { return int(memoryBytes / int64(max(replicas(), 1))) }
 	s.LimitFronts(func() int { return ofReplica() / frontShare })
 	s.LimitCopies(func() int { return ofReplica() / copyShare })
-	return withFaults(streamMachine{s, noSpace, headroom, memoryBytes, replicas})
+	return withFaults(streamMachine{plainMachine{s}, noSpace, headroom, memoryBytes, replicas})
 }
 
 // The replicas of a node divide 1/frontShare of its memory among the chunks and IDs that their trims read ahead, and
@@ -28,20 +25,14 @@ const (
 	copyShare  = 32
 )
 
-// streamMachine hands the state machine of Redis Streams to a shard. Package state does
-// not know the shard's interfaces, so its blocked commands are passed on here.
+// streamMachine is the machine of a running replica. It bounds calls by the memory and the disk of its node.
 type streamMachine struct {
-	*state.State
+	plainMachine
 	noSpace     func() bool    // whether the shard refuses commands that need room
 	headroom    *room.Headroom // of the node's disk
 	memoryBytes int64          // of the node
 	replicas    func() int     // on the node
 }
-
-var (
-	_ ability.All[shard.Blocked] = streamMachine{}
-	_ shard.Popper               = (*state.Blocked)(nil)
-)
 
 // Due is that of the state, but streams add no entries by themselves while clients may not either.
 func (m streamMachine) Due(v kv.Reader, nowMS int64) (argv [][]byte, againMS int64, err error) {
@@ -61,7 +52,7 @@ func (m streamMachine) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies 
 	return replies, refusal, err
 }
 
-// OwnGrowthLimit implements ability.GrowthBounded.
+// OwnGrowthLimit implements shard.Budgeter.
 func (m streamMachine) OwnGrowthLimit(cmds [][][]byte) growth.Limit { return m.headroom.Limit(cmds) }
 
 // The replicas of a node divide 1/cacheShare of its memory among their caches of deferred writes. One needs the least to hold a
@@ -72,10 +63,7 @@ const (
 	maxCacheBytes = 8 << 20
 )
 
-// CacheBytes implements ability.Deferrable.
+// CacheBytes implements shard.Executor.
 func (m streamMachine) CacheBytes() int {
 	return int(min(max(m.memoryBytes/cacheShare/int64(max(m.replicas(), 1)), minCacheBytes), maxCacheBytes))
 }
-
-// Block implements shard.Blocker.
-func (m streamMachine) Block(argv [][]byte) shard.Blocked { return m.State.Block(argv) }
