@@ -30,12 +30,6 @@ const (
 const DefaultCacheBytes = 64 << 20
 
 var (
-	// ErrLocked is returned by Open when the directory is already open, in another
-	// process or in this one.
-	ErrLocked = disk.ErrLocked
-	// ErrNewerFormat is returned by Open when a newer version wrote the directory. No
-	// record was changed.
-	ErrNewerFormat = disk.ErrNewerFormat
 	// ErrForeign is returned by Open when the directory holds a Pebble database that is
 	// not a Raft log.
 	ErrForeign = errors.New("raftlog: not a Raft log")
@@ -119,12 +113,12 @@ type Metrics struct {
 }
 
 // Open opens the database in dir, and creates it if there is none. It returns
-// ErrLocked, ErrNewerFormat, ErrForeign, or an error of Pebble, which disk.Classify
+// disk.ErrLocked, disk.ErrNewerFormat, ErrForeign, or an error of Pebble, which disk.Classify
 // sorts into classes.
 func Open(dir string, o Options) (*DB, error) { return open(dir, o, false) }
 
 // OpenReadOnly opens the database in dir for Dump, Shards and reading. It returns
-// disk.ErrMissing when there is none, and ErrLocked while a server uses it. A write
+// disk.ErrMissing when there is none, and disk.ErrLocked while a server uses it. A write
 // through it calls Options.Fatal.
 func OpenReadOnly(dir string, o Options) (*DB, error) { return open(dir, o, true) }
 
@@ -197,7 +191,7 @@ func (db *DB) checkFormat(readOnly bool) error {
 		}
 		got := binary.BigEndian.Uint32(v)
 		if got > formatVersion {
-			return fmt.Errorf("%w: format %d, this version writes %d", ErrNewerFormat, got, formatVersion)
+			return fmt.Errorf("%w: format %d, this version writes %d", disk.ErrNewerFormat, got, formatVersion)
 		} else if got < formatPebble {
 			return fmt.Errorf("%w: format %d was never released", ErrForeign, got)
 		}

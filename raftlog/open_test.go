@@ -23,10 +23,10 @@ func TestLocked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir, Options{}); !errors.Is(err, ErrLocked) {
+	if _, err := Open(dir, Options{}); !errors.Is(err, disk.ErrLocked) {
 		t.Errorf("second open in one process: %v", err)
 	}
-	if _, err := OpenReadOnly(dir, Options{}); !errors.Is(err, ErrLocked) {
+	if _, err := OpenReadOnly(dir, Options{}); !errors.Is(err, disk.ErrLocked) {
 		t.Errorf("read-only open beside a writer: %v", err)
 	}
 	if out := openInChild(t, dir); !strings.Contains(out, "LOCKED") {
@@ -65,7 +65,7 @@ func TestChildOpens(t *testing.T) {
 	}
 	db, err := Open(dir, Options{})
 	switch {
-	case errors.Is(err, ErrLocked):
+	case errors.Is(err, disk.ErrLocked):
 		t.Log("LOCKED")
 	case err != nil:
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestNewerAndForeign(t *testing.T) {
 	}{
 		{"newer format", func(p *pebble.DB) error {
 			return p.Set(formatKey, binary.BigEndian.AppendUint32(nil, formatVersion+1), pebble.Sync)
-		}, ErrNewerFormat},
+		}, disk.ErrNewerFormat},
 		{"no format", func(p *pebble.DB) error { return p.Set([]byte("k"), nil, pebble.Sync) }, ErrForeign},
 		{"odd format", func(p *pebble.DB) error { return p.Set(formatKey, []byte("x"), pebble.Sync) }, ErrForeign},
 		{"format 0", func(p *pebble.DB) error { return p.Set(formatKey, make([]byte, 4), pebble.Sync) }, ErrForeign},
