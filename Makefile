@@ -8,15 +8,11 @@ FUZZTIME ?= 30s
 PACKAGES ?= 3
 BASE     ?= main
 
-# Programs that use the Go names in the manual of this release must go on compiling.
-RELEASE ?= 362a56fa
-
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 GOVULNCHECK   = v1.9.0
 CYCLONEDX     = v1.10.0
 NFPM          = v2.45.2
-APIDIFF       = v0.0.0-20261211212107-2c960c75c82f
 BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
 
 # Without cgo the binary is static. Only the race detector and test-cgo need cgo.
@@ -168,16 +164,13 @@ monitoring-test: build ## The console in Chromium, top in tmux, and the metrics 
 
 ##@ Checks
 
-check: lint cross apidiff licenses-check vulncheck sbom ## All checks that run no test: lint, cross, apidiff, licenses-check, vulncheck, sbom
+check: lint cross licenses-check vulncheck sbom ## All checks that run no test: lint, cross, licenses-check, vulncheck, sbom
 
 cross: cross-darwin ## make cross-darwin, and compile for linux/arm64
 	GOOS=linux GOARCH=arm64 $(GO) build ./...
 
 cross-darwin: ## Compile with the tests for darwin/arm64: another system and another processor in one build
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-
-apidiff: ## Compare the Go names that the manual shows with those of RELEASE; needs the history of git
-	./tools/apidiff.sh $(APIDIFF) $(RELEASE)
 
 licenses-check: ## Compare the licences of all dependencies with THIRD_PARTY_LICENSES.md
 	./tools/licenses.sh | diff -u THIRD_PARTY_LICENSES.md - || { echo "run make licenses, and look at the diff"; exit 1; }

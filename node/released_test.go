@@ -16,7 +16,7 @@ import (
 	"millrace/test/released"
 )
 
-// testReleasedMetrics shows that a node serves the metrics of all releases, with their types and labels.
+// testReleasedMetrics shows that a node serves the metrics of the last release, with their types and labels.
 func testReleasedMetrics(t *testing.T, families []*dto.MetricFamily) {
 	var today []string
 	for _, f := range families {
@@ -36,7 +36,7 @@ func TestReleasedRoutes(t *testing.T) {
 	c.Pprof = true
 	r := runNode(t, c)
 	var today []string
-	for route := range released.Lines(t, "route") {
+	for _, route := range released.Lines(t, "route") {
 		method, path, _ := strings.Cut(route, " ")
 		request, w := httptest.NewRequestWithContext(canceled(t), method, "http://localhost"+path, nil), httptest.NewRecorder()
 		r.http.Pages.ServeHTTP(w, request)

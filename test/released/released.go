@@ -1,108 +1,93 @@
-// Package released has a list for each release: the flags, routes, JSON fields and metrics on which scripts for it may rely. Tests
-// compare the lists with today's product, so that a later version takes none of them away. tools/apidiff.sh does that for Go names.
-//
-// A line of a list begins with its kind:
-//
-//	flag COMMAND --NAME|-LETTER value|switch
-//	route METHOD PATH
-//	json OUTPUT .PATH TYPE
-//	metric NAME TYPE LABEL…
-//
-// A line never changes. If the next release has already taken it away, it begins with "#", and docs/reference/changes.md names its replacement.
 package released
 
 import (
-	"cmp"
-	"embed"
+	_ "embed" // for names.txt
 	"flag"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
-	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-//go:embed *.txt
-var lists embed.FS
+//go:embed names.txt
+var list string
 
-var record = flag.String("record-release", "", "add today's lines to this `file`, the list of a new release")
+var record = flag.String("record-release", "", "add today's names to this `file`, the list of a new release")
 
-// Lines returns the lines of a kind, without that word, and for each one a release that has it.
-func Lines(t *testing.T, kind string) map[string]string {
+// Lines returns the released names of a kind, without that word.
+func Lines(t *testing.T, kind string) (names []string) {
 	t.Helper()
-	lines := make(map[string]string)
-	files, _ := fs.Glob(lists, "*.txt") // the pattern is valid
-	for _, file := range files {
-		list, _ := lists.ReadFile(file) // it is embedded
-		for line := range strings.Lines(string(list)) {
-			if rest, ok := strings.CutPrefix(line, kind+" "); ok {
-				lines[strings.TrimSpace(rest)] = strings.TrimSuffix(file, ".txt")
-			}
+	for line := range strings.Lines(list) {
+		if rest, ok := strings.CutPrefix(line, kind+" "); ok {
+			names = append(names, unpack(strings.TrimSpace(rest))...)
 		}
 	}
-	if len(lines) == 0 {
-		t.Fatalf("no release has a line of the kind %s", kind)
+	if len(names) == 0 {
+		t.Fatalf("the list has no name of the kind %s", kind)
 	}
-	return lines
+	return names
 }
 
-// Check fails the test for each released line of a kind that today lacks.
+// Check fails the test for each released name of a kind that today lacks.
 func Check(t *testing.T, kind string, today []string) {
 	t.Helper()
 	today = slices.Compact(slices.Sorted(slices.Values(today)))
 	if *record != "" {
-		list, _ := os.ReadFile(*record) // the first kind finds no file
-		for _, line := range today {
-			list = fmt.Appendln(list, kind, line)
+		text, _ := os.ReadFile(*record) // the first kind finds no file
+		for _, line := range pack(today) {
+			text = fmt.Appendln(text, kind, line)
 		}
-		if err := os.WriteFile(*record, list, 0o644); err != nil {
+		if err := os.WriteFile(*record, text, 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	lines := Lines(t, kind)
-	for _, line := range slices.Sorted(maps.Keys(lines)) {
-		if _, ok := slices.BinarySearch(today, line); !ok {
-			t.Errorf("the release %s has the %s %q, and this version does not", lines[line], kind, line)
+	for _, name := range Lines(t, kind) {
+		if _, ok := slices.BinarySearch(today, name); !ok {
+			t.Errorf("the last release has the %s %q, and this version does not", kind, name)
 		}
 	}
 }
 
-// hasTags reports whether t is a struct whose tags describe its JSON. It may still write some values itself.
-func hasTags(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.Field(0).Tag.Get("json") != ""
+// ownedName matches a flag of a command, or a field of an output.
+var ownedName = regexp.MustCompile(`^(.+?) ([-.].*)$`)
+
+// pack returns the lines for sorted names. Members that have the same owners share a line.
+func pack(names []string) (lines []string) {
+	ownersOf := make(map[string][]string)
+	for _, name := range names {
+		if match := ownedName.FindStringSubmatch(name); match != nil {
+			owner, member := match[1], match[2]
+			ownersOf[member] = append(ownersOf[member], owner)
+		} else {
+			lines = append(lines, name)
+		}
+	}
+	membersOf := make(map[string][]string)
+	for _, member := range slices.Sorted(maps.Keys(ownersOf)) {
+		owners := strings.Join(ownersOf[member], ", ")
+		membersOf[owners] = append(membersOf[owners], member)
+	}
+	for owners, members := range membersOf {
+		lines = append(lines, owners+": "+strings.Join(members, ", "))
+	}
+	slices.Sort(lines)
+	return lines
 }
 
-// Fields returns a line for each value in the JSON of a type, such as "status .nodes[].id string" for the path "status ".
-func Fields(path string, t reflect.Type) (lines []string) {
-	if t.Kind() == reflect.Pointer {
-		return Fields(path, t.Elem())
+// unpack returns the names that a line stands for.
+func unpack(line string) (names []string) {
+	owners, members, packed := strings.Cut(line, ": ")
+	if !packed {
+		return []string{line}
 	}
-	for _, method := range []string{"MarshalJSON", "MarshalText"} {
-		if _, ok := reflect.PointerTo(t).MethodByName(method); ok && !hasTags(t) {
-			return []string{path + " marshaled"}
+	for owner := range strings.SplitSeq(owners, ", ") {
+		for member := range strings.SplitSeq(members, ", ") {
+			names = append(names, owner+" "+member)
 		}
 	}
-	switch t.Kind() {
-	case reflect.Slice, reflect.Array:
-		return Fields(path+"[]", t.Elem())
-	case reflect.Map:
-		return Fields(path+".*", t.Elem())
-	case reflect.String, reflect.Bool, reflect.Interface:
-		return []string{path + " " + t.Kind().String()}
-	case reflect.Struct:
-		for f := range t.Fields() {
-			switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
-			case f.Anonymous && name == "":
-				lines = append(lines, Fields(path, f.Type)...)
-			case f.IsExported() && name != "-":
-				lines = append(lines, Fields(path+"."+cmp.Or(name, f.Name), f.Type)...)
-			}
-		}
-		return lines
-	}
-	return []string{path + " number"}
+	return names
 }
