@@ -8,6 +8,9 @@ import (
 
 	"millrace/internal/protocol/command"
 	"millrace/router/audit"
+	"millrace/router/internal/redact"
+	"millrace/router/internal/slowlog"
+	"millrace/router/internal/trail"
 )
 
 const textNoAudit = "TRYAGAIN The audit log cannot be written. The command was not done."
@@ -45,7 +48,7 @@ func withoutValues(cmd *command.Command, argv [][]byte) [][]byte {
 			return argv[:keys[0]+1]
 		}
 	}
-	return withoutSecrets(argv)
+	return redact.Secrets(argv)
 }
 
 // auditLine writes a line to the audit log, unless it is one refusal too many. It returns false if that fails.
@@ -78,7 +81,7 @@ func (s *session) lineAbout(cmd *command.Command, argv [][]byte, user string) au
 	if s.guest != nil {
 		door = "console"
 	}
-	return audit.Line{User: user, Client: s.sock.addr, Door: door, Command: strings.Join(shortened(withoutValues(cmd, argv)), " "), DB: new(int(s.db))}
+	return audit.Line{User: user, Client: s.sock.Addr, Door: door, Command: strings.Join(slowlog.Shortened(withoutValues(cmd, argv)), " "), DB: new(int(s.db))}
 }
 
 // audits reports whether there is an audit log, and cmd belongs in it.
@@ -99,8 +102,31 @@ func (s *session) auditAllowed(q *request) bool {
 	if !s.access.auditLine(line) {
 		return false
 	}
-	s.trail.begin(q, line)
+	s.trail.Begin(q, trailKindOf(q.cmd), line)
 	return true
+}
+
+// startTrail returns the trail of a new connection, or nil if there is no audit log.
+func (a *access) startTrail() *trail.Trail[*request] {
+	if a.auditLog == nil {
+		return nil
+	}
+	return trail.New[*request](a.auditLine)
+}
+
+func trailKindOf(cmd *command.Command) trail.Kind {
+	switch {
+	case runsScript(cmd):
+		return trail.Script
+	case cmd.Name == "shutdown":
+		return trail.Shutdown
+	}
+	return trail.Ordinary
+}
+
+// closeTrail ends the commands that are left when the reader and the writer have ended. A request has a reply if only its sending was left.
+func (s *session) closeTrail() {
+	s.trail.Close(func(q *request) ([]byte, bool) { return q.reply, q.cmd == nil })
 }
 
 // auditDenial writes the only line about a command that was not allowed, whatever the command is.

@@ -3,6 +3,7 @@ package router
 import (
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +34,7 @@ func testAuthorize(t *testing.T) {
 			t.Errorf("%+v: %v", test, err)
 		}
 	}
-	if n := len(g.r.access.logins.debts); n != 0 {
+	if n := len(g.r.access.logins.Debtors()); n != 0 {
 		t.Errorf("right passwords count: %d debts", n)
 	}
 	for _, test := range [][2]string{{"metrics", "secret"}, {"gone", "pw"}, {"nobody", ""}, {"default", ""}} {
@@ -41,7 +42,7 @@ func testAuthorize(t *testing.T) {
 			t.Errorf("%q: %v", test, err)
 		}
 	}
-	if _, ok := g.r.access.logins.debts[netip.MustParsePrefix("192.0.2.1/32")]; !ok {
+	if !slices.Contains(g.r.access.logins.Debtors(), netip.MustParsePrefix("192.0.2.1/32")) {
 		t.Error("wrong passwords do not count")
 	}
 	for _, want := range []string{`user=metrics client=192.0.2.1 door=http outcome=command command="a page for debug"`, `user=gone client=192.0.2.1 door=http outcome=auth`} {

@@ -9,6 +9,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 )
 
 // A blockedRead is an XREAD or XREADGROUP with BLOCK, or a blocking pop. It waits as jobs in the connection's
@@ -171,7 +172,7 @@ func (b *blockedRead) step() (reply []byte, err error) {
 		if errors.Is(err, errDismissed) {
 			reply, err = b.dismissed()
 		}
-		if b.isFinal && isNull(reply) { // its BLOCK time is not over, so neither null nor the commands behind it may follow
+		if b.isFinal && encoded.IsNull(reply) { // its BLOCK time is not over, so neither null nor the commands behind it may follow
 			b.q.c.pipe.locked(b.q.c.pipe.drainLocked)
 			reply, err = nil, errGone
 		}
@@ -253,7 +254,7 @@ func (b *blockedRead) close() {
 	b.q.c.pipe.endBlocking()
 	b.q.c.blocked = nil
 	if b.mixed != nil {
-		b.r.groups.queues.leave(&b.mixed.queued, false)
+		b.r.groups.queues.Leave(&b.mixed.queued, false)
 	}
 	if b.admitted {
 		b.r.leaveBlocked()
@@ -413,7 +414,7 @@ func (b *blockedRead) onShards() ([]byte, error) {
 		if b.jobs == nil {
 			began := b.r.now()
 			reply, err := b.readAll(b.end, b.rounds > 0)
-			if goesOn := isNull(reply) && b.r.now() < b.end || b.outwaitsCold(err); !goesOn {
+			if goesOn := encoded.IsNull(reply) && b.r.now() < b.end || b.outwaitsCold(err); !goesOn {
 				return reply, err
 			}
 			// If reading takes longer than waiting, a group is working through entries that it passes over.
@@ -442,7 +443,7 @@ func (b *blockedRead) awaitEntry() ([]byte, error) {
 		switch ended = ended || j.done; {
 		case !j.done:
 		case j.res.Err == nil:
-			ready = ready || !isNull(j.res.Reply)
+			ready = ready || !encoded.IsNull(j.res.Reply)
 		case inTime: // otherwise there was no leader until the end
 			return nil, j.err()
 		}

@@ -11,6 +11,8 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/consumers"
+	"millrace/router/internal/encoded"
 )
 
 // A mixedWait is the part of a blockedRead that names partitioned streams. It reads without blocking, and waits with
@@ -18,10 +20,10 @@ import (
 type mixedWait struct {
 	*mixedRead
 	waiting bool
-	targets []shardOfKey  // for each job; without partitions for ordinary streams
-	queued  queuedRead    // of an XREADGROUP
-	futile  int           // waits in a row that ended at once, although no entry was found after them
-	pause   time.Duration // before the next poll of a watched consumer; see xread_isolation.go
+	targets []shardOfKey         // for each job; without partitions for ordinary streams
+	queued  consumers.QueuedRead // of an XREADGROUP
+	futile  int                  // waits in a row that ended at once, although no entry was found after them
+	pause   time.Duration        // before the next poll of a watched consumer; see xread_isolation.go
 }
 
 const (
@@ -36,7 +38,7 @@ const (
 
 // mix makes b a read of the streams of m.
 func (b *blockedRead) mix(m *mixedRead) {
-	b.mixed = &mixedWait{mixedRead: m, queued: queuedRead{wake: b.q.c.pipe.wake}}
+	b.mixed = &mixedWait{mixedRead: m, queued: consumers.QueuedRead{Wake: b.q.c.pipe.wake}}
 }
 
 // onPartitions takes a read of partitioned streams as far as it can go. The error is errWaits if the read waits.
@@ -55,20 +57,20 @@ func (b *blockedRead) onPartitions() ([]byte, error) {
 		// At the end of its time a consumer looks once more, because null must not hide a shard without a leader.
 		w.pass.mayWait, w.pass.lookFirst = !last, w.waited
 		reply, err := b.readInQueue()
-		if goesOn := isNull(reply) && !last || b.outwaitsCold(err); !goesOn {
-			b.r.groups.queues.leave(&w.queued, !isNull(reply))
+		if goesOn := encoded.IsNull(reply) && !last || b.outwaitsCold(err); !goesOn {
+			b.r.groups.queues.Leave(&w.queued, !encoded.IsNull(reply))
 			return reply, err
 		}
 		w.waited, w.waiting, w.pass.ready = true, true, shardOfKey{}
 		eager := eagerRounds
 		if b.needsCheck() { // it must not hold up the consumers behind it
-			b.r.groups.queues.leave(&w.queued, false)
+			b.r.groups.queues.Leave(&w.queued, false)
 			w.pause = min(max(2*w.pause, time.Millisecond), maxWatchPoll)
 			continue
 		}
 		if b.Grouped {
 			eager = eagerGroupRounds
-			b.r.groups.queues.join(&w.queued, w.queueKey())
+			b.r.groups.queues.Join(&w.queued, w.queueKey())
 		}
 		if w.futile > eager {
 			b.q.c.pipe.sleep(min(dispatch.Backoff(w.futile-eager), time.Duration(max(b.end-b.r.now(), 0))), nil)
@@ -81,8 +83,8 @@ func (b *blockedRead) readInQueue() ([]byte, error) {
 	w := b.mixed
 	if b.Grouped && w.waited {
 		slow := time.AfterFunc(tryTimeout, func() {
-			b.r.groups.queues.leave(&w.queued, false)
-			w.queued.wake() // the read may have ended just now
+			b.r.groups.queues.Leave(&w.queued, false)
+			w.queued.Wake() // the read may have ended just now
 		})
 		defer slow.Stop()
 	}
@@ -104,7 +106,7 @@ func (w *mixedWait) queueKey() string {
 // awaitPartitions returns neither a reply nor an error if it is time to read again.
 func (b *blockedRead) awaitPartitions() (reply []byte, err error) {
 	w := b.mixed
-	first, called := b.r.groups.queues.state(&w.queued)
+	first, called := b.r.groups.queues.State(&w.queued)
 	until := b.end
 	if b.needsCheck() {
 		until = min(b.end, b.r.now()+int64(w.pause))

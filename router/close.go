@@ -9,6 +9,7 @@ import (
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
+	"millrace/router/internal/encoded"
 )
 
 // Some clients mishandle an error that a later try may not get, but all connect again after a close, and know that a
@@ -65,7 +66,7 @@ func (q *request) withheld(reply []byte) []byte {
 		if q.closes {
 			cause = bytes.TrimPrefix(text, []byte(textExecRefused))
 		}
-		if code, _, _ := strings.Cut(string(cut(cause, maxCode)), " "); q.closesFor(code) {
+		if code, _, _ := strings.Cut(string(cut(cause, encoded.MaxCode)), " "); q.closesFor(code) {
 			return text
 		}
 	}
@@ -95,7 +96,7 @@ func nextError(b []byte) (text, rest []byte) {
 func (p *pipeline) halt(q *request, text []byte) {
 	if !q.isTried() {
 		p.stats.closedOnError.Add(1)
-		p.log.Warn("client closed in place of an error reply", "client", p.sock.addr, "user", q.c.session.userName(), "error", string(cut(text, maxEcho)))
+		p.log.Warn("client closed in place of an error reply", "client", p.sock.Addr, "user", q.c.session.userName(), "error", string(cut(text, maxEcho)))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

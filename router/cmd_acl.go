@@ -293,7 +293,7 @@ func runACLLog(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, badSubcommand(argv))
 		return
 	case len(argv) == 3 && command.IsWord(argv[2], "RESET"):
-		log.reset()
+		log.Reset()
 		c.answer(q, resp.OK)
 		return
 	case len(argv) == 3:
@@ -304,7 +304,7 @@ func runACLLog(c *conn, q *request, argv [][]byte) {
 		}
 		n = max(count, 0)
 	}
-	c.answer(q, log.show(n))
+	c.answer(q, log.Show(n))
 }
 
 // ACL DRYRUN username command [arg …]

@@ -265,10 +265,10 @@ func (c *conn) describe() string {
 	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d watch=%d "+
 		"qbuf=%d qbuf-free=0 argv-mem=%d multi-mem=%d rbs=0 rbp=0 obl=0 oll=%d omem=%d tot-mem=%d events=r cmd=%s user=%s redir=-1 resp=%d lib-name=%s lib-ver=%s "+
 		"io-thread=0 tot-net-in=%d tot-net-out=%d tot-cmds=%d\n",
-		s.id, sock.addr, sock.laddr, sock.fd, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db,
+		s.id, sock.Addr, sock.LocalAddr, sock.FD, s.name, (now-s.created)/1e9, (now-c.pipe.lastSeen.Load())/1e9, flags, s.db,
 		sub.Count(pubsub.Channel), sub.Count(pubsub.Pattern), sub.Count(pubsub.Sharded), s.queued.Load(), s.watching.Load(),
 		m.readBytes+m.spooledBytes, m.inBytes, m.keptBytes, inFlight, m.outBytes, m.held()+m.subscribedBytes, last, s.as, s.proto, s.libName, s.libVer,
-		sock.bytesIn.Load(), sock.bytesOut.Load(), s.commands.Load())
+		sock.BytesIn.Load(), sock.BytesOut.Load(), s.commands.Load())
 }
 
 // CLIENT KILL addr, or CLIENT KILL option value …
@@ -277,7 +277,7 @@ func (c *conn) describe() string {
 // options spares it unless SKIPME NO is among them.
 func runClientKill(c *conn, q *request, argv [][]byte) {
 	if len(argv) == 3 {
-		c.killMatching(q, []clientFilter{func(o *conn) bool { return o.sock.addr == string(argv[2]) }}, false, func(n int64) resp.Value {
+		c.killMatching(q, []clientFilter{func(o *conn) bool { return o.sock.Addr == string(argv[2]) }}, false, func(n int64) resp.Value {
 			if n == 0 {
 				return resp.Err("ERR No such client")
 			}
@@ -324,9 +324,9 @@ func (r *Router) killFilter(opt, val []byte) (f clientFilter, refused string) {
 		}
 		return func(o *conn) bool { return o.session.id == uint64(id) }, ""
 	case command.IsWord(opt, "ADDR"):
-		return func(o *conn) bool { return o.sock.addr == string(val) }, ""
+		return func(o *conn) bool { return o.sock.Addr == string(val) }, ""
 	case command.IsWord(opt, "LADDR"):
-		return func(o *conn) bool { return o.sock.laddr == string(val) }, ""
+		return func(o *conn) bool { return o.sock.LocalAddr == string(val) }, ""
 	case command.IsWord(opt, "TYPE"):
 		ofType, ok := typeFilter(val)
 		if !ok {
@@ -416,7 +416,7 @@ func runClientPause(c *conn, q *request, argv [][]byte) {
 		c.refuse(q, refused)
 		return
 	}
-	c.r.pausing.begin(time.Duration(min(ms, maxPauseMS))*time.Millisecond, all)
+	c.r.pausing.Begin(time.Duration(min(ms, maxPauseMS))*time.Millisecond, all)
 	c.answer(q, resp.OK)
 }
 
@@ -425,6 +425,6 @@ const maxPauseMS = 5 * 60 * 1000
 
 // CLIENT UNPAUSE
 func runClientUnpause(c *conn, q *request, _ [][]byte) {
-	c.r.pausing.stop()
+	c.r.pausing.Stop()
 	c.answer(q, resp.OK)
 }

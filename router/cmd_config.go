@@ -12,6 +12,8 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/redact"
+	"millrace/router/internal/slowlog"
 	"millrace/state"
 	"millrace/stream"
 )
@@ -134,7 +136,7 @@ func runConfigSet(c *conn, q *request, argv [][]byte) {
 	}
 	changes, cmds, refusal := c.r.checkChanges(pairs)
 	if refusal == "" { // the line is also an event for MILLRACE EVENTS
-		c.r.log.Info("a user changes settings", "user", c.session.user.Name, "change", strings.Join(shortened(withoutSecrets(argv))[2:], " "))
+		c.r.log.Info("a user changes settings", "user", c.session.user.Name, "change", strings.Join(slowlog.Shortened(redact.Secrets(argv))[2:], " "))
 	}
 	switch {
 	case refusal != "":

@@ -185,7 +185,7 @@ func runHello(c *conn, q *request, argv [][]byte) {
 		resp.BulkString("id"), resp.Int(int64(c.session.id)),
 		resp.BulkString("mode"), resp.BulkString(c.scope.mode()),
 	}
-	if !c.sock.sentinelOnly {
+	if !c.sock.SentinelOnly {
 		fields = append(fields, resp.BulkString("role"), resp.BulkString("master"))
 	}
 	reply := resp.Map(append(fields, resp.BulkString("modules"), resp.Array())...)

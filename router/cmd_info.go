@@ -43,7 +43,7 @@ func runTime(c *conn, q *request, _ [][]byte) { c.answer(q, timeNow()) }
 
 // ROLE: the role of this node, as the connection sees it.
 func runRole(c *conn, q *request, _ [][]byte) {
-	if c.sock.sentinelOnly {
+	if c.sock.SentinelOnly {
 		c.answer(q, c.r.sentinelRole())
 		return
 	}
@@ -96,7 +96,7 @@ func runInfo(c *conn, q *request, argv [][]byte) {
 	if len(names) == 0 {
 		names = []string{"default"}
 	}
-	if c.sock.sentinelOnly {
+	if c.sock.SentinelOnly {
 		c.answerSentinelInfo(q, names)
 		return
 	}
@@ -365,7 +365,7 @@ func infoClients(r *Router, f *infoFields) {
 	f.add("watching_clients", sizes.watching)
 	f.add("clients_in_timeout_table", 0)
 	f.add("total_watched_keys", sizes.watched)
-	if actions, left := r.pausing.left(); actions != "none" {
+	if actions, left := r.pausing.Left(); actions != "none" {
 		f.add("paused_reason", "client_pause")
 		f.add("paused_actions", actions)
 		f.add("paused_timeout_milliseconds", left.Milliseconds())
@@ -427,8 +427,8 @@ func infoStats(r *Router, f *infoFields) {
 	f.add("total_connections_received", s.connections.Load())
 	f.add("total_commands_processed", s.commands.Load())
 	f.add("instantaneous_ops_per_sec", ops)
-	f.add("total_net_input_bytes", s.bytesIn.Load())
-	f.add("total_net_output_bytes", s.bytesOut.Load())
+	f.add("total_net_input_bytes", s.net.BytesIn.Load())
+	f.add("total_net_output_bytes", s.net.BytesOut.Load())
 	f.zero("total_net_repl_input_bytes", "total_net_repl_output_bytes")
 	f.add("instantaneous_input_kbps", fmt.Sprintf("%.2f", float64(in)/1024))
 	f.add("instantaneous_output_kbps", fmt.Sprintf("%.2f", float64(out)/1024))
@@ -448,8 +448,8 @@ func infoStats(r *Router, f *infoFields) {
 		"tracking_total_keys", "tracking_total_items", "tracking_total_prefixes", "unexpected_error_replies")
 	f.add("total_error_replies", s.errorReplies.Load())
 	f.zero("dump_payload_sanitizations")
-	f.add("total_reads_processed", s.reads.Load())
-	f.add("total_writes_processed", s.writes.Load())
+	f.add("total_reads_processed", s.net.Reads.Load())
+	f.add("total_writes_processed", s.net.Writes.Load())
 	f.zero("io_threaded_reads_processed", "io_threaded_writes_processed")
 	f.add("acl_access_denied_auth", s.authFailures.Load())
 	f.add("acl_access_denied_cmd", s.deniedCommands.Load())

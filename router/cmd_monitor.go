@@ -12,6 +12,7 @@ import (
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/redact"
 )
 
 // monitorLines is MONITOR.
@@ -50,7 +51,7 @@ func (c *conn) monitorRevoked(u *acl.User) bool {
 func (c *conn) showQueued(db database.Number, queue ...queued) {
 	for _, it := range queue {
 		if !it.cmd.Is(command.Admin) {
-			c.r.monitors.show(db, c.sock.addr, it.sent)
+			c.r.monitors.show(db, c.sock.Addr, it.sent)
 		}
 	}
 }
@@ -106,7 +107,7 @@ func (m *monitors) show(db database.Number, addr string, argv [][]byte) {
 	if m.all() == nil {
 		return
 	}
-	line := monitorLine(time.Now(), db, addr, withoutSecrets(argv))
+	line := monitorLine(time.Now(), db, addr, redact.Secrets(argv))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range m.all() {

@@ -14,6 +14,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/state/generic"
 )
 
@@ -211,7 +212,7 @@ func (q *request) randomKey(calls []fanout.Call) ([]byte, error) {
 		for ; at >= sizes[i]; i++ {
 			at -= sizes[i]
 		}
-		if reply, err := q.ask(calls[i].Shard, call.Read, op.RandomKey(rand.Uint64()), forever); !isNull(reply) {
+		if reply, err := q.ask(calls[i].Shard, call.Read, op.RandomKey(rand.Uint64()), forever); !encoded.IsNull(reply) {
 			return reply, err
 		}
 		left -= sizes[i]
@@ -277,11 +278,11 @@ func (c *conn) closedDatabase(slot uint16) database.Number {
 
 // withoutDatabase returns an encoded array of keys without those of db, and with at most limit others.
 func withoutDatabase(array []byte, db database.Number, limit int64) ([]byte, error) {
-	keys, err := elements(array)
+	keys, err := encoded.Elements(array)
 	if err != nil {
 		return nil, err
 	}
-	keys = slices.DeleteFunc(keys, func(key []byte) bool { return database.Of(decoded(key).Str) == db })
+	keys = slices.DeleteFunc(keys, func(key []byte) bool { return database.Of(encoded.Decode(key).Str) == db })
 	keys = keys[:min(int64(len(keys)), limit)]
 	return append(resp.AppendArrayLen(nil, len(keys)), slices.Concat(keys...)...), nil
 }
@@ -315,12 +316,12 @@ func (q *request) overSlot(page func(uint16, []byte, int64) op.Command, slot uin
 		if size += len(answer[1]); size > q.c.r.outputHard() {
 			return nil, false, errOutput
 		}
-		if found, list, err := openArray(answer[1]); err == nil {
+		if found, list, err := encoded.OpenArray(answer[1]); err == nil {
 			n, keys = n+int64(found), append(keys, list...)
 		} else {
-			n += decoded(answer[1]).Int
+			n += encoded.Decode(answer[1]).Int
 		}
-		if cursor := decoded(answer[0]).Str; string(cursor) != "0" && n < limit {
+		if cursor := encoded.Decode(answer[0]).Str; string(cursor) != "0" && n < limit {
 			next = from(cursor)
 		}
 		return next, false, nil

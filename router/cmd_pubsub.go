@@ -36,18 +36,6 @@ func pubsubLines() []line {
 	}
 }
 
-// withShardedChannels returns cmd as COMMAND INFO shows it. Cluster clients look for a sharded channel where they look
-// for keys. It is no key to anything else, so the table does not have it there.
-func withShardedChannels(cmd *command.Command) *command.Command {
-	last, ok := map[string]int{"spublish": 1, "ssubscribe": -1, "sunsubscribe": -1}[cmd.Name]
-	if !ok {
-		return cmd
-	}
-	shown := *cmd
-	shown.Keys = command.Keys{First: 1, Last: last, Step: 1, Access: "not_key"}
-	return &shown
-}
-
 const (
 	// followPatience is how long a shard may be out of reach before the node closes its subscribers. It is far more
 	// than an election takes, because some clients never subscribe again.
@@ -84,7 +72,7 @@ func runPublish(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	switch {
-	case c.sock.sentinelOnly:
+	case c.sock.SentinelOnly:
 		c.refuse(q, textOnlyHello)
 		return
 	case c.r.forgesEvent(argv[1]):

@@ -69,7 +69,7 @@ type masterView struct {
 func (c *conn) masterView(seen sentinel.View) masterView {
 	v := masterView{clusterView: c.scope.clusterView(), View: seen}
 	for _, n := range v.nodes {
-		if c.sock.sentinelOnly {
+		if c.sock.SentinelOnly {
 			host, port, err := net.SplitHostPort(seen.Addrs[n.ID])
 			if err != nil {
 				continue // it has no such port
@@ -147,7 +147,7 @@ func runMaster(c *conn, q *request, name sentinel.Name) {
 
 // SENTINEL MASTERS marks a guess as down. Its clients, such as redis-py and redis-rs, then ask the next Sentinel, which may know.
 func runMasters(c *conn, q *request, argv [][]byte) {
-	if c.session.isStackExchange() && !c.sock.sentinelOnly {
+	if c.session.isStackExchange() && !c.sock.SentinelOnly {
 		c.refuse(q, unknownCommand(argv))
 		return
 	}
@@ -188,7 +188,7 @@ func runSentinels(c *conn, q *request, _ sentinel.Name) {
 		}
 		return resp.Array(all...)
 	}
-	if c.sock.sentinelOnly { // the map lacks these ports, so the nodes are asked
+	if c.sock.SentinelOnly { // the map lacks these ports, so the nodes are asked
 		c.answerMasters(q, answer)
 		return
 	}

@@ -124,7 +124,7 @@ func runShutdown(c *conn, q *request, argv [][]byte) {
 	case c.r.shutdown == nil:
 		c.refuse(q, "ERR SHUTDOWN is not allowed: this node was started without --enable-shutdown")
 	default:
-		c.r.log.Warn("a client asked this node to stop", "client", c.sock.addr)
+		c.r.log.Warn("a client asked this node to stop", "client", c.sock.Addr)
 		q.last = true
 		c.finish(q, nil, nil)
 		c.r.shutdown()

@@ -10,6 +10,7 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/socket"
 )
 
 // A conn is one client's connection: the parts that newConn assembles, and the calls with which a
@@ -19,7 +20,7 @@ import (
 // Locks are taken in this order: rerouter.gate, monitors.mu or that of the pubsub.Hub, Router.mu, session.mu, pipeline.mu.
 type conn struct {
 	r       *Router
-	sock    *socket
+	sock    *socket.Socket
 	session *session      // who the client is, and which modes it has chosen
 	scope   *scope        // how the client sees the cluster
 	pipe    *pipeline     // the requests between reader and writer, and their memory
@@ -35,7 +36,7 @@ type conn struct {
 
 // newConn returns a connection. It needs no password if open is true.
 func newConn(r *Router, nc net.Conn, id uint64, open bool) *conn {
-	c := &conn{r: r, sock: newSocket(nc, r.stats)}
+	c := &conn{r: r, sock: socket.New(nc, &r.stats.net)}
 	c.session = newSession(r.access, c, c.sock, id, open)
 	c.scope = &scope{cluster: r, sock: c.sock, user: c.session.clientUser, setting: &r.settings.scope}
 	c.pipe = newPipeline(r.budget, c.sock, r.calls, open)
@@ -58,7 +59,7 @@ func (c *conn) serve() {
 	}()
 	c.read()
 	<-written
-	c.session.trail.close()
+	c.session.closeTrail()
 	if c.blocked != nil {
 		c.blocked.close()
 	}
@@ -81,7 +82,7 @@ func (c *conn) read() {
 }
 
 func (c *conn) logPanic(p any) {
-	c.r.log.Error("a command panicked", "client", c.sock.addr, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+	c.r.log.Error("a command panicked", "client", c.sock.Addr, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 }
 
 // handle takes a command from the reader. While there is no password, a client with TLS from another
@@ -90,7 +91,7 @@ func (c *conn) logPanic(p any) {
 // alone is read while the gate is held, because afterwards the rerouter may launch q.
 func (c *conn) handle(argv [][]byte, beginsBatch bool) (q *request, alone bool) {
 	if c.session.unverified {
-		if !c.sock.tls.Certified() {
+		if !c.sock.TLS.Certified() {
 			c.r.stats.rejected.Add(1)
 			return c.hangUp(resp.Err(textProtected)), false
 		}

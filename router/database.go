@@ -189,7 +189,7 @@ func countsIn(r round) *keyspace.KeyCounts {
 // mode returns what HELLO and INFO call the server that the connection sees.
 func (sc *scope) mode() string {
 	switch {
-	case sc.sock.sentinelOnly:
+	case sc.sock.SentinelOnly:
 		return "sentinel"
 	case sc.standalone():
 		return "standalone"

@@ -26,7 +26,7 @@ const (
 // answered. It returns nil once no connection is left and all pops are confirmed, or an error if ctx ends first.
 func (r *Router) Drain(ctx context.Context) error {
 	r.refuseNew()
-	r.pausing.stop()
+	r.pausing.Stop()
 	all := r.clients()
 	r.closeInOrder(ctx, all, r.stopTaking(ctx, all))
 	for {

@@ -178,7 +178,7 @@ func TestRepliesOutlastUnreadInput(t *testing.T) {
 	c.send("GET k")
 	eventually(t, "the connection closes with this reply", p.isEnding)
 	c.send("PING")
-	eventually(t, "it has closed, or waits for the client", func() bool { return p.isDead() || p.sock.writing.Load() })
+	eventually(t, "it has closed, or waits for the client", func() bool { return p.isDead() || p.sock.Writing.Load() })
 	if reply, err := io.ReadAll(c.nc); err != nil || len(reply) < len(value) {
 		t.Errorf("%d bytes, %v", len(reply), err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/socket"
 	"millrace/router/internal/stop"
 	"millrace/router/room"
 	"millrace/state/generic"
@@ -90,7 +91,7 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 		last = !c.in.awaitMore(stop.SilentTime) // the client has no reply yet, so all that it sends belongs to this batch
 	}
 	if last {
-		cork(c.sock.nc)
+		socket.Cork(c.sock.Conn)
 	}
 	switch action {
 	case stop.Move:
@@ -196,7 +197,7 @@ func (c *conn) closeIfIdle() {
 	p.mu.Lock() // so that no batch begins between the verdict and the drain
 	defer p.mu.Unlock()
 	f.Silence = time.Duration(p.now() - p.lastSeen.Load())
-	unread := runtime.GOOS == "linux" && hasInput(p.sock.nc) // other systems cannot tell
+	unread := runtime.GOOS == "linux" && socket.HasInput(p.sock.Conn) // other systems cannot tell
 	f.Busy = unread || p.midBatch.Load() || p.head != nil && p.unblock.Load() == nil
 	if stop.Decide(stop.Idles, f).Action == stop.Close {
 		p.drainLocked()

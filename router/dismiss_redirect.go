@@ -39,7 +39,7 @@ func (c *conn) kind() stop.Client {
 		return stop.SaidToRoute
 	case !strings.HasPrefix(library, goRedis):
 		return stop.Plain
-	case c.r.slotAskers.has(c.program(), time.Now()):
+	case c.r.slotAskers.Has(c.program(), time.Now()):
 		return stop.GoRedisCluster
 	}
 	return stop.GoRedis

@@ -36,7 +36,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case refusal != nil:
 		c.reject(q, refusal.Str)
 	case cmd == nil && (command.IsWord(argv[0], "POST") || command.IsWord(argv[0], "HOST:")):
-		c.r.log.Warn("client closed: it sent an HTTP request, as a web page can make a browser do", "client", c.sock.addr)
+		c.r.log.Warn("client closed: it sent an HTTP request, as a web page can make a browser do", "client", c.sock.Addr)
 		q.last = true
 		c.finish(q, nil, nil)
 	case cmd == nil:
@@ -97,7 +97,7 @@ func (c *conn) accept(q *request, argv [][]byte) {
 			q.span = c.r.trace(cmd, argv)
 		}
 		if !cmd.Is(command.Admin) && cmd.Name != "exec" {
-			c.r.monitors.show(c.session.db, c.sock.addr, argv)
+			c.r.monitors.show(c.session.db, c.sock.Addr, argv)
 		}
 		c.route(q, argv)
 	}
@@ -145,7 +145,7 @@ func (c *conn) reject(q *request, text []byte) {
 	q.cmd = nil // the reply is counted as an error, but not as a call
 	if cmd != nil && cmd.Name == "exec" {
 		c.session.endTx()
-		c.r.monitors.show(c.session.db, c.sock.addr, q.argv)
+		c.r.monitors.show(c.session.db, c.sock.Addr, q.argv)
 		c.refuse(q, textExecRefused+strings.TrimPrefix(string(text), "ERR "))
 		return
 	}

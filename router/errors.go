@@ -204,7 +204,7 @@ func (q *request) noteRefusal(reply []byte) {
 		name = q.cmd.Name
 	}
 	text, _, _ := bytes.Cut(cut(reply[1:], 2*maxEcho), []byte(", with args")) // they may be secret
-	r.log.Warn("a command was refused that Redis would run", "client", q.c.sock.addr, "db", int(q.db), "command", name, "error", string(bytes.TrimSpace(text)))
+	r.log.Warn("a command was refused that Redis would run", "client", q.c.sock.Addr, "db", int(q.db), "command", name, "error", string(bytes.TrimSpace(text)))
 }
 
 // errorReply encodes an error; errors look the same in both protocol versions.

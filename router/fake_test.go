@@ -17,6 +17,7 @@ import (
 	"millrace/internal/kv/pebblekv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/internal/encoded"
 	"millrace/state"
 )
 
@@ -360,7 +361,7 @@ func (s *fakeShard) serve(node string, c *call.Call) (res call.Result, later boo
 			if _, _, takes := b.Takes(); takes {
 				run = s.write
 			}
-			if reply := run(c); !isNull(reply) {
+			if reply := run(c); !encoded.IsNull(reply) {
 				return call.Result{Reply: reply}, false
 			}
 		} else if res, ok := s.try(c, b); ok {

@@ -5,6 +5,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 )
 
 // runSum runs DEL, UNLINK, EXISTS or TOUCH. Each shard counts its own keys, and the sum is
@@ -100,7 +101,7 @@ func joinLists(_ *request, r round) ([]byte, error) {
 		}
 		all = append(all, raw...)
 	}
-	return arrayOf(all), nil
+	return encoded.Array(all), nil
 }
 
 // joinInOrder makes one array from the elements of the arrays. Element i comes from job of[i].

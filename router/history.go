@@ -7,6 +7,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -57,7 +58,7 @@ func (x *xread) readHistory(p int, end int64) ([]byte, error) {
 			return reply, err
 		}
 		reply, err := x.q.ask(x.parts[p].shard, call.Write, x.sub(p, false), end)
-		withheld := x.Joined && isNull(reply) // the history begins with a last delivery
+		withheld := x.Joined && encoded.IsNull(reply) // the history begins with a last delivery
 		if err != nil || withheld || hasEntries(reply) {
 			return reply, err
 		}
@@ -77,15 +78,15 @@ func (x *xread) readSealed(p int, end int64) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		answer, _ := elements(reply)
+		answer, _ := encoded.Elements(reply)
 		if len(answer) != 3 {
 			return nil, fanout.ErrShape
 		}
-		most, seal, history := decoded(answer[0]).Str, decoded(answer[1]).Str, answer[2]
+		most, seal, history := encoded.Decode(answer[0]).Str, encoded.Decode(answer[1]).Str, answer[2]
 		if reply, err = x.q.ask(shard, call.Write, op.XReviewed(most, seal, x.sub(p, false)), end); err != nil {
 			return nil, err
 		}
-		if !isNull(reply) {
+		if !encoded.IsNull(reply) {
 			return history, nil
 		}
 	}

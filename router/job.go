@@ -11,6 +11,7 @@ import (
 	"millrace/resp"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/state/generic"
 	"millrace/state/script"
 )
@@ -104,7 +105,7 @@ func (j *job) elements() ([][]byte, error) {
 	if err := j.err(); err != nil {
 		return nil, err
 	}
-	return elements(j.res.Reply)
+	return encoded.Elements(j.res.Reply)
 }
 
 // Paused implements dispatch.Owner. While many replies wait for the client, only the request is

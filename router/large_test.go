@@ -58,7 +58,7 @@ func TestLargeRate(t *testing.T) {
 			time.Sleep(wait)
 			g.r.settings.idle.Store(int64(wait / 2))
 			for _, waiting := range g.r.clients() {
-				if waiting.sock.addr == c.nc.LocalAddr().String() {
+				if waiting.sock.Addr == c.nc.LocalAddr().String() {
 					waiting.sweep()
 				}
 			}

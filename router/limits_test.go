@@ -104,7 +104,7 @@ func TestHalfClose(t *testing.T) {
 
 // The router stops reading from a client that does not read its replies. Such a client costs a
 // bounded amount of memory, and disturbs no other.
-// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
+// It runs on the real clock, because only a real socket tells socket.HasInput that the client is still sending.
 func TestSlowReader(t *testing.T) {
 	g := newRig(t, 1, func(c *Config) { c.Limits.OutputSoftBytes = 256 << 10 })
 	w := g.dial()

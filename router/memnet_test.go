@@ -13,7 +13,7 @@ import (
 
 // memListener is a listener in memory. A fake clock stands still while a goroutine waits for a real socket,
 // so the tests in a bubble use this one. Its connections have loopback addresses, but no descriptors:
-// hungUp and hasInput always return false for them.
+// socket.HungUp and socket.HasInput always return false for them.
 type memListener struct {
 	accepted chan net.Conn
 	closed   chan struct{}

@@ -10,6 +10,7 @@ import (
 	"millrace/internal/base/account"
 	"millrace/internal/base/throttle"
 	"millrace/internal/base/wake"
+	"millrace/router/internal/intake"
 )
 
 const (
@@ -37,7 +38,7 @@ type budget struct {
 	*shared
 	account      *account.Account
 	large        *throttle.Throttle // see large.go
-	intake       *intake
+	intake       *intake.Intake
 	clients      func() []*conn
 	preAuthBytes atomic.Int64 // held by the clients that have yet to log in
 	over         wake.Signal  // asks the sweeper to call evict
@@ -72,7 +73,7 @@ func (b *budget) evict() {
 		if h.c.pipe.kill() {
 			b.stats.evicted.Add(1)
 			b.log.Warn("client closed: it holds the most memory, and the clients of this node hold more than they may",
-				"client", h.c.sock.addr, "name", h.c.session.clientName(), "bytes", h.bytes, "limit", b.account.Limit())
+				"client", h.c.sock.Addr, "name", h.c.session.clientName(), "bytes", h.bytes, "limit", b.account.Limit())
 		}
 	}
 }

@@ -125,14 +125,14 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	}
 	if refusal := lim.multiRefusal(len(tx.queue)+1, tx.bytes+size, tx.memory+memory); refusal != "" {
 		*tx = transaction{broken: true}
-		c.session.trail.discard()
+		c.session.trail.Discard()
 		c.session.noteKept()
 		c.refuse(q, refusal)
 		return
 	}
-	c.session.trail.enqueue(q, len(tx.queue))
+	c.session.trail.Enqueue(q, len(tx.queue))
 	if tx.broken { // it will never run
-		c.session.trail.discard()
+		c.session.trail.Discard()
 	} else {
 		tx.queue = append(tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv})
 		tx.bytes += size
@@ -158,12 +158,12 @@ func runExec(c *conn, q *request, _ [][]byte) {
 		return
 	}
 	q.memory += c.session.kept()
-	c.session.trail.exec(q)
+	c.session.trail.Exec(q)
 	c.session.endTx()
 	inWriter := false // execWatched then shows the EXEC, behind its commands
 	defer func(db database.Number, argv [][]byte) {
 		if !inWriter {
-			c.r.monitors.show(db, c.sock.addr, argv)
+			c.r.monitors.show(db, c.sock.Addr, argv)
 		}
 	}(q.db, q.argv)
 	if tx.broken {
@@ -222,7 +222,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 				kind = call.Write
 			}
 		}
-		c.session.trail.ranLocally(q, i, local[i])
+		c.session.trail.RanLocally(q, i, local[i])
 		if size += len(local[i]); size > c.r.outputHard() {
 			c.refuse(q, textOutput)
 			return

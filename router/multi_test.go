@@ -13,6 +13,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 )
 
 // multiCases are transactions, in which A and B stand for keys of two shards.
@@ -225,7 +226,7 @@ func TestElements(t *testing.T) {
 		{"*1\r\n:1\r\n:2\r\n", nil, fanout.ErrShape},
 		{"", nil, fanout.ErrShape},
 	} {
-		raw, err := elements([]byte(tc.in))
+		raw, err := encoded.Elements([]byte(tc.in))
 		if fmt.Sprintf("%q", raw) != fmt.Sprintf("%q", tc.raw) || !errors.Is(err, tc.err) {
 			t.Errorf("%q: %q, %v", tc.in, raw, err)
 		}
@@ -238,16 +239,16 @@ func FuzzElements(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		raw, err := elements(b)
+		raw, err := encoded.Elements(b)
 		if err != nil {
 			return
 		}
 		n := 0
 		for _, e := range raw {
 			n += len(e)
-			streamOf(e)
+			encoded.StreamOf(e)
 		}
-		if _, rest, _ := openArray(b); len(raw) > 0 && n != len(rest) {
+		if _, rest, _ := encoded.OpenArray(b); len(raw) > 0 && n != len(rest) {
 			t.Fatalf("%d of %d bytes found", n, len(rest))
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"millrace/internal/base/account"
 	"millrace/internal/base/replybuf"
 	"millrace/internal/base/wake"
+	"millrace/router/internal/socket"
 	"millrace/state/pop"
 )
 
@@ -85,7 +86,7 @@ func (w *writer) sweep() {
 	case writerSends:
 		b.state.CompareAndSwap(writerSends, writerStalled)
 	case writerStalled:
-		if !hasInput(p.sock.nc) {
+		if !socket.HasInput(p.sock.Conn) {
 			return
 		}
 		b.filled, b.ended = wake.NewSignal(), make(chan struct{})
@@ -98,11 +99,11 @@ func (w *writer) sweep() {
 		seen := p.lastSeen.Load()
 		advanced := seen != b.lastSeen
 		if b.lastSeen = seen; advanced {
-			p.sock.extendWrite(w.stall())
+			p.sock.ExtendWrite(w.stall())
 		}
-		sends := hasInput(p.sock.nc)
+		sends := socket.HasInput(p.sock.Conn)
 		p.setSendsFirst(advanced || sends)
-		if sent := p.sock.bytesOut.Load(); b.lastSent.Swap(sent) == sent && sends {
+		if sent := p.sock.BytesOut.Load(); b.lastSent.Swap(sent) == sent && sends {
 			b.stuck.Send()
 		}
 	}
@@ -125,7 +126,7 @@ func (w *writer) runSpooler() {
 		for w.isStuck() {
 			if !w.spool.hasRoom() {
 				if !b.spoolFull.Swap(true) {
-					p.sock.extendWrite(p.lim.WriteStall / 10)
+					p.sock.ExtendWrite(p.lim.WriteStall / 10)
 				}
 				break
 			}
@@ -148,7 +149,7 @@ func (w *writer) runSpooler() {
 // isStuck reports whether as many replies wait for the client as may, and it has taken none since the last sweep.
 func (w *writer) isStuck() bool {
 	p := w.pipe
-	if !p.sock.writing.Load() || p.sock.bytesOut.Load() != w.box.lastSent.Load() {
+	if !p.sock.Writing.Load() || p.sock.BytesOut.Load() != w.box.lastSent.Load() {
 		return false
 	}
 	p.mu.Lock()
@@ -163,8 +164,8 @@ func (w *writer) closeStalled() {
 	defer p.mu.Unlock()
 	switch a := p.mem.budget.account; {
 	case p.dead:
-	case w.box.spoolFull.Load() && hasInput(p.sock.nc):
-		p.log.Warn("client closed: it reads no replies, and the rest of its pipeline does not fit into memory", "client", p.sock.addr,
+	case w.box.spoolFull.Load() && socket.HasInput(p.sock.Conn):
+		p.log.Warn("client closed: it reads no replies, and the rest of its pipeline does not fit into memory", "client", p.sock.Addr,
 			"reply_bytes", p.mem.outBytes, "command_bytes", p.mem.spooledBytes, "limit", spoolLimit(a),
 			"all_clients_bytes", a.Used(), "maxmemory_clients", a.Limit(), "setting", "--memory")
 		p.stats.outputLimit.Add(1)

@@ -22,7 +22,7 @@ func echoes(n int) (commands []byte) {
 }
 
 // A client may send more than all buffers hold before it reads the first reply.
-// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
+// It runs on the real clock, because only a real socket tells socket.HasInput that the client is still sending.
 func TestClientSendsFirst(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, 1, nil).dial()
@@ -46,7 +46,7 @@ func TestClientSendsFirst(t *testing.T) {
 }
 
 // The pipeline may go on far beyond the replies that may wait.
-// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
+// It runs on the real clock, because only a real socket tells socket.HasInput that the client is still sending.
 func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, 1, func(cfg *Config) { cfg.Limits.OutputHardBytes = 4 << 20 })
@@ -67,7 +67,7 @@ func TestClientSendsFirstBeyondItsReplies(t *testing.T) {
 
 // The replies outside the outbox count against the room of the second writer. Otherwise all replies together
 // would pass the hard limit, and the client would be closed.
-// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
+// It runs on the real clock, because only a real socket tells socket.HasInput that the client is still sending.
 func TestClientSendsFirstBehindReads(t *testing.T) {
 	t.Parallel()
 	const entries, reads, rest = 24, 32, 256
@@ -85,7 +85,7 @@ func TestClientSendsFirstBehindReads(t *testing.T) {
 				c.want(fmt.Sprintf("XADD s %d-0 f %s", i, strings.Repeat("x", 64<<10)), fmt.Sprintf(`"%d-0"`, i))
 			}
 			served := g.r.clients()[0]
-			for _, end := range []*net.TCPConn{c.nc.(*net.TCPConn), served.sock.nc.(*net.TCPConn)} {
+			for _, end := range []*net.TCPConn{c.nc.(*net.TCPConn), served.sock.Conn.(*net.TCPConn)} {
 				if err := errors.Join(end.SetReadBuffer(128<<10), end.SetWriteBuffer(128<<10)); err != nil {
 					t.Fatal(err)
 				}
@@ -123,7 +123,7 @@ func testClientNeverReads(t *testing.T) {
 }
 
 // A client that never reads is closed and counted once its replies and its spool have reached their bounds.
-// It runs on the real clock, because only a real socket tells hasInput that the client is still sending.
+// It runs on the real clock, because only a real socket tells socket.HasInput that the client is still sending.
 func TestClientOnlySends(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, 1, func(cfg *Config) { cfg.Account, cfg.Limits.WriteStall = account.New(16<<20), 20*time.Second })

@@ -9,6 +9,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/describe"
 )
 
 // client-output-buffer-limit is read and refused as by Redis 7.0.
@@ -117,7 +118,7 @@ func TestOutputLimitOfNames(t *testing.T) { onFakeClock(t, testOutputLimitOfName
 func testOutputLimitOfNames(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
-	one := len(encode(docs([]*command.Command{g.r.table["client"]}), 2))
+	one := len(encode(describe.Docs([]*command.Command{g.r.table["client"]}), 2))
 	set, _ := parseOutputLimits(fmt.Sprintf("normal %d 0 0", 3*one))
 	set(g.r.settings)
 	for _, line := range []string{"COMMAND DOCS client", "COMMAND INFO client client"} {

@@ -301,7 +301,7 @@ func (p *pipeline) substitute(link **request) *request {
 	if p.turnOf == q {
 		p.turnOf = fresh
 	}
-	q.c.session.trail.replace(q, fresh)
+	q.c.session.trail.Replace(q, fresh)
 	delete(p.buffers, q)
 	p.mem.outBytes -= q.outBytes()
 	p.mem.report()

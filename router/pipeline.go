@@ -11,6 +11,8 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/intake"
+	"millrace/router/internal/socket"
 )
 
 // A pipeline is the list of a connection's requests, in the order of their commands. The reader
@@ -19,7 +21,7 @@ import (
 // when the connection ends. It knows nothing about users or commands.
 type pipeline struct {
 	*shared
-	sock *socket
+	sock *socket.Socket
 
 	lastSeen atomic.Int64  // now() of the last command or reply
 	stage    atomic.Uint32 // a stop.Stage; rises under mu
@@ -41,7 +43,7 @@ type pipeline struct {
 	mem        memUsage
 	throttled  int                // how many of reader and writer wait for the large-rate or the intake
 	guarded    *request           // the serial request during which the reader watches the client; nil: none
-	turn       *turn              // at the intake; may be nil
+	turn       *intake.Turn       // at the intake; may be nil
 	turnOf     *request           // whose end releases turn; nil while its command or transaction is being read
 	settling   bool               // the rerouter waits for all jobs, so none is paused
 	oversize   int                // bytes of waiting replies that the hard output limit does not count; see reply_room.go
@@ -55,7 +57,7 @@ type pipeline struct {
 	buffers map[*request]*replybuf.Buffer // the holds of requests in the list; guarded by mu; see buffers.go
 }
 
-func newPipeline(b *budget, sock *socket, d *dispatch.Dispatcher, authed bool) *pipeline {
+func newPipeline(b *budget, sock *socket.Socket, d *dispatch.Dispatcher, authed bool) *pipeline {
 	p := &pipeline{
 		shared: b.shared, sock: sock, mem: memUsage{budget: b, preAuth: !authed}, gone: make(chan struct{}), ending: make(chan struct{}),
 	}
@@ -138,14 +140,14 @@ func (p *pipeline) admit(more int) {
 	in := p.mem.budget.intake
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.dead || p.turnOf == nil && in.holds(p.turn) || in.hasRoom(more) {
+	if p.dead || p.turnOf == nil && in.Holds(p.turn) || in.HasRoom(more) {
 		return
 	}
 	p.calls.Flush() // the commands before it need not wait
 	p.work.Signal()
 	p.throttled++
 	p.mu.Unlock()
-	t := in.await(more, p.ending)
+	t := in.Await(more, p.ending)
 	p.lastSeen.Store(p.now())
 	p.mu.Lock()
 	p.throttled--
@@ -170,14 +172,14 @@ func (p *pipeline) endInput(q *request) {
 	default:
 		p.turnOf = q
 		if q.cmd != nil && !q.cmd.Is(command.Blocking) {
-			p.mem.budget.intake.sent(p.turn, p.mem.inBytes+p.mem.keptBytes)
+			p.mem.budget.intake.Sent(p.turn, p.mem.inBytes+p.mem.keptBytes)
 		}
 	}
 }
 
 // releaseTurn lets the next connection pass the intake. p.mu is held.
 func (p *pipeline) releaseTurn() {
-	p.mem.budget.intake.release(p.turn)
+	p.mem.budget.intake.Release(p.turn)
 	p.turn, p.turnOf = nil, nil
 }
 
@@ -226,7 +228,7 @@ func (p *pipeline) push(reply []byte) {
 	switch {
 	case p.dead:
 	case p.inFlight >= monitorBacklog:
-		p.log.Warn("client closed: it does not read what MONITOR sends", "client", p.sock.addr, "lines", p.inFlight)
+		p.log.Warn("client closed: it does not read what MONITOR sends", "client", p.sock.Addr, "lines", p.inFlight)
 		p.stats.outputLimit.Add(1)
 		p.killLocked()
 	default:
@@ -280,7 +282,7 @@ func (p *pipeline) finish(q *request, reply []byte, err error) {
 		q.done = true
 	}
 	if q == p.guarded { // not for a serial request before it, which the rerouter has launched
-		p.sock.interrupt()
+		p.sock.Interrupt()
 		p.room.Signal()
 	}
 }
@@ -468,7 +470,7 @@ func (p *pipeline) drainLocked() {
 		close(p.ending)
 	}
 	p.draining = true
-	p.sock.interrupt()
+	p.sock.Interrupt()
 	p.room.Broadcast()
 }
 
@@ -487,7 +489,7 @@ func (p *pipeline) isDead() bool {
 
 // closeSlow closes a client beyond an output limit, which the log names. p.mu is held.
 func (p *pipeline) closeSlow(limit string) {
-	p.log.Warn("client closed: it does not read its replies", "client", p.sock.addr, "bytes", p.mem.outBytes, "limit", limit)
+	p.log.Warn("client closed: it does not read its replies", "client", p.sock.Addr, "bytes", p.mem.outBytes, "limit", limit)
 	p.stats.outputLimit.Add(1)
 	p.killLocked()
 }
@@ -514,7 +516,7 @@ func (p *pipeline) killLocked() bool {
 	if !p.readerDone {
 		close(p.gone)
 	}
-	p.sock.nc.Close() // an error would tell nothing new
+	p.sock.Conn.Close() // an error would tell nothing new
 	p.work.Broadcast()
 	p.room.Broadcast()
 	return true

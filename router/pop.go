@@ -2,8 +2,10 @@ package router
 
 import (
 	"crypto/rand"
+	"fmt"
 
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/socket"
 	"millrace/state/pop"
 )
 
@@ -27,7 +29,7 @@ func runPop(c *conn, q *request, argv [][]byte) {
 		c.answer(q, *e)
 	case len(p.Sources) > c.r.lim.FanOut:
 		c.fail(q, errManyKeys(c.r.lim.FanOut))
-	case c.r.confirms.full():
+	case c.r.UnconfirmedPops() >= maxUnconfirmed:
 		c.refuse(q, textManyLeases)
 	default:
 		var ticket pop.LeaseID
@@ -49,10 +51,20 @@ func (b *blockedRead) stepPop() ([]byte, error) {
 	}
 	// A write to a client that has just left would succeed. The check comes before the write, because a client may
 	// also leave right after it has read its reply.
-	if p := b.q.c.pipe; hungUp(p.sock.nc) {
+	if p := b.q.c.pipe; socket.HungUp(p.sock.Conn) {
 		p.kill()
 		return nil, errGone
 	}
 	b.q.confirmation = new(confirmation)
 	return reply, nil
 }
+
+// maxUnconfirmed is the number of waiting confirmations from which on new pops are refused. No confirmation is ever dropped,
+// because its element would be delivered twice.
+const maxUnconfirmed = 100_000
+
+// textManyLeases refuses a pop at maxUnconfirmed.
+var textManyLeases = fmt.Sprintf("OVERLOADED The leases of %d pops of this node are not confirmed yet. The command was not done.", maxUnconfirmed)
+
+// UnconfirmedPops returns the number of pops whose replies were sent, and whose leases have yet to be ended.
+func (r *Router) UnconfirmedPops() int64 { return r.confirms.Open.Load() }

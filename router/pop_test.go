@@ -29,7 +29,7 @@ func (g *rig) settle(shard uint32) {
 
 func isConfirm(c *call.Call) bool { return strings.EqualFold(string(c.Cmds[0][0]), "_CONFIRM") }
 
-// This test runs on the real clock, because a pop asks the system whether its client has left (hungUp). That needs a real socket.
+// This test runs on the real clock, because a pop asks the system whether its client has left (socket.HungUp). That needs a real socket.
 func TestPopReplies(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c, other := g.dial(), g.dial()
@@ -137,7 +137,7 @@ func testPopWithoutLeaderEnds(t *testing.T) {
 	g.dial().want("BRPOP l 0.01", "-"+textInDoubt)
 }
 
-// This test runs on the real clock, because only a real socket tells hungUp that the client has left.
+// This test runs on the real clock, because only a real socket tells socket.HungUp that the client has left.
 func TestPopOfClientThatLeaves(t *testing.T) {
 	g := newRig(t, 1, nil)
 	gone := g.dial()
@@ -219,9 +219,9 @@ func testPopsAreRefusedWhileConfirmationsPileUp(t *testing.T) {
 	g := newRig(t, 1, nil)
 	c := g.dial()
 	c.want("RPUSH l a", ":1")
-	g.r.confirms.open.Store(maxUnconfirmed)
+	g.r.confirms.Open.Store(maxUnconfirmed)
 	c.want("BLPOP l 0", "-"+textManyLeases)
-	g.r.confirms.open.Store(0)
+	g.r.confirms.Open.Store(0)
 	c.want("BLPOP l 0", `["l", "a"]`)
 }
 

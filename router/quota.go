@@ -8,6 +8,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
+	"millrace/router/internal/socket"
 	"millrace/router/room"
 	"millrace/state/script"
 )
@@ -30,7 +31,7 @@ func (s *session) takeQuota(q *request) (refusal string) {
 		if wait := quota.Reserve(q.start, words(q.argv)); wait > 0 {
 			s.access.stats.quotaWaits.Add(1)
 			s.host.hold(wait)
-			if s.mayTake(q.cmd) && hungUp(s.sock.nc) { // nobody would get the job
+			if s.mayTake(q.cmd) && socket.HungUp(s.sock.Conn) { // nobody would get the job
 				return textOverloaded
 			}
 			q.start = s.access.now() // the time for retries begins now

@@ -37,7 +37,7 @@ func (c *conn) noteWrite(cmd *command.Command) {
 	}
 	for _, db := range c.r.reached.add(c.arrival).Numbers() {
 		c.r.log.Warn("clients with different URLs share a database: give --default-db a number that no application selects",
-			"database", db, "client", c.sock.addr)
+			"database", db, "client", c.sock.Addr)
 	}
 	c.arrival = database.Reach{}
 }

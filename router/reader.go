@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/sizes"
 	"millrace/resp"
+	"millrace/router/internal/socket"
 )
 
 // A reader takes the commands of a connection off its socket while the pipeline has room for them.
@@ -91,7 +92,7 @@ func (r *reader) awaitMore(limit time.Duration) bool {
 	readUntil := func(deadline time.Time) {
 		p.locked(func() {
 			if !p.draining { // otherwise reads stay interrupted
-				p.sock.nc.SetReadDeadline(deadline)
+				p.sock.Conn.SetReadDeadline(deadline)
 			}
 		})
 	}
@@ -195,7 +196,7 @@ func (r *reader) guard(q *request) bool {
 	p.guarded = nil
 	ok := !p.dead && !p.draining
 	if ok {
-		p.sock.resume()
+		p.sock.Resume()
 	}
 	p.mu.Unlock()
 	return ok
@@ -209,7 +210,7 @@ func (r *reader) mayGoOn(err error) bool {
 	if !ended && !errors.Is(err, resp.ErrBufferFull) {
 		return false
 	}
-	return r.pipe.unblock.Load() == nil || !ended && !hungUp(r.pipe.sock.nc)
+	return r.pipe.unblock.Load() == nil || !ended && !socket.HungUp(r.pipe.sock.Conn)
 }
 
 // readsAhead returns how many bytes of pipelined commands are buffered while a serial request runs. Only behind

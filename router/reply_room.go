@@ -8,6 +8,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -86,20 +87,20 @@ func isXRead(sent [][]byte) bool {
 // firstEntries returns a copy of a reply of XREAD in which the streams share about so many bytes. Each keeps its first entry.
 // A reply of another shape is returned as it is.
 func firstEntries(reply []byte, most int) []byte {
-	pairs, err := elements(reply)
+	pairs, err := encoded.Elements(reply)
 	if err != nil {
 		return reply
 	}
 	out := slices.Clone(reply[:len(reply)-words(pairs)])
 	for _, pair := range pairs {
-		list, err := skipValues(bytes.TrimPrefix(pair, []byte("*2\r\n")), 1) // RESP2 has an array for each pair
+		list, err := encoded.SkipValues(bytes.TrimPrefix(pair, []byte("*2\r\n")), 1) // RESP2 has an array for each pair
 		if err != nil {
 			return reply
 		}
-		n, entries, err := openArray(list)
+		n, entries, err := encoded.OpenArray(list)
 		kept, rest := 0, entries
 		for ; err == nil && kept < n && len(entries)-len(rest) <= most/len(pairs); kept++ {
-			rest, err = skipValues(rest, 1)
+			rest, err = encoded.SkipValues(rest, 1)
 		}
 		if err != nil {
 			return reply

@@ -10,6 +10,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/state/pop"
 )
 
@@ -98,7 +99,7 @@ func (q *request) conclude(reply []byte, err error) []byte {
 		reply = explainRefusal(reply)
 	}
 	q.code = nil
-	if head, failed := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode)); failed { // the error of a script may be long
+	if head, failed := encoded.RefusalHead(reply); failed {
 		q.code = new(head.Code())
 		q.noteRefusal(reply)
 	} else if only, ok := bytes.CutPrefix(reply, []byte("*1\r\n")); ok && q.db != 0 && q.cmd != nil && q.cmd.Name == "exec" {
@@ -106,9 +107,6 @@ func (q *request) conclude(reply []byte, err error) []byte {
 	}
 	return reply
 }
-
-// maxCode is how many bytes of an error's first word count as its code.
-const maxCode = 63
 
 // joined returns the reply that join makes, and lets go of the results. It runs in the writer.
 func (q *request) joined() []byte {

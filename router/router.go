@@ -27,9 +27,15 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/dispatch"
+	"millrace/router/internal/askers"
+	"millrace/router/internal/confirm"
+	"millrace/router/internal/intake"
+	"millrace/router/internal/pause"
 	"millrace/router/internal/pubsub"
+	"millrace/router/internal/slowlog"
+	"millrace/router/internal/socket"
+	"millrace/router/internal/spikes"
 	"millrace/router/sentinel"
-	"millrace/state/pop"
 )
 
 // RedisVersion is the version of Redis whose commands, replies and error texts Millrace
@@ -89,14 +95,14 @@ type Router struct {
 	calls    *dispatch.Dispatcher // takes calls to the leaders of shards
 	table    command.Table
 	handlers map[*command.Command]handler
-	access   *access    // users, log-ins and the audit log
-	budget   *budget    // the memory of all clients
-	confirms *confirmer // ends the leases of pops
+	access   *access            // users, log-ins and the audit log
+	budget   *budget            // the memory of all clients
+	confirms *confirm.Confirmer // ends the leases of pops
 	layouts  layoutCache
-	slowlog  slowlog
-	events   events
+	slowlog  slowlog.Log
+	events   spikes.Log
 	monitors monitors
-	pausing  pausing
+	pausing  pause.State
 
 	switchHold atomic.Pointer[context.Context] // of the last HoldForSwitch; it ends with the hold
 
@@ -112,7 +118,7 @@ type Router struct {
 	reviewOthers func(context.Context, uint64, []string) // see Config; may be nil
 
 	closing    closingSeries
-	slotAskers slotAskers
+	slotAskers askers.Set
 
 	stop context.CancelFunc
 	wg   sync.WaitGroup // Serve, connections, sweeper
@@ -160,13 +166,16 @@ func New(cfg Config) (*Router, error) {
 	}
 	r.budget = &budget{
 		shared: &r.shared, account: memory, large: throttle.New(r.settings.largeRate),
-		clients: r.clients, over: wake.NewSignal(), intake: &intake{account: memory, stall: r.lim.WriteStall},
+		clients: r.clients, over: wake.NewSignal(), intake: intake.New(memory, r.lim.WriteStall),
 	}
 	r.calls = r.newDispatcher(&cfg)
 	r.hub, r.pubsubParts = r.newHub(&cfg), cfg.PubSubParts
 	r.sentinelPort = r.newSentinelPort(cfg.SentinelListener)
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	r.confirms = &confirmer{ctx: r.ctx, calls: r.calls, topology: r.topology, waiting: make(map[uint32][]pop.Confirmation)}
+	r.confirms = confirm.New(r.ctx, r.calls, func(slot uint16) uint32 {
+		shard, _ := r.topology().ShardOf(slot) // a slot that has answered a pop has a shard
+		return shard
+	})
 	return r, nil
 }
 
@@ -263,7 +272,7 @@ func (r *Router) Close() error {
 	r.wg.Wait()
 	r.hub.Close()
 	r.sentinelPort.hub.Close()
-	r.confirms.wg.Wait()
+	r.confirms.Wait()
 	r.calls.Close()
 	return nil
 }
@@ -283,10 +292,10 @@ const textProtected = "DENIED Redis is running in protected mode because protect
 
 // admit starts a connection, or refuses it with a reason.
 func (r *Router) admit(nc net.Conn, sentinelOnly bool) {
-	_, secure := nc.(TLSConn)
+	_, secure := nc.(socket.TLSConn)
 	open, refusal := r.Open(), textProtected
 	r.stats.connections.Add(1)
-	if !open || secure || fromLoopback(nc) {
+	if !open || secure || socket.FromLoopback(nc) {
 		var c *conn
 		if c, refusal = r.register(nc, sentinelOnly, func() bool { return open && r.Open() }); c != nil {
 			r.launch(c)
@@ -321,13 +330,13 @@ func (r *Router) register(nc net.Conn, sentinelOnly bool, isOpen func() bool) (c
 	c = newConn(r, nc, r.nextID, open)
 	c.session.early = early
 	if sentinelOnly {
-		c.sock.sentinelOnly = true
+		c.sock.SentinelOnly = true
 		c.use(0) // whatever the default is
 	}
 	r.conns[c.session.id] = c
 	if !open || c.session.unverified {
 		r.crowd()
-		r.lobby.Enter(c, c.sock.from)
+		r.lobby.Enter(c, c.sock.From)
 	}
 	r.wg.Add(1)
 	return c, ""
@@ -371,7 +380,7 @@ func (r *Router) setPreAuth(c *conn, preAuth bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if preAuth {
-		r.lobby.Enter(c, c.sock.from)
+		r.lobby.Enter(c, c.sock.From)
 	} else {
 		r.lobby.Leave(c)
 	}
@@ -399,7 +408,7 @@ func (r *Router) sweep() {
 				users, mapped = now, mapped || first
 				r.review()
 			}
-			r.access.logins.forget(time.Now())
+			r.access.logins.Forget(time.Now())
 			r.resumeTaking()
 			for _, c := range r.clients() {
 				c.sweep()

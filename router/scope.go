@@ -13,6 +13,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/socket"
 	"millrace/state/generic"
 )
 
@@ -50,7 +51,7 @@ type clusterSource interface {
 // A scope is the way in which one connection sees the cluster. It has the same owner as the session.
 type scope struct {
 	cluster   clusterSource
-	sock      *socket
+	sock      *socket.Socket
 	user      func() *acl.User // see session.clientUser
 	setting   *atomic.Int64    // keyspace-scope: an index in Scopes
 	asCluster atomic.Bool      // the client has asked for the topology; any goroutine may read it
@@ -64,17 +65,17 @@ type scope struct {
 func (sc *scope) clusterView() clusterView {
 	v := sc.cluster.clusterView()
 	usable := func(n NodeInfo) int {
-		if sc.sock.encrypted() {
+		if sc.sock.Encrypted() {
 			return n.TLSPort
 		}
 		return n.Port
 	}
 	own := v.byID[v.self]
 	if usable(own) == 0 { // the map does not have this node's new settings yet
-		own.Host = host(sc.sock.laddr)
-		own.Port, _ = strconv.Atoi(sc.sock.laddr[strings.LastIndexByte(sc.sock.laddr, ':')+1:])
-		if sc.sock.sentinelOnly {
-			own.Port, _ = strconv.Atoi(sc.cluster.clientPort(sc.sock.encrypted()))
+		own.Host = host(sc.sock.LocalAddr)
+		own.Port, _ = strconv.Atoi(sc.sock.LocalAddr[strings.LastIndexByte(sc.sock.LocalAddr, ':')+1:])
+		if sc.sock.SentinelOnly {
+			own.Port, _ = strconv.Atoi(sc.cluster.clientPort(sc.sock.Encrypted()))
 		}
 		own.TLSPort = own.Port
 	}

@@ -3,6 +3,8 @@ package router
 import (
 	"fmt"
 	"testing"
+
+	"millrace/router/internal/socket"
 )
 
 // fixedTopology is a cluster of nodes without shards.
@@ -16,14 +18,14 @@ func (fixedTopology) Shards() []ShardInfo { return nil }
 func (t fixedTopology) Nodes() []NodeInfo { return t.nodes }
 
 // someTLS marks a connection as one that uses TLS.
-type someTLS struct{ TLSConn }
+type someTLS struct{ socket.TLSConn }
 
 // TestClusterViewPorts shows the ports of nodes of which some have been restarted with new
 // settings.
 func TestClusterViewPorts(t *testing.T) {
 	plain, both, tls := NodeInfo{Host: "p", Port: 1}, NodeInfo{Host: "b", Port: 2, TLSPort: 3}, NodeInfo{Host: "t", TLSPort: 4}
 	for _, tc := range []struct {
-		tls  TLSConn
+		tls  socket.TLSConn
 		self NodeInfo
 		want string
 	}{
@@ -36,7 +38,7 @@ func TestClusterViewPorts(t *testing.T) {
 		for i := range nodes {
 			nodes[i].ID = fmt.Sprint(i)
 		}
-		sc := &scope{cluster: &Router{self: "0", topology: func() Topology { return fixedTopology{nodes: nodes} }}, sock: &socket{tls: tc.tls, laddr: "l:9"}}
+		sc := &scope{cluster: &Router{self: "0", topology: func() Topology { return fixedTopology{nodes: nodes} }}, sock: &socket.Socket{TLS: tc.tls, LocalAddr: "l:9"}}
 		got := ""
 		for i, n := range sc.clusterView().nodes {
 			if i > 0 {

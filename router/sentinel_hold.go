@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
+	"millrace/router/internal/socket"
 	"millrace/router/internal/stop"
 )
 
@@ -73,7 +74,7 @@ func (c *conn) awaitSwitch(q *request, argv [][]byte) (left bool) {
 	c.routes.gate.Unlock()
 	alive := c.pipe.sleep(maxHold, ended)
 	c.routes.enter(argv)
-	return !alive || hungUp(c.sock.nc)
+	return !alive || socket.HungUp(c.sock.Conn)
 }
 
 // delaysSwitch reports whether the wait keeps a batch that has written from being answered before a switch. It then ends as empty.

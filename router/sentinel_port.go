@@ -39,7 +39,7 @@ func (r *Router) newSentinelPort(listener net.Listener) sentinelPort {
 
 // commands returns the commands that the connection's port has.
 func (c *conn) commands() command.Table {
-	if c.sock.sentinelOnly {
+	if c.sock.SentinelOnly {
 		return c.r.sentinelPort.table
 	}
 	return c.r.table
@@ -47,7 +47,7 @@ func (c *conn) commands() command.Table {
 
 // hub returns the hub of the connection's subscriptions.
 func (c *conn) hub() *pubsub.Hub {
-	if c.sock.sentinelOnly {
+	if c.sock.SentinelOnly {
 		return c.r.sentinelPort.hub
 	}
 	return c.r.hub

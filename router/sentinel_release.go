@@ -45,8 +45,8 @@ func (c *conn) mayFollowSentinel() bool {
 	}
 	last := c.session.lastCmd.Load()
 	operates := last != nil && strings.HasPrefix(last.Name, "millrace")
-	_, isConsole := c.sock.nc.(guestConn)
-	return !operates && !isConsole && !c.r.monitors.has(c.pipe) && !c.scope.asCluster.Load() && !c.sock.sentinelOnly
+	_, isConsole := c.sock.Conn.(guestConn)
+	return !operates && !isConsole && !c.r.monitors.has(c.pipe) && !c.scope.asCluster.Load() && !c.sock.SentinelOnly
 }
 
 // awaitsSwitch reports whether the client has subscribed to an event of a switch. Any goroutine may call it.

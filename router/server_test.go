@@ -13,6 +13,7 @@ import (
 	"millrace/internal/base/timing"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/internal/spikes"
 )
 
 // serverReplies are commands for operators with their replies over two shards, in RESP2.
@@ -333,10 +334,10 @@ func testLatency(t *testing.T) {
 	if got := c.do("LATENCY HISTOGRAM"); !strings.Contains(got, `"ping", [`) || !strings.Contains(got, `"latency|histogram", [`) {
 		t.Errorf("LATENCY HISTOGRAM: %s", got)
 	}
-	g.r.events.add(eventCommand, time.Unix(100, 0), 5)
-	g.r.events.add(eventCommand, time.Unix(100, 5), 9)
-	g.r.events.add(eventCommand, time.Unix(101, 0), 7)
-	g.r.events.add(eventFast, time.Unix(101, 0), 3)
+	g.r.events.Add(spikes.Command, time.Unix(100, 0), 5)
+	g.r.events.Add(spikes.Command, time.Unix(100, 5), 9)
+	g.r.events.Add(spikes.Command, time.Unix(101, 0), 7)
+	g.r.events.Add(spikes.FastCommand, time.Unix(101, 0), 3)
 	c.want("LATENCY LATEST", `[["command", :101, :7, :9], ["fast-command", :101, :3, :3]]`)
 	c.want("LATENCY HISTORY command", "[[:100, :9], [:101, :7]]")
 	if got := c.do("LATENCY DOCTOR"); !strings.Contains(got, "command: 2 seconds with slow commands, the longest of each took 8 ms on average, 9 ms at most.") {
@@ -348,11 +349,11 @@ func testLatency(t *testing.T) {
 	c.want("LATENCY RESET nosuch fast-command", ":1")
 	c.want("LATENCY RESET", ":1")
 	c.want("LATENCY LATEST", "[]")
-	for i := range maxSamples + 5 {
-		g.r.events.add(eventFast, time.Unix(int64(i), 0), 1)
+	for i := range spikes.MaxSamples + 5 {
+		g.r.events.Add(spikes.FastCommand, time.Unix(int64(i), 0), 1)
 	}
-	if samples, _ := g.r.events.history(eventFast); len(samples) != maxSamples || samples[0].unix != 5 {
-		t.Errorf("%d samples, the first of %d", len(samples), samples[0].unix)
+	if samples, _ := g.r.events.History(spikes.FastCommand); len(samples) != spikes.MaxSamples || samples[0].Unix != 5 {
+		t.Errorf("%d samples, the first of %d", len(samples), samples[0].Unix)
 	}
 }
 
@@ -481,7 +482,7 @@ func testPauseAll(t *testing.T) {
 	a, b, c := g.dial(), g.dial(), g.dial()
 	c.want("PING", "+PONG")
 	a.want("CLIENT PAUSE 86400000", "+OK")
-	if _, left := g.r.pausing.left(); left > 5*time.Minute {
+	if _, left := g.r.pausing.Left(); left > 5*time.Minute {
 		t.Errorf("the pause lasts %v", left)
 	}
 	b.send("PING")
@@ -646,7 +647,7 @@ func TestRate(t *testing.T) {
 	}
 	for i := range int64(20) {
 		s.commands.Store(i * 100)
-		s.bytesIn.Store(math.MaxInt32 * i)
+		s.net.BytesIn.Store(math.MaxInt32 * i)
 		s.sample(1 + i*int64(sweepEvery))
 	}
 	if c, in, out := s.rate.perSecond(); c != 400 || in != 4*math.MaxInt32 || out != 0 {

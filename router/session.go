@@ -10,7 +10,10 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/acllog"
 	"millrace/router/internal/pubsub"
+	"millrace/router/internal/socket"
+	"millrace/router/internal/trail"
 )
 
 // sessionHost is what a session needs from its connection.
@@ -33,9 +36,9 @@ type sessionHost interface {
 type session struct {
 	access  *access
 	host    sessionHost
-	sock    *socket // for its address
-	guest   *Guest  // nil for a client from outside
-	trail   *trail  // nil without an audit log
+	sock    *socket.Socket         // for its address
+	guest   *Guest                 // nil for a client from outside
+	trail   *trail.Trail[*request] // nil without an audit log
 	id      uint64
 	created int64 // now()
 
@@ -85,11 +88,11 @@ const (
 )
 
 // newSession returns a session of the default user. It needs no password if open is true.
-func newSession(a *access, host sessionHost, sock *socket, id uint64, open bool) *session {
+func newSession(a *access, host sessionHost, sock *socket.Socket, id uint64, open bool) *session {
 	now := a.now()
 	s := &session{
-		access: a, host: host, sock: sock, trail: newTrail(a), id: id, created: now, proto: 2, as: acl.Default,
-		authed: open, unverified: sock.tls != nil && open && !fromLoopback(sock.nc), unauthedSince: now,
+		access: a, host: host, sock: sock, trail: a.startTrail(), id: id, created: now, proto: 2, as: acl.Default,
+		authed: open, unverified: sock.TLS != nil && open && !socket.FromLoopback(sock.Conn), unauthedSince: now,
 	}
 	s.queued.Store(-1)
 	return s
@@ -146,7 +149,7 @@ func (s *session) authOverdue(now int64) bool {
 // endTx ends the transaction, if there is one, and forgets the watched keys.
 func (s *session) endTx() {
 	s.tx, s.watched = nil, watchSet{}
-	s.trail.discard()
+	s.trail.Discard()
 	s.noteKept()
 }
 
@@ -206,11 +209,11 @@ func (s *session) userIn(users *acl.Users) *acl.User {
 // After maxAuthFailures wrong passwords, q is the last request of the connection.
 func (s *session) login(q *request, user, pass []byte) (refusal string) {
 	if s.failures < maxAuthFailures { // an EXEC may have many more log-ins
-		if u := s.access.verify(s.sock.from, user, pass, s.host.hold); u != nil {
+		if u := s.access.verify(s.sock.From, user, pass, s.host.hold); u != nil {
 			q.closes = closesOnError(u, q.cmd) // otherwise a client without a seat would go on as another user
 			return s.enter(u)
 		}
-		s.access.log.Warn("log-in refused: wrong user or password", "client", s.sock.addr)
+		s.access.log.Warn("log-in refused: wrong user or password", "client", s.sock.Addr)
 		s.auditDenial(q.cmd, q.argv, string(cut(user, maxEcho)), "auth")
 		s.noteDenial(q, "auth", strings.ToUpper(q.cmd.Name), string(cut(user, maxEcho)))
 		s.failures++
@@ -340,12 +343,12 @@ func denial(user string, d acl.Denial, verbose bool) string {
 
 // noteDenial puts a refusal into ACL LOG.
 func (s *session) noteDenial(q *request, reason, object, user string) {
-	e := aclEntry{
-		count: 1, reason: reason, context: "toplevel", object: string(cut([]byte(object), maxEcho)),
-		user: user, client: strings.TrimSpace(s.host.describe()),
+	e := acllog.Entry{
+		Count: 1, Reason: reason, Context: "toplevel", Object: string(cut([]byte(object), maxEcho)),
+		User: user, Client: strings.TrimSpace(s.host.describe()),
 	}
 	if s.tx != nil || q.cmd.Name == "exec" {
-		e.context = "multi"
+		e.Context = "multi"
 	}
-	s.access.denials.add(e, time.Now(), int(s.access.settings.aclLogLen.Load()))
+	s.access.denials.Add(e, time.Now(), int(s.access.settings.aclLogLen.Load()))
 }

@@ -14,6 +14,7 @@ import (
 	"millrace/internal/format/database"
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/redact"
 )
 
 // settings are the parameters that CONFIG SET changes on this node. They begin with a value
@@ -140,7 +141,7 @@ var parameters = []parameter{
 		if r.access.users().Get(acl.Default).NoPass {
 			return ""
 		}
-		return string(redacted) // only its hash is kept
+		return string(redact.Placeholder) // only its hash is kept
 	}},
 	fixed("save", ""),
 	fixed("slave-read-only", "yes"),

@@ -87,10 +87,7 @@ func testRedirectedCommandReturnsItsTurn(t *testing.T) {
 	if reply := g.dial().do("XADD orders * k a v " + strings.Repeat("x", 2<<20)); strings.HasPrefix(reply, "-") {
 		t.Fatal(reply)
 	}
-	in := g.r.budget.intake
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if in.holder != nil {
+	if g.r.budget.intake.Taken() {
 		t.Error("the command is answered, and still has the turn")
 	}
 }

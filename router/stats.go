@@ -14,6 +14,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
 	"millrace/router/internal/pubsub"
+	"millrace/router/internal/socket"
 )
 
 // stats holds the counters of the router since its start, or since CONFIG RESETSTAT.
@@ -35,9 +36,7 @@ type stats struct {
 	abandoned      atomic.Int64 // calls that got no answer
 	commands       atomic.Int64
 	errorReplies   atomic.Int64
-	bytesIn        atomic.Int64
-	bytesOut       atomic.Int64
-	reads, writes  atomic.Int64  // of sockets
+	net            socket.Traffic
 	peak           atomic.Uint64 // bytes: the largest used_memory that INFO has seen
 	rate           rate
 
@@ -101,7 +100,7 @@ type totals struct {
 func (s *stats) sample(now int64) {
 	s.rate.mu.Lock()
 	defer s.rate.mu.Unlock()
-	s.rate.samples[s.rate.next] = totals{now, s.commands.Load(), s.bytesIn.Load(), s.bytesOut.Load()}
+	s.rate.samples[s.rate.next] = totals{now, s.commands.Load(), s.net.BytesIn.Load(), s.net.BytesOut.Load()}
 	s.rate.next = (s.rate.next + 1) % rateSamples
 }
 
@@ -192,7 +191,7 @@ func (s *stats) callFailed(kind call.Kind, err error) {
 // reset sets the counters of connections, commands and errors to zero.
 func (s *stats) reset() {
 	for _, n := range []*atomic.Int64{
-		&s.connections, &s.rejected, &s.commands, &s.errorReplies, &s.bytesIn, &s.bytesOut, &s.reads, &s.writes,
+		&s.connections, &s.rejected, &s.commands, &s.errorReplies, &s.net.BytesIn, &s.net.BytesOut, &s.net.Reads, &s.net.Writes,
 	} {
 		n.Store(0)
 	}
@@ -257,7 +256,7 @@ func (r *Router) Counters() []Counter {
 		"a nearly full disk, an overload, or a key that is closed to writes.", s.refusalKinds()...)
 	out = append(out, Counter{Name: "large_wait_seconds_total", Help: "Time that connections have waited for their turns of large-rate. The waits of reads at a leader are not in it.", Value: r.budget.large.Waited().Seconds()})
 	kinds("network_bytes_total", "direction", "Bytes read from clients, and written to them.",
-		kindCount{"in", s.bytesIn.Load()}, kindCount{"out", s.bytesOut.Load()})
+		kindCount{"in", s.net.BytesIn.Load()}, kindCount{"out", s.net.BytesOut.Load()})
 	kinds("calls_failed_total", "class", "Calls to shards that failed, by the class of their error.",
 		kindCount{"clusterdown", s.noLeader.Load()}, kindCount{"tryagain", s.timedOut.Load()}, kindCount{"overloaded", s.overloaded.Load()},
 		kindCount{"indoubt", s.inDoubt.Load()}, kindCount{"other", s.otherFailed.Load()})
@@ -332,7 +331,7 @@ type Activity struct {
 // Activity returns the sums of some counters.
 func (r *Router) Activity() Activity {
 	s := r.stats
-	a := Activity{Errors: s.errorReplies.Load(), BytesIn: s.bytesIn.Load(), BytesOut: s.bytesOut.Load(), Latency: new(latency.Histogram)}
+	a := Activity{Errors: s.errorReplies.Load(), BytesIn: s.net.BytesIn.Load(), BytesOut: s.net.BytesOut.Load(), Latency: new(latency.Histogram)}
 	for cmd, c := range s.byCommand {
 		switch {
 		case cmd.Is(command.Write):

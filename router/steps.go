@@ -9,6 +9,7 @@ import (
 
 	"millrace/internal/protocol/command"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/state"
 	"millrace/stream"
 )
@@ -119,7 +120,7 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 	case counts:
 		return q.count(sum, err)
 	}
-	return arrayOf(elems), err
+	return encoded.Array(elems), err
 }
 
 // hasTooManyIDs reports whether a reply refuses a command that may succeed with fewer IDs.

@@ -14,6 +14,8 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/acllog"
+	"millrace/router/internal/logins"
 )
 
 // Users keeps the rules of the cluster's users. Package acl reads them.
@@ -110,9 +112,9 @@ type access struct {
 	loading sync.Mutex // held while list is replaced, so that each version is parsed once
 	list    atomic.Pointer[accessList]
 
-	logins   logins // wrong passwords
+	logins   logins.Debts // wrong passwords
 	seats    seats
-	denials  aclLog
+	denials  acllog.Log
 	refusals refusals // in the audit log
 }
 
@@ -201,7 +203,7 @@ func (a *access) acceptsPending(u *acl.User, pass []byte) bool {
 // verify returns the user of a log-in from an address, or nil if the name or the password is wrong.
 // hold waits for a time, unless somebody has given up.
 func (a *access) verify(from netip.Prefix, user, pass []byte, hold func(time.Duration)) *acl.User {
-	hold(a.logins.wait(from, time.Now()))
+	hold(a.logins.Wait(from, time.Now()))
 	if u := a.accepts(user, pass); u != nil {
 		return u
 	}
@@ -213,7 +215,7 @@ func (a *access) verify(from netip.Prefix, user, pass []byte, hold func(time.Dur
 		}
 	}
 	a.stats.authFailures.Add(1)
-	a.logins.failed(from, time.Now())
+	a.logins.Failed(from, time.Now())
 	return nil
 }
 
@@ -336,63 +338,5 @@ func (r *Router) review() {
 			}
 		})
 		c.endIfRevoked(u)
-	}
-}
-
-// Bounds of the log-ins with wrong passwords. The first 20 from an address have no effect.
-// Further ones count as a debt of 100 ms each, and every attempt from that address waits until
-// the debt is over, but for 1 s at most: a client that knows its password gets in, even if
-// somebody guesses behind the same address.
-const (
-	failureDebt   = 100 * time.Millisecond
-	freeDebt      = 20 * failureDebt
-	maxLoginWait  = time.Second
-	maxLoginDebts = 10_000 // addresses; others share one debt
-)
-
-// logins remembers from where wrong passwords came.
-type logins struct {
-	mu sync.Mutex
-	// debts has the time at which the debt of an address is over.
-	debts map[netip.Prefix]time.Time
-}
-
-// key returns the key of an address in debts. l.mu is held.
-func (l *logins) key(from netip.Prefix) netip.Prefix {
-	if _, ok := l.debts[from]; !ok && len(l.debts) >= maxLoginDebts {
-		return netip.Prefix{}
-	}
-	return from
-}
-
-// wait returns how long an attempt from an address has to wait.
-func (l *logins) wait(from netip.Prefix, now time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return min(max(l.debts[l.key(from)].Sub(now.Add(freeDebt)), 0), maxLoginWait)
-}
-
-// failed notes a wrong password.
-func (l *logins) failed(from netip.Prefix, now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.debts == nil {
-		l.debts = make(map[netip.Prefix]time.Time)
-	}
-	over := l.debts[l.key(from)]
-	if over.Before(now) {
-		over = now
-	}
-	l.debts[l.key(from)] = now.Add(min(over.Add(failureDebt).Sub(now), freeDebt+maxLoginWait))
-}
-
-// forget drops the debts that are over.
-func (l *logins) forget(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for from, over := range l.debts {
-		if over.Before(now) {
-			delete(l.debts, from)
-		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/state"
 )
 
@@ -113,11 +114,11 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]by
 		}
 	}
 	raw, err := q.execOnShards(cmds)
-	aborted := err == nil && isNull(raw[0])
+	aborted := err == nil && encoded.IsNull(raw[0])
 	if !aborted { // after an error, the commands may have run
 		c.showQueued(q.db, queue...)
 	}
-	c.r.monitors.show(q.db, c.sock.addr, q.argv)
+	c.r.monitors.show(q.db, c.sock.Addr, q.argv)
 	switch {
 	case err != nil:
 		return nil, err
@@ -132,7 +133,7 @@ func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]by
 			continue
 		}
 		local[i] = c.runLocally(q, it)
-		c.session.trail.ranLocally(q, i, local[i])
+		c.session.trail.RanLocally(q, i, local[i])
 		if size += len(local[i]); size > c.r.outputHard() {
 			return nil, q.tooLarge()
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/base/sizes"
+	"millrace/router/internal/confirm"
 	"millrace/router/internal/stop"
 )
 
@@ -28,7 +29,7 @@ type writer struct {
 	spool    *spool
 	large    *largeLimiter
 	routes   *rerouter
-	confirms *confirmer
+	confirms *confirm.Confirmer
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
 	box     outbox
@@ -47,9 +48,9 @@ func (w *writer) run() {
 	if relieved {
 		w.drain(goesOn)
 	} else if orderly {
-		w.pipe.sock.sayGoodbye()
+		w.pipe.sock.SayGoodbye()
 		if w.pipe.stopStage() != stop.Serving {
-			w.pipe.sock.linger(stop.SilentTime, stop.StageTime)
+			w.pipe.sock.Linger(stop.SilentTime, stop.StageTime)
 		}
 	}
 	w.pipe.kill() // not deferred, because a panic may hold the mutex
@@ -154,11 +155,11 @@ func (w *writer) send(o *output) bool {
 		b.Release()
 	}
 	for _, lease := range o.leases {
-		w.confirms.add(lease)
+		w.confirms.Add(lease)
 	}
 	if o.last {
 		time.Sleep(o.pause)
-		w.pipe.sock.sayGoodbye()
+		w.pipe.sock.SayGoodbye()
 		return false
 	}
 	w.pipe.sent(o.freed)
@@ -168,8 +169,8 @@ func (w *writer) send(o *output) bool {
 // putAll writes parts to the client, and reports whether the connection goes on. It may change the elements of parts.
 func (w *writer) putAll(parts [][]byte) bool {
 	sock := w.pipe.sock
-	for n := vectorLen(parts); n > 0 && sock.hasVectors(); n = vectorLen(parts) {
-		if !w.survives(sock.writeVector(parts[:n], w.stall())) {
+	for n := vectorLen(parts); n > 0 && sock.HasVectors(); n = vectorLen(parts) {
+		if !w.survives(sock.WriteVector(parts[:n], w.stall())) {
 			return false
 		}
 		parts = parts[n:]
@@ -224,7 +225,7 @@ func (w *writer) put(b []byte) bool {
 		if large && w.large.on() {
 			w.large.wait(len(chunk))
 		}
-		if !w.survives(w.pipe.sock.write(chunk, w.stall())) {
+		if !w.survives(w.pipe.sock.Write(chunk, w.stall())) {
 			return false
 		}
 		b = b[len(chunk):]

@@ -37,8 +37,8 @@ func TestVectoredWrites(t *testing.T) {
 			c := g.dial()
 			c.want("PING", "+PONG")
 			p := g.r.clients()[0].pipe
-			eventually(t, "the reply is counted", func() bool { return p.sock.bytesOut.Load() > 0 })
-			before, parts := p.sock.stats.writes.Load(), partsOf(tc.lengths)
+			eventually(t, "the reply is counted", func() bool { return p.sock.BytesOut.Load() > 0 })
+			before, parts := g.r.stats.net.Writes.Load(), partsOf(tc.lengths)
 			want := bytes.Join(parts, nil)
 			w, sent := &writer{pipe: p, large: &largeLimiter{budget: p.mem.budget, pipe: p}}, make(chan bool, 1)
 			go func() { sent <- w.putAll(parts) }()
@@ -46,7 +46,7 @@ func TestVectoredWrites(t *testing.T) {
 			if _, err := io.ReadFull(c.nc, got); err != nil || !<-sent || !bytes.Equal(got, want) {
 				t.Fatalf("the client has not got the parts: %v", err)
 			}
-			if n := p.sock.stats.writes.Load() - before; n != tc.writes {
+			if n := g.r.stats.net.Writes.Load() - before; n != tc.writes {
 				t.Errorf("%d writes, want %d", n, tc.writes)
 			}
 		})

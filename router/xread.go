@@ -10,6 +10,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -187,13 +188,13 @@ func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, er
 		if err != nil {
 			return nil, err
 		}
-		raw, err := elements(reply)
+		raw, err := encoded.Elements(reply)
 		if err != nil {
 			return nil, err
 		}
 		at := x.parts[p].at
 		for _, pair := range raw {
-			key := streamOf(pair)
+			key := encoded.StreamOf(pair)
 			for len(at) > 0 && !bytes.Equal(x.q.db.Name(x.Keys[at[0]]), key) {
 				at = at[1:]
 			}

@@ -12,6 +12,8 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/consumers"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -166,7 +168,7 @@ func (d *delivery) run() ([]byte, error) {
 
 // first returns the read to try before any look, or nil, and how long to wait for its leader.
 func (d *delivery) first() (round, time.Duration) {
-	d.turn = d.r.groups.turns.next(d.layout, d.Group, d.Consumer)
+	d.turn = d.r.groups.turns.Next(d.layout, d.Group, d.Consumer)
 	if ready := d.pass.ready; ready.partitions != nil && ready.key == d.key {
 		return d.readOf(fanout.Group{Shard: ready.shard, Partitions: ready.partitions}), readyTimeout
 	}
@@ -185,7 +187,7 @@ func (d *delivery) first() (round, time.Duration) {
 
 // avoids reports whether a shard is not expected to answer.
 func (d *delivery) avoids(shard uint32) bool {
-	return d.r.groups.silent.avoids(shard, d.r.now()) || d.r.calls.HasOutage(shard)
+	return d.r.groups.silent.Avoids(shard, d.r.now()) || d.r.calls.HasOutage(shard)
 }
 
 // readOf returns the round of one job that reads from the partitions g.
@@ -290,7 +292,7 @@ func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
 		p.locked(func() { p.abandon(j) })
 	}
 	switch answered, err := d.heard(j), j.err(); {
-	case err == nil && isNull(j.res.Reply):
+	case err == nil && encoded.IsNull(j.res.Reply):
 	case err == nil:
 		return d.spliced(j.res.Reply)
 	case lacksBlocks(err): // other shards may have local entries
@@ -324,25 +326,25 @@ func (d *delivery) lastMoment() int64 {
 func (d *delivery) heard(j *job) bool {
 	err := j.res.Err
 	if err == nil {
-		d.r.groups.silent.forget(j.Shard)
+		d.r.groups.silent.Forget(j.Shard)
 	} else if _, known := errorText(err); !known || errors.Is(err, call.ErrInDoubt) {
-		d.r.groups.silent.note(j.Shard, d.r.now())
+		d.r.groups.silent.Note(j.Shard, d.r.now())
 	}
 	return err == nil
 }
 
 // entriesOfStreams returns the number of all entries in a reply of XREADGROUP, and the encoded entries of each stream.
 func entriesOfStreams(reply []byte) (total int, pieces [][]byte, err error) {
-	streams, rest, err := openArray(reply)
+	streams, rest, err := encoded.OpenArray(reply)
 	for ; streams > 0 && err == nil; streams-- {
 		rest = bytes.TrimPrefix(rest, []byte("*2\r\n")) // RESP2 has an array for each pair
 		var n int
-		if rest, err = skipValues(rest, 1); err == nil {
-			n, rest, err = openArray(rest)
+		if rest, err = encoded.SkipValues(rest, 1); err == nil {
+			n, rest, err = encoded.OpenArray(rest)
 		}
 		entries := rest
 		if rest = nil; streams > 1 && err == nil {
-			rest, err = skipValues(entries, n)
+			rest, err = encoded.SkipValues(entries, n)
 		}
 		total, pieces = total+n, append(pieces, entries[:len(entries)-len(rest)])
 	}
@@ -413,13 +415,13 @@ func (d *delivery) look(goal lookGoal) (ready fanout.Group, err error) {
 // lookEnd returns until when a look that began at a time waits for the jobs that have no answer yet.
 func (d *delivery) lookEnd(r round, began int64) (until int64) {
 	for _, j := range r.all {
-		since, silent := d.r.groups.silent.since(j.Shard, began)
+		since, silent := d.r.groups.silent.Since(j.Shard, began)
 		switch {
 		case j.seen, d.pass.mayWait && silent:
 		case d.pass.mayWait:
 			until = began + int64(tryTimeout)
 		case silent:
-			until = max(until, since+int64(electionTime), began+int64(silentTimeout))
+			until = max(until, since+int64(consumers.ElectionTime), began+int64(consumers.SilentTimeout))
 		default:
 			return forever
 		}
@@ -432,7 +434,7 @@ func (d *delivery) unanswered(r round, overdue bool) {
 	d.missed = errNoLeader
 	for _, j := range r.all {
 		if overdue && !j.seen {
-			d.r.groups.silent.note(j.Shard, d.r.now())
+			d.r.groups.silent.Note(j.Shard, d.r.now())
 		}
 	}
 }

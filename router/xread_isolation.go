@@ -10,6 +10,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/internal/protocol/command"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -94,7 +95,7 @@ func (m *mixedRead) readIsolated() ([]byte, error) {
 	}
 	steps := []func() ([]byte, error){m.readOrdinaryEntries}
 	if s.all.Has(streams.LastDue) && s.all.GetsLast() && s.complete {
-		at := m.r.groups.turns.among(2, m.Consumer, m.Group, m.Keys[0]) // they take turns, so that neither starves the other
+		at := m.r.groups.turns.Among(2, m.Consumer, m.Group, m.Keys[0]) // they take turns, so that neither starves the other
 		switch {
 		case s.all.Has(streams.Yields):
 			at = len(steps)
@@ -104,7 +105,7 @@ func (m *mixedRead) readIsolated() ([]byte, error) {
 		steps = slices.Insert(steps, at, func() ([]byte, error) { return m.readLast(s.due) })
 	}
 	for _, step := range steps {
-		if reply, err := step(); err != nil || !isNull(reply) {
+		if reply, err := step(); err != nil || !encoded.IsNull(reply) {
 			return reply, err
 		}
 	}
@@ -126,7 +127,7 @@ func (m *mixedRead) readLast(due []readPiece) ([]byte, error) {
 		switch l := m.layouts[p.key]; {
 		case err != nil:
 			return nil, err
-		case isNull(reply):
+		case encoded.IsNull(reply):
 		case l == nil:
 			return reply, nil
 		default:

@@ -11,6 +11,7 @@ import (
 	"millrace/resp"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/router/internal/merged"
 	"millrace/stream"
 )
@@ -188,7 +189,7 @@ func (m *mixedRead) readSpans() ([]byte, error) {
 	}
 	m.hurries, m.withheld = true, false
 	reply, err := m.readEachSpan(spans)
-	if m.hurries = false; err == nil && m.withheld && isNull(reply) {
+	if m.hurries = false; err == nil && m.withheld && encoded.IsNull(reply) {
 		return m.readEachSpan(spans)
 	}
 	return reply, err
@@ -213,9 +214,9 @@ func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 		reply, err := m.readSpan(s, a)
 		m.noteFailure(err)
 		switch {
-		case err == nil && isNull(reply):
+		case err == nil && encoded.IsNull(reply):
 		case err == nil:
-			n, rest, err := openArray(reply)
+			n, rest, err := encoded.OpenArray(reply)
 			if err != nil || turns.add(reply, m.layouts[s.first]) != nil {
 				return nil, fanout.ErrShape
 			}

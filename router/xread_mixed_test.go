@@ -334,15 +334,7 @@ func testOneEntryWakesOneConsumer(t *testing.T) {
 }
 
 // queued returns the number of consumers in the router's queues.
-func (g *rig) queued() (n int) {
-	w := &g.r.groups.queues
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, queue := range w.queues {
-		n += queue.Len()
-	}
-	return n
-}
+func (g *rig) queued() int { return g.r.groups.queues.Len() }
 
 // By default, a read gives up on the dead shard before the call to it fails. With a short Limits.Patience, the call fails first.
 func TestGroupReadsAroundADeadShard(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 )
 
 // Each XREADGROUP of new entries goes to its shard with the name of its attempt. If the reply is lost, the dispatcher asks the shard
@@ -104,7 +105,7 @@ func (t *trackedRead) Verdict(replies [][]byte) (call.Verdict, []byte) {
 	switch {
 	case err != nil:
 		return call.Forgotten, nil
-	case isNull(reply):
+	case encoded.IsNull(reply):
 		return call.NeverApplied, nil
 	}
 	return call.Applied, reply

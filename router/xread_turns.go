@@ -8,6 +8,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -75,7 +76,7 @@ func (t *readTurns) first() int {
 	if x.keepsOrder() {
 		return 0
 	}
-	return x.r.groups.turns.among(uint32(len(t.order)), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
+	return x.r.groups.turns.Among(uint32(len(t.order)), x.Group, x.Consumer, x.Keys[0], x.Keys[len(x.Keys)-1])
 }
 
 // keepsOrder reports whether the streams of x are read in the order of their names.
@@ -89,7 +90,7 @@ func (x *xread) keepsOrder() bool {
 
 // add counts the answer of a piece. l is its layout, or nil for ordinary streams.
 func (t *readTurns) add(reply []byte, l *partition.Layout) error {
-	if !isNull(reply) {
+	if !encoded.IsNull(reply) {
 		t.kept += len(reply)
 	}
 	awaitsFirst := t.x.Grouped && t.entries == 0

@@ -9,6 +9,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 	"millrace/stream"
 )
 
@@ -42,7 +43,7 @@ func (x *xread) deliverInWaves(end int64) ([]byte, error) {
 			if replyLost(j.err()) {
 				return nil, err
 			}
-			if j.err() == nil && !isNull(j.res.Reply) {
+			if j.err() == nil && !encoded.IsNull(j.res.Reply) {
 				replies[wave[i]] = j.res.Reply
 				gathered += len(j.res.Reply)
 			}

@@ -1,4 +1,4 @@
-package router
+package trail
 
 import (
 	"cmp"
@@ -7,28 +7,27 @@ import (
 	"sync"
 
 	"millrace/router/audit"
-	"millrace/router/fanout"
+	"millrace/router/internal/encoded"
 )
 
-// A trail keeps the commands of one connection that have their first line in the audit log, and writes the second
+// A Trail keeps the commands of one connection that have their first line in the audit log, and writes the second
 // line of each once its result is known. It holds no more commands than the pipeline and the transaction do.
 //
-// Reader and writer both use it. All methods do nothing on a nil trail.
-type trail struct {
+// R identifies a request. Reader and writer both use the trail. All methods do nothing on a nil trail.
+type Trail[R comparable] struct {
 	write func(audit.Line) bool
 
 	mu     sync.Mutex // nothing else is locked, and nothing is written, while it is held
 	opened uint64     // requests so far
-	open   map[*request]*openRequest
+	open   map[R]*openRequest
 	queued []openCommand // of the open MULTI
 }
 
 // openCommand is a command that lacks its second line.
 type openCommand struct {
-	line     audit.Line
-	place    int // in its transaction
-	script   bool
-	shutdown bool
+	line  audit.Line
+	place int // in its transaction
+	kind  Kind
 }
 
 // openRequest has the commands whose results the reply to one request tells.
@@ -38,27 +37,34 @@ type openRequest struct {
 	queued map[int]openCommand // of an EXEC, by place
 }
 
-// newTrail returns nil if there is no audit log.
-func newTrail(a *access) *trail {
-	if a.auditLog == nil {
-		return nil
-	}
-	return &trail{write: a.auditLine, open: make(map[*request]*openRequest)}
+// New returns a trail that writes its lines with write.
+func New[R comparable](write func(audit.Line) bool) *Trail[R] {
+	return &Trail[R]{write: write, open: make(map[R]*openRequest)}
 }
 
-// begin notes the first line about q, which is not in the pipeline yet.
-func (t *trail) begin(q *request, line audit.Line) {
+// A Kind says how the reply to a command tells its result.
+type Kind uint8
+
+// The kinds of commands.
+const (
+	Ordinary Kind = iota
+	Script        // it keeps its earlier writes after an error
+	Shutdown      // it answers only if it fails
+)
+
+// Begin notes the first line about q, which is not in the pipeline yet.
+func (t *Trail[R]) Begin(q R, kind Kind, line audit.Line) {
 	if t == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.opened++
-	t.open[q] = &openRequest{number: t.opened, own: &openCommand{line: line, script: runsScript(q.cmd), shutdown: q.cmd.Name == "shutdown"}}
+	t.open[q] = &openRequest{number: t.opened, own: &openCommand{line: line, kind: kind}}
 }
 
 // take removes the commands of q, and returns them or nil.
-func (t *trail) take(q *request) *openRequest {
+func (t *Trail[R]) take(q R) *openRequest {
 	if t == nil {
 		return nil
 	}
@@ -69,8 +75,8 @@ func (t *trail) take(q *request) *openRequest {
 	return r
 }
 
-// replace notes that fresh answers in place of q.
-func (t *trail) replace(q, fresh *request) {
+// Replace notes that fresh answers in place of q.
+func (t *Trail[R]) Replace(q, fresh R) {
 	if r := t.take(q); r != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -78,8 +84,8 @@ func (t *trail) replace(q, fresh *request) {
 	}
 }
 
-// enqueue notes that the command of q has a place in the transaction, so that the reply to q is not its result.
-func (t *trail) enqueue(q *request, place int) {
+// Enqueue notes that the command of q has a place in the transaction, so that the reply to q is not its result.
+func (t *Trail[R]) Enqueue(q R, place int) {
 	if r := t.take(q); r != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -89,7 +95,7 @@ func (t *trail) enqueue(q *request, place int) {
 }
 
 // takeQueued removes the commands of the transaction, and returns them.
-func (t *trail) takeQueued() []openCommand {
+func (t *Trail[R]) takeQueued() []openCommand {
 	if t == nil {
 		return nil
 	}
@@ -100,15 +106,15 @@ func (t *trail) takeQueued() []openCommand {
 	return queued
 }
 
-// discard ends the commands of a transaction that will never run.
-func (t *trail) discard() {
+// Discard ends the commands of a transaction that will never run.
+func (t *Trail[R]) Discard() {
 	for _, c := range t.takeQueued() {
 		t.end(c, audit.Discarded, "")
 	}
 }
 
-// exec hands the commands of the transaction to q, which is its EXEC.
-func (t *trail) exec(q *request) {
+// Exec hands the commands of the transaction to q, which is its EXEC.
+func (t *Trail[R]) Exec(q R) {
 	queued := t.takeQueued()
 	if len(queued) == 0 {
 		return
@@ -124,9 +130,9 @@ func (t *trail) exec(q *request) {
 	r.number, t.open[q] = t.opened, r
 }
 
-// ranLocally ends a command of the EXEC q that the router has answered by itself. A CONFIG SET, for example, stays done
+// RanLocally ends a command of the EXEC q that the router has answered by itself. A CONFIG SET, for example, stays done
 // even if the shard then refuses the transaction. reply is nil for a command that is left to a shard.
-func (t *trail) ranLocally(q *request, place int, reply []byte) {
+func (t *Trail[R]) RanLocally(q R, place int, reply []byte) {
 	if t == nil || reply == nil {
 		return
 	}
@@ -140,14 +146,14 @@ func (t *trail) ranLocally(q *request, place int, reply []byte) {
 	}
 }
 
-// answered ends the commands of q. reply is empty if the client gets none.
-func (t *trail) answered(q *request, reply []byte) {
+// Answered ends the commands of q. reply is empty if the client gets none. dropped says that q was given up before it ran.
+func (t *Trail[R]) Answered(q R, reply []byte, dropped bool) {
 	r := t.take(q)
 	if r == nil {
 		return
 	}
 	t.endQueued(r.commands(), reply)
-	switch turnedAway := q.cmd == nil && len(reply) == 0; {
+	switch turnedAway := dropped && len(reply) == 0; {
 	case r.own == nil:
 	case turnedAway:
 		t.end(*r.own, audit.Failed, "")
@@ -162,13 +168,13 @@ func (r *openRequest) commands() []openCommand {
 }
 
 // endQueued ends commands of a transaction by the reply to its EXEC.
-func (t *trail) endQueued(queued []openCommand, reply []byte) {
+func (t *Trail[R]) endQueued(queued []openCommand, reply []byte) {
 	if len(queued) == 0 {
 		return
 	}
 	whole, code := resultOf(reply)
-	watchedKeyChanged := isNull(reply)
-	replies, _ := elements(reply) // none unless the transaction has run
+	watchedKeyChanged := encoded.IsNull(reply)
+	replies, _ := encoded.Elements(reply) // none unless the transaction has run
 	for _, c := range queued {
 		switch {
 		case c.place < len(replies):
@@ -181,38 +187,39 @@ func (t *trail) endQueued(queued []openCommand, reply []byte) {
 	}
 }
 
-// close ends all commands of a connection whose reader and writer have ended.
-func (t *trail) close() {
+// Close ends all commands of a connection whose reader and writer have ended. last returns the arguments of answered for a request.
+func (t *Trail[R]) Close(last func(R) (reply []byte, dropped bool)) {
 	if t == nil {
 		return
 	}
-	inOrder := func(a, b *request) int { return cmp.Compare(t.open[a].number, t.open[b].number) }
+	inOrder := func(a, b R) int { return cmp.Compare(t.open[a].number, t.open[b].number) }
 	for _, q := range slices.SortedFunc(maps.Keys(t.open), inOrder) {
-		t.answered(q, q.reply) // it has one if only the sending was left
+		reply, dropped := last(q)
+		t.Answered(q, reply, dropped)
 	}
-	t.discard()
+	t.Discard()
 }
 
 // endWith ends a command by its reply.
-func (t *trail) endWith(c openCommand, reply []byte) {
+func (t *Trail[R]) endWith(c openCommand, reply []byte) {
 	result, code := resultOf(reply)
 	switch {
-	case c.shutdown && len(reply) == 0: // it answers only if it fails
+	case c.kind == Shutdown && len(reply) == 0:
 		result = audit.Done
-	case c.script && result != audit.Done: // a script keeps its earlier writes, and its error may be data
+	case c.kind == Script && result != audit.Done: // a script keeps its earlier writes, and its error may be data
 		result, code = audit.Unknown, ""
 	}
 	t.end(c, result, code)
 }
 
-func (t *trail) end(c openCommand, result audit.Result, errorCode string) {
+func (t *Trail[R]) end(c openCommand, result audit.Result, errorCode string) {
 	c.line.Result, c.line.ErrorCode = result, errorCode
 	t.write(c.line) // it logs a failure, and the command cannot be taken back
 }
 
 // resultOf returns what an encoded reply says of its command, and the first word of an error.
 func resultOf(reply []byte) (result audit.Result, errorCode string) {
-	refusal, isError := fanout.RefusalIn(cut(reply, len("-\r\n")+maxCode))
+	refusal, isError := encoded.RefusalHead(reply)
 	switch {
 	case len(reply) == 0:
 		return audit.Unknown, ""

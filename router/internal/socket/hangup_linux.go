@@ -1,4 +1,4 @@
-package router
+package socket
 
 import (
 	"net"
@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// hungUp reports whether the other side has closed the connection, or will send nothing more.
+// HungUp reports whether the other side has closed the connection, or will send nothing more.
 // Unlike a read, it sees that behind bytes that wait to be read.
-func hungUp(nc net.Conn) bool {
+func HungUp(nc net.Conn) bool {
 	up := false
 	withDescriptor(nc, func(fd uintptr) {
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
@@ -18,8 +18,8 @@ func hungUp(nc net.Conn) bool {
 	return up
 }
 
-// hasInput reports whether the other side has sent something that waits to be read.
-func hasInput(nc net.Conn) bool {
+// HasInput reports whether the other side has sent something that waits to be read.
+func HasInput(nc net.Conn) bool {
 	n := 0
 	withDescriptor(nc, func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
 	return n > 0

@@ -1,4 +1,4 @@
-package router
+package logins
 
 import (
 	"net/netip"
@@ -9,35 +9,35 @@ import (
 // The first 20 wrong passwords from an address have no effect. Each one more makes the next
 // attempts from there wait 100 ms longer, up to 1 s. A debt ends with time.
 func TestLoginWaits(t *testing.T) {
-	var l logins
+	var l Debts
 	bad, good := netip.MustParsePrefix("192.0.2.1/32"), netip.MustParsePrefix("192.0.2.2/32")
 	now := time.Unix(1000, 0)
 	want := func(from netip.Prefix, d time.Duration) {
 		t.Helper()
-		if got := l.wait(from, now); got != d {
+		if got := l.Wait(from, now); got != d {
 			t.Errorf("an attempt from %v waits %v, want %v", from, got, d)
 		}
 	}
 	want(bad, 0)
 	for range 20 {
-		l.failed(bad, now)
+		l.Failed(bad, now)
 	}
 	want(bad, 0)
-	l.failed(bad, now)
+	l.Failed(bad, now)
 	want(bad, 100*time.Millisecond)
 	for range 1000 {
-		l.failed(bad, now)
+		l.Failed(bad, now)
 	}
 	want(bad, time.Second)
 	want(good, 0)
 	now = now.Add(2 * time.Second)
 	want(bad, 0)
-	l.forget(now)
+	l.Forget(now)
 	if len(l.debts) != 1 {
 		t.Errorf("%d debts are left, want 1: it lasts a second more", len(l.debts))
 	}
 	now = now.Add(2 * time.Second)
-	l.forget(now)
+	l.Forget(now)
 	if len(l.debts) != 0 {
 		t.Errorf("%d debts are left, want 0", len(l.debts))
 	}
@@ -45,10 +45,10 @@ func TestLoginWaits(t *testing.T) {
 
 // However many addresses guess, the memory for their debts is bounded.
 func TestLoginDebtsAreBounded(t *testing.T) {
-	var l logins
+	var l Debts
 	now := time.Unix(1000, 0)
 	for i := range 2 * maxLoginDebts {
-		l.failed(netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 32), now)
+		l.Failed(netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 32), now)
 	}
 	if len(l.debts) > maxLoginDebts+1 {
 		t.Errorf("%d debts, want %d at most", len(l.debts), maxLoginDebts+1)

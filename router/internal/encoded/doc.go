@@ -1,0 +1,2 @@
+// Package encoded takes encoded replies apart and joins them, without decoding their values.
+package encoded
