@@ -53,6 +53,12 @@ type Kind struct {
 	Remedy   string
 }
 
+// WithRemedy returns k with a remedy that fits one case better.
+func (k Kind) WithRemedy(remedy string) Kind {
+	k.Remedy = remedy
+	return k
+}
+
 // Kinds has all kinds of problems.
 var Kinds []Kind
 

@@ -2,20 +2,16 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"millrace/internal/base/durable"
-	"millrace/internal/base/tick"
-	"millrace/node/internal/peer"
+	"millrace/node/internal/fitness"
 )
 
 // AddressesFile is a file in the data directory with the addresses of a running node. Where
@@ -47,10 +43,9 @@ func (a Addresses) save(dir string) error {
 
 // advertise fills in the addresses under which clients and other nodes reach this node.
 func (n *Node) advertise() error {
-	n.members.addrs = Addresses{PID: os.Getpid(), NodeID: n.members.id}
 	var err error
 	if n.listeners.clients != nil {
-		if n.members.addrs.Client, err = advertisedClient(n.listeners.clients.Addr().String(), n.cfg); err != nil {
+		if n.members.Addrs.Client, err = advertisedClient(n.listeners.clients.Addr().String(), n.cfg); err != nil {
 			return err
 		}
 	}
@@ -59,22 +54,22 @@ func (n *Node) advertise() error {
 		if host, _, err := splitAdvertised(c.AdvertiseClient); err == nil && n.listeners.clients != nil {
 			c.AdvertiseClient = host // the port is that of the address without TLS
 		}
-		if n.members.addrs.ClientTLS, err = advertisedClient(n.listeners.tlsClients.Addr().String(), c); err != nil {
+		if n.members.Addrs.ClientTLS, err = advertisedClient(n.listeners.tlsClients.Addr().String(), c); err != nil {
 			return err
 		}
 	}
 	if n.listeners.sentinel != nil {
 		host, _, _ := splitAdvertised(n.cfg.AdvertiseClient) // Open has checked it
-		if n.members.addrs.Sentinel, err = advertised(n.listeners.sentinel.Addr().String(), cmp.Or(host, n.cfg.Advertise)); err != nil {
+		if n.members.Addrs.Sentinel, err = advertised(n.listeners.sentinel.Addr().String(), cmp.Or(host, n.cfg.Advertise)); err != nil {
 			return err
 		}
 	}
-	if n.members.addrs.Peer, err = advertised(n.peers.Addr().String(), n.cfg.Advertise); err != nil {
+	if n.members.Addrs.Peer, err = advertised(n.peers.Addr().String(), n.cfg.Advertise); err != nil {
 		return err
 	}
-	n.members.oldAddress.Store(hasName(n.members.addrs.Peer))
+	n.members.OldAddress.Store(fitness.HasName(n.members.Addrs.Peer))
 	if n.listeners.http != nil {
-		n.members.addrs.HTTP, err = advertised(n.listeners.http.Addr().String(), n.cfg.Advertise)
+		n.members.Addrs.HTTP, err = advertised(n.listeners.http.Addr().String(), n.cfg.Advertise)
 	}
 	return err
 }
@@ -130,44 +125,4 @@ func splitAdvertised(s string) (host, port string, err error) {
 		}
 	}
 	return host, port, checkHost(host)
-}
-
-// A node that has not reached itself at its advertised address after advertisePatience logs a
-// warning, and one more each advertiseRepeat.
-const (
-	advertisePatience = 5 * time.Second
-	advertiseRepeat   = time.Minute
-)
-
-// checkAdvertised connects to the address that this node tells the others, until it reaches
-// itself there. A wrong --advertise is hard to find otherwise: this node sees the others, and
-// they do not see it.
-func (ms *members) checkAdvertised(ctx context.Context) error {
-	warn := time.Now().Add(advertisePatience)
-	for {
-		why := ms.reachItself(ctx, ms.addrs.Peer)
-		if why == nil || ctx.Err() != nil {
-			return nil
-		}
-		if now := time.Now(); now.After(warn) {
-			warn = now.Add(advertiseRepeat)
-			ms.log.Warn("this node does not reach itself at the address that it advertises, so other nodes may not either",
-				"address", ms.addrs.Peer, "error", why, "remedy", "set --advertise to the name or an address of this machine, and let the firewall pass the port")
-		}
-		if !tick.Sleep(ctx, time.Second) {
-			return nil
-		}
-	}
-}
-
-// reachItself returns nil if this node answers at addr.
-func (ms *members) reachItself(ctx context.Context, addr string) error {
-	info, err := ms.hello(ctx, addr)
-	switch {
-	case errors.Is(err, peer.ErrSameNode):
-		return nil
-	case err == nil:
-		return fmt.Errorf("another node, %.8s, answers there", info.NodeID)
-	}
-	return err
 }

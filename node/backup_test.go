@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"millrace/admin"
+	"millrace/node/internal/leadercall"
 	"millrace/resp"
 )
 
@@ -18,7 +19,7 @@ func TestBackupCopiesAPieceOnce(t *testing.T) {
 	const size = 1 << 20
 	n := runNode(t, testConfig(filepath.Join(t.TempDir(), "data")))
 	defer n.end(t)
-	nc, err := net.Dial("tcp", n.members.addrs.Client)
+	nc, err := net.Dial("tcp", n.members.Addrs.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +28,12 @@ func TestBackupCopiesAPieceOnce(t *testing.T) {
 	if _, err := c.Do("SET", "k", strings.Repeat("v", size)); err != nil {
 		t.Fatal(err)
 	}
-	shard := fmt.Sprint(n.members.maps.Table().Shards()[0].ID)
+	shard := fmt.Sprint(n.members.Table().Shards()[0].ID)
 	if v := operateDo(n.Node, "backup open token "+shard); v.IsErr() {
 		t.Fatal(v)
 	}
 	ask := func(verb, from string) []byte {
-		return resp.Encode(n.services.commands.run(t.Context(), "MILLRACE", words([]string{"backup", verb, "token", shard, n.members.id, from})), 2)
+		return resp.Encode(n.services.commands.Run(t.Context(), "MILLRACE", leadercall.Words([]string{"backup", verb, "token", shard, n.members.ID, from})), 2)
 	}
 	allocated := func(verb string) int64 {
 		least := int64(1 << 62) // the node's own work allocates too

@@ -4,11 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
+	"millrace/internal/base/limit"
+	"millrace/node/internal/gather"
+	"millrace/node/internal/members"
+	"millrace/node/internal/subcommand"
 	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
@@ -19,27 +22,38 @@ import (
 // If all counted from 1, it would end a stranger there.
 func clientIDBase() uint64 { return 1e11 + rand.Uint64N(8e11) }
 
+// otherRouters asks the routers of the other nodes about their clients.
+type otherRouters struct {
+	members  *members.Roster
+	gatherer *gather.Gatherer
+}
+
+// routerParts returns the parts with which r answers them.
+func routerParts(r *router.Router) subcommand.Table {
+	return subcommand.Table{
+		"clients":  {Max: limit.ClientListWords, Run: clientsPart(r)},
+		askersPart: {Min: 1, Max: 1, Run: slotAskersPart(r)},
+		"review":   {Min: 2, Max: 1 + placement.MaxUsers, Run: reviewPart(r)},
+		"pubsub":   {Min: 1, Max: 1 + router.MaxPubSubWords, Run: pubsubPart(r)},
+	}
+}
+
 // clientsPart returns the function that answers a request for this node's part of CLIENT LIST.
-func clientsPart(r *router.Router) runFunc {
+func clientsPart(r *router.Router) subcommand.Func {
 	return func(_ context.Context, words []string) resp.Value { return r.ClientListPart(words) }
 }
 
 // clientListParts implements router.Config.ClientListParts.
-func (g *gatherer) clientListParts(ctx context.Context, words []string) resp.Value {
-	return g.arrays(ctx, g.others(), "clients", words)
-}
-
-// others returns all nodes but this one.
-func (g *gatherer) others() []*placement.Node {
-	return slices.DeleteFunc(slices.Clone(g.members.maps.Table().Nodes()), func(n *placement.Node) bool { return n.ID == g.members.id })
+func (o otherRouters) clientListParts(ctx context.Context, words []string) resp.Value {
+	return o.gatherer.Arrays(ctx, o.members.Others(), "clients", words)
 }
 
 // reviewPart returns the function that answers the request "review version user …" of reviewOthers.
-func reviewPart(r *router.Router) runFunc {
+func reviewPart(r *router.Router) subcommand.Func {
 	return func(ctx context.Context, words []string) resp.Value {
 		version, err := strconv.ParseUint(words[0], 10, 64)
 		if err != nil {
-			return errSyntax
+			return subcommand.ErrSyntax
 		}
 		r.ReviewClients(ctx, version, words[1:])
 		return resp.Array()
@@ -47,8 +61,8 @@ func reviewPart(r *router.Router) runFunc {
 }
 
 // reviewOthers implements router.Config.ReviewOthers.
-func (g *gatherer) reviewOthers(ctx context.Context, version uint64, users []string) {
-	g.arrays(ctx, g.others(), "review", append([]string{strconv.FormatUint(version, 10)}, users...))
+func (o otherRouters) reviewOthers(ctx context.Context, version uint64, users []string) {
+	o.gatherer.Arrays(ctx, o.members.Others(), "review", append([]string{strconv.FormatUint(version, 10)}, users...))
 }
 
 const (
@@ -58,28 +72,39 @@ const (
 )
 
 // slotAskersPart returns the function that answers the request of shareSlotAskers.
-func slotAskersPart(r *router.Router) runFunc {
+func slotAskersPart(r *router.Router) subcommand.Func {
 	return func(_ context.Context, words []string) resp.Value {
 		var theirs map[string]time.Time
 		if err := json.Unmarshal([]byte(words[0]), &theirs); err != nil {
-			return errSyntax
+			return subcommand.ErrSyntax
 		}
-		return operated(r.ShareSlotAskers(theirs), nil)
+		return subcommand.Reply(r.ShareSlotAskers(theirs), nil)
 	}
 }
 
 // shareSlotAskers exchanges the programs that have asked for the slots with all other nodes; see Router.ShareSlotAskers.
-func (g *gatherer) shareSlotAskers(r *router.Router) {
+func (o otherRouters) shareSlotAskers(r *router.Router) {
 	ctx, cancel := context.WithTimeout(context.Background(), askersTimeout)
 	defer cancel()
-	request := []string{askersPart, string(operated(r.ShareSlotAskers(nil), nil).Str)}
+	request := []string{askersPart, string(subcommand.Reply(r.ShareSlotAskers(nil), nil).Str)}
 	var wg sync.WaitGroup
-	for _, node := range g.others() {
+	for _, node := range o.members.Others() {
 		wg.Go(func() {
 			var theirs map[string]time.Time
-			_ = json.Unmarshal(g.askPart(ctx, node.ID, request).Str, &theirs) // a node that is late, or of 1.2, adds none
+			_ = json.Unmarshal(o.gatherer.AskPart(ctx, node.ID, request).Str, &theirs) // a node that is late, or of 1.2, adds none
 			r.ShareSlotAskers(theirs)
 		})
 	}
 	wg.Wait()
+}
+
+// pubsubPart returns the function that answers a request for this node's part of PUBSUB.
+func pubsubPart(r *router.Router) subcommand.Func {
+	return func(_ context.Context, words []string) resp.Value { return r.PubSubPart(words) }
+}
+
+// pubsubParts implements router.Config.PubSubParts. It leaves out the nodes that do not answer, because their
+// subscribers get no messages either.
+func (o otherRouters) pubsubParts(ctx context.Context, words []string) resp.Value {
+	return o.gatherer.Arrays(ctx, o.members.Table().Nodes(), "pubsub", words)
 }

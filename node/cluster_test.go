@@ -2,11 +2,15 @@ package node
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"millrace/node/internal/health"
+	"millrace/node/placement"
 )
 
 // TestClusterSettings changes the number of replicas of a running cluster. Flags that ask for another
@@ -98,4 +102,53 @@ func TestClusterShowAfterSplit(t *testing.T) {
 	}
 	until("shard split 1", `"first_slot":`) // once the shard has had a leader
 	until("cluster show", `"shards":2,"replicas":3,"nodes":1,"balance":"load","auto_split":"advise","snapshot_rate":67108864,"moves_paused":false,"waits_for":""`)
+}
+
+func TestWaitsForLeaderLocality(t *testing.T) {
+	settings := settingsWithLeaderLocality(t)
+	for _, c := range []struct {
+		what   string
+		change func(*placement.Shard, *placement.ShardStatus)
+		want   string
+	}{
+		{"led from elsewhere", func(*placement.Shard, *placement.ShardStatus) {}, "is led by node a, and is to be led in zone=2"},
+		{"led at home", func(_ *placement.Shard, st *placement.ShardStatus) { st.Leader = "b" }, ""},
+		{"pinned", func(s *placement.Shard, _ *placement.ShardStatus) { s.Pinned = true }, "is led by node a, and is to be led in zone=2"},
+		{"home is down", func(_ *placement.Shard, st *placement.ShardStatus) { st.Servers[1].Answered = false }, ""},
+		{"home is drained", func(_ *placement.Shard, st *placement.ShardStatus) { st.Servers[1].Draining = true }, ""},
+	} {
+		m := &placement.Map{Settings: settings, Shards: []placement.Shard{{ID: 1, Replicas: []string{"a", "b", "c"}}}}
+		for i, id := range m.Shards[0].Replicas {
+			m.Nodes = append(m.Nodes, placement.Node{ID: id, State: placement.Active, Locality: fmt.Sprint("zone=", i+1)})
+		}
+		st := placement.ShardStatus{Leader: "a"}
+		for _, id := range m.Shards[0].Replicas {
+			st.Servers = append(st.Servers, placement.Server{ID: id, Voter: true, Answered: true, Applied: 1})
+		}
+		c.change(&m.Shards[0], &st)
+		if got := health.ShardWaits(m, 1, &st); got != c.want {
+			t.Errorf("%s: %q, want %q", c.what, got, c.want)
+		}
+	}
+}
+
+// settingsWithLeaderLocality returns the settings of a cluster with a node in zone=2 after cluster set leader-locality zone=2.
+func settingsWithLeaderLocality(t *testing.T) placement.Settings {
+	t.Helper()
+	c := testConfig(filepath.Join(t.TempDir(), "data"))
+	c.Locality = "zone=2"
+	n := runNode(t, c)
+	for _, tc := range []struct{ line, want string }{
+		{"cluster set leader-locality zone=3", `ERR no active node is in "zone=3"`},
+		{"cluster set leader-locality zone=2", `"leader_locality":"zone=2"`},
+		{"cluster show", `"leader_locality":"zone=2"`},
+	} {
+		if v := operateDo(n.Node, tc.line); !strings.Contains(string(v.Str), tc.want) {
+			t.Fatalf("%s: %s, want %s", tc.line, v.Str, tc.want)
+		}
+	}
+	if err := n.end(t); err != nil {
+		t.Fatal(err)
+	}
+	return n.members.Table().Map().Settings
 }

@@ -16,12 +16,13 @@ import (
 	"millrace/internal/base/version"
 	"millrace/internal/format/database"
 	"millrace/node/internal/census"
+	"millrace/node/internal/policies"
 	"millrace/node/internal/tracing"
 	"millrace/node/placement"
 	"millrace/node/tier"
 	"millrace/router"
 	"millrace/router/sentinel"
-	"millrace/stream"
+	streams "millrace/stream"
 )
 
 // Version is the version of this build.
@@ -256,10 +257,10 @@ func (c Config) Validate() error {
 		return badSetting("sentinel-addr", "a Sentinel needs a name in sentinel-names")
 	}
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
-		return badSetting(policiesName, "%v", err)
+		return badSetting(policies.Name, "%v", err)
 	}
 	if c.Tier == "" && streams.PoliciesNeedTier(c.StreamPolicies) {
-		return badSetting(policiesName, "tiered storage is not configured: LOCAL-MAXBYTES and LOCAL-MAXAGE need the setting tier")
+		return badSetting(policies.Name, "tiered storage is not configured: LOCAL-MAXBYTES and LOCAL-MAXAGE need the setting tier")
 	}
 	if err := c.checkMonitoring(); err != nil {
 		return err
@@ -454,4 +455,10 @@ func (c Config) httpHosts() []string {
 		hosts = append(hosts, name)
 	}
 	return hosts
+}
+
+// CheckStreamPolicies returns an error if CONFIG SET stream-policies would refuse text.
+func CheckStreamPolicies(text string) error {
+	_, err := policies.Resolve(text)
+	return err
 }

@@ -132,7 +132,7 @@ func TestSecondPass(t *testing.T) {
 	c.RequirePass, c.SecondPass, c.BallastBytes = "secret", "\ufeffsecret", 0
 	n := runNode(t, c)
 	defer n.end(t)
-	s := dial(t, n.members.addrs.Client)
+	s := dial(t, n.members.Addrs.Client)
 	for password, right := range map[string]bool{c.RequirePass: true, c.SecondPass: true, "other": false} {
 		s.send("AUTH " + password)
 		if got := s.line(); (got == "+OK") != right {

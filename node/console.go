@@ -12,7 +12,11 @@ import (
 
 	"millrace/internal/base/secure"
 	"millrace/node/internal/console"
+	"millrace/node/internal/health"
 	"millrace/node/internal/httpserver"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/members"
+	"millrace/node/internal/shardclient"
 	"millrace/router"
 )
 
@@ -20,10 +24,10 @@ import (
 type consoleDoor struct {
 	cfg         *Config
 	router      *router.Router
-	members     *members
-	health      *health
+	members     *members.Roster
+	health      *health.Checker
 	credentials *credentials
-	shards      *shardClient
+	shards      *shardclient.Client
 }
 
 // Admit lets a browser in only if a Redis client at its place could connect, so that the console is no way around TLS.
@@ -31,12 +35,12 @@ func (d consoleDoor) Admit(r *http.Request) (console.Visit, error) {
 	cfg, local := d.cfg, httpserver.SameMachine(r)
 	v := console.Visit{Encrypted: httpserver.Encrypted(r), Local: local, Open: d.router.Open(), ReadOnly: cfg.Console == "read-only"}
 	reaches := func(addr string) bool { return addr != "" && (local || !isLoopback(addr)) }
-	knowsUsers := d.members.maps.Table().Version() > 0
+	knowsUsers := d.members.Table().Version() > 0
 	switch {
 	case !knowsUsers && !httpserver.LocalClient(r): // the reason can name other nodes
 		return v, errors.New("this node does not know the users yet")
 	case !knowsUsers:
-		return v, fmt.Errorf("this node does not know the users yet: %w", cmp.Or(d.health.ready(), errNoCluster))
+		return v, fmt.Errorf("this node does not know the users yet: %w", cmp.Or(d.health.Ready(), members.ErrNoCluster))
 	case v.Open && !httpserver.LocalClient(r):
 		return v, errors.New("without a password, the console is for browsers on the node's own machine, without a proxy: start the nodes with --requirepass-file")
 	case reaches(cfg.ClientAddr):
@@ -59,17 +63,17 @@ func (d consoleDoor) Dial(from netip.AddrPort, user, stamp string) (net.Conn, er
 }
 
 func (d consoleDoor) May(user string, command []string) bool {
-	return d.router.May(d.guest(user, ""), words(command))
+	return d.router.May(d.guest(user, ""), leadercall.Words(command))
 }
 
 func (d consoleDoor) MayUseDatabaseZero(user string) bool { return d.router.MayUseDatabaseZero(user) }
 
 func (d consoleDoor) End(ctx context.Context, beganUS int64) error {
-	return d.shards.changeMap(ctx, "SESSION.END", strconv.FormatInt(beganUS, 10))
+	return d.shards.ChangeMap(ctx, "SESSION.END", strconv.FormatInt(beganUS, 10))
 }
 
 func (d consoleDoor) Ended(beganUS int64) bool {
-	return d.members.maps.Table().Map().EndedSessions.Has(uint64(beganUS))
+	return d.members.Table().Map().EndedSessions.Has(uint64(beganUS))
 }
 
 func (d consoleDoor) Stamp(user string) string { return d.router.Stamp(user) }

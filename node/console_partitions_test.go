@@ -3,6 +3,8 @@ package node
 import (
 	"strings"
 	"testing"
+
+	"millrace/node/internal/leadercall"
 )
 
 func TestConsolePartitions(t *testing.T) {
@@ -45,7 +47,7 @@ func TestConsoleLimits(t *testing.T) {
 	ask("XADD jobs * k a")
 	ask("XADD jobs * k a")
 	ask("XREADGROUP GROUP g c STREAMS jobs >")
-	if !await(t.Context(), func() bool { return strings.Contains(ask("MILLRACE GROUPS"), `"held_by":"max-pending"`) }) {
+	if !leadercall.Await(t.Context(), func() bool { return strings.Contains(ask("MILLRACE GROUPS"), `"held_by":"max-pending"`) }) {
 		t.Errorf("the census has %s", ask("MILLRACE GROUPS"))
 	}
 	b.want("group?key=jobs&group=g", "", 200, `id="limits"`, "<dd>600 in 1m</dd>", "<dd>max-pending, in at least one partition</dd>")

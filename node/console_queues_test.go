@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"millrace/node/internal/leadercall"
 )
 
 // asker returns a function that runs a line, and returns its reply as text. An error fails the test.
@@ -63,7 +65,7 @@ func giveUp(t *testing.T, client *redis.Client, n int, groups ...string) {
 		ask("XREADGROUP GROUP %s c STREAMS q >", g)
 		ask("XNACK q %s FATAL IDS %d%s", g, n, ids)
 	}
-	if !await(t.Context(), func() bool { return ask("XLEN {q}:dead") == fmt.Sprint(n*len(groups)) }) {
+	if !leadercall.Await(t.Context(), func() bool { return ask("XLEN {q}:dead") == fmt.Sprint(n*len(groups)) }) {
 		t.Fatal("the letters are missing")
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"millrace/internal/base/secure"
+	"millrace/node/internal/leadercall"
 )
 
 // browser sends requests to the handler of a node, from any address, and keeps its cookie.
@@ -152,7 +153,7 @@ func TestConsoleActions(t *testing.T) {
 	defer reader.Close()
 	id, ended := reader.ClientID(t.Context()).Val(), make(chan error)
 	go func() { ended <- reader.Do(t.Context(), "XREAD", "BLOCK", 0, "STREAMS", "s", "$").Err() }()
-	if !await(t.Context(), func() bool { return strings.Contains(ask("CLIENT LIST"), "flags=b") }) {
+	if !leadercall.Await(t.Context(), func() bool { return strings.Contains(ask("CLIENT LIST"), "flags=b") }) {
 		t.Fatal("the reader does not block")
 	}
 	clients := b.want("clients", "", 200)

@@ -9,24 +9,12 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/intent"
 	"millrace/internal/kv"
+	"millrace/node/internal/couriers"
+	"millrace/node/internal/health"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/replicas"
 	"millrace/router/courier"
-	"millrace/router/dispatch"
-	"millrace/shard"
 )
-
-func TestIntentProblems(t *testing.T) {
-	for ageMS, want := range map[int64]string{0: "", 29_999: "", 30_000: "shard 1 has 2 open intents, the oldest for 30s"} {
-		var problems admin.Problems
-		intentProblems(&admin.ShardStatus{ID: 1, OpenIntents: 2, OldestIntentMS: ageMS}, &problems)
-		got := ""
-		for _, p := range problems {
-			got += p.Text
-		}
-		if got != want {
-			t.Errorf("after %d ms: %q, want %q", ageMS, got, want)
-		}
-	}
-}
 
 // TestOldIntentIsReported leaves an intent open until the status has the problem, and the metric of the alert is
 // beyond its bound. Both end with the intent.
@@ -38,16 +26,14 @@ func TestOldIntentIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	none := &replicas{members: n.members}
-	none.byID.Store(&map[uint32]*shard.Shard{})
-	n.services.couriers.replicas = none // so that the couriers find no work
+	n.services.couriers.Replicas = replicas.New(n.members, n.space) // so that the couriers find no work
 	r := runOpened(t, n)
-	cluster, key := clusterOf(t, n, oldIntent+startTimeout), []byte("s")
-	ctx := cluster.ctx
+	ctx, cluster := clusterOf(t, n, health.OldIntent+startTimeout)
+	key := []byte("s")
 	reported := func() (problem, alert bool) {
 		for _, f := range scraped(t, n) {
 			for _, m := range f.Metric {
-				alert = alert || f.GetName() == "millrace_shard_oldest_intent_seconds" && m.GetGauge().GetValue() > oldIntent.Seconds()
+				alert = alert || f.GetName() == "millrace_shard_oldest_intent_seconds" && m.GetGauge().GetValue() > health.OldIntent.Seconds()
 			}
 		}
 		return slices.ContainsFunc(n.Status(ctx).Problems, func(p admin.Problem) bool { return p.Code == "intent-old" }), alert
@@ -59,14 +45,14 @@ func TestOldIntentIsReported(t *testing.T) {
 	if problem, alert := reported(); problem || alert {
 		t.Errorf("a new intent: problem %v, alert %v", problem, alert)
 	}
-	time.Sleep(oldIntent)
-	if !await(ctx, func() bool { problem, alert := reported(); return problem && alert }) {
+	time.Sleep(health.OldIntent)
+	if !leadercall.Await(ctx, func() bool { problem, alert := reported(); return problem && alert }) {
 		t.Fatalf("the old intent is not reported: %+v", n.Status(t.Context()))
 	}
 	if err := courier.Sweep(cluster, 1); err != nil {
 		t.Fatal(err)
 	}
-	if !await(ctx, func() bool { problem, alert := reported(); return !problem && !alert }) {
+	if !leadercall.Await(ctx, func() bool { problem, alert := reported(); return !problem && !alert }) {
 		t.Error("the intent is reported after its end")
 	}
 	if err := r.end(t); err != nil {
@@ -81,13 +67,14 @@ func TestIntentIsFinishedWhileTimeStandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := runOpened(t, n)
-	cluster, key := clusterOf(t, n, startTimeout), []byte("s")
+	ctx, cluster := clusterOf(t, n, startTimeout)
+	key := []byte("s")
 	n.clock.offsetMS.Store(time.Hour.Milliseconds())
 	if err := courier.Begin(cluster, &intent.Intent{Parts: []intent.Part{{Slot: kv.Slot(key), Cmds: [][][]byte{{[]byte("DEL"), key}}}}}); err != nil {
 		t.Fatal(err)
 	}
 	n.clock.offsetMS.Store(0)
-	if !await(cluster.ctx, func() bool { open, _ := n.replicas.get(1).OpenIntents(); return open == 0 }) {
+	if !leadercall.Await(ctx, func() bool { open, _ := n.replicas.Get(1).OpenIntents(); return open == 0 }) {
 		t.Error("the intent stays open")
 	}
 	if err := r.end(t); err != nil {
@@ -96,14 +83,8 @@ func TestIntentIsFinishedWhileTimeStandsStill(t *testing.T) {
 }
 
 // clusterOf returns the cluster of a running node as a courier sees it, for so long.
-func clusterOf(t *testing.T, n *Node, timeout time.Duration) nodeCluster {
-	shards, start := n.services.couriers.shards, time.Now()
-	calls := dispatch.New(dispatch.Config{
-		Backend: shards.delivery, Leaders: routerLeaders{shards.leaders}, Informants: shards.nodesToAsk,
-		Now: func() int64 { return int64(time.Since(start)) }, RetryTimeout: courierTimeout, OutageTimeout: courierOutageTimeout,
-	})
-	t.Cleanup(calls.Close)
+func clusterOf(t *testing.T, n *Node, timeout time.Duration) (context.Context, couriers.Cluster) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
-	return nodeCluster{ctx, shards.members, calls}
+	return ctx, couriers.NewCluster(ctx, n.members, n.shards.Caller.Calls)
 }

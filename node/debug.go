@@ -11,6 +11,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/node/internal/replicas"
+	"millrace/node/internal/shardclient"
+	"millrace/node/internal/subcommand"
 	"millrace/resp"
 	"millrace/shard"
 )
@@ -18,30 +21,30 @@ import (
 // debugger runs DEBUG.
 type debugger struct {
 	log      *slog.Logger
-	replicas *replicas
-	shards   *shardClient
+	replicas *replicas.Set
+	shards   *shardclient.Client
 	clock    *clock
 	fs       vfs.FS
 }
 
 // commands returns the subcommands of DEBUG. They show the inside of this node to tests, or
 // disturb the node.
-func (d *debugger) commands() subcommands {
-	all := subcommands{
+func (d *debugger) commands() subcommand.Table {
+	all := subcommand.Table{
 		"shardhash": {
-			usage:   "SHARDHASH [NOW]",
-			summary: "Show digests of the states of this node's replicas, with their applied indexes. NOW takes one of each replica, which reads all of its state.",
-			max:     1, run: d.shardHash,
+			Usage:   "SHARDHASH [NOW]",
+			Summary: "Show digests of the states of this node's replicas, with their applied indexes. NOW takes one of each replica, which reads all of its state.",
+			Max:     1, Run: d.shardHash,
 		},
 		"transfer": {
-			usage:   "TRANSFER <shard> <node-id>",
-			summary: "Hand the leadership of a shard to a node that is a voter of the shard. The controller may hand it back to the preferred node later.",
-			min:     2, max: 2, run: d.transfer,
+			Usage:   "TRANSFER <shard> <node-id>",
+			Summary: "Hand the leadership of a shard to a node that is a voter of the shard. The controller may hand it back to the preferred node later.",
+			Min:     2, Max: 2, Run: d.transfer,
 		},
 		"clock-offset": {
-			usage:   "CLOCK-OFFSET [<milliseconds>]",
-			summary: "Show or set the milliseconds that are added to the system's clock.",
-			max:     1, run: d.clockOffset,
+			Usage:   "CLOCK-OFFSET [<milliseconds>]",
+			Summary: "Show or set the milliseconds that are added to the system's clock.",
+			Max:     1, Run: d.clockOffset,
 		},
 	}
 	d.addFault(all)
@@ -68,11 +71,11 @@ const digestEvery = 128
 // taken less often if they would use more than a fiftieth of the time.
 func (d *debugger) shardHash(ctx context.Context, argv []string) resp.Value {
 	if len(argv) == 1 && !strings.EqualFold(argv[0], "now") {
-		return errSyntax
+		return subcommand.ErrSyntax
 	}
 	var out []resp.Value
-	for _, id := range slices.Sorted(maps.Keys(d.replicas.all())) {
-		s := d.replicas.get(id)
+	for _, id := range slices.Sorted(maps.Keys(d.replicas.All())) {
+		s := d.replicas.Get(id)
 		if s == nil || s.Ended() != nil {
 			continue // it was removed in the meantime, or its state belongs to other shards
 		}

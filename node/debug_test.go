@@ -8,11 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"millrace/node/internal/subcommand"
 	"millrace/resp"
 )
 
-func debugCommands(n *Node) subcommands {
-	return (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.fs}).commands()
+func debugCommands(n *Node) subcommand.Table {
+	return (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.FS}).commands()
 }
 
 // debugDo runs a subcommand of DEBUG, given as one line.
@@ -21,7 +22,7 @@ func debugDo(n *Node, line string) resp.Value {
 	for w := range strings.FieldsSeq(line) {
 		argv = append(argv, []byte(w))
 	}
-	return debugCommands(n).run(context.Background(), "DEBUG", argv)
+	return debugCommands(n).Run(context.Background(), "DEBUG", argv)
 }
 
 // field returns the value of a field of a map reply.
@@ -41,7 +42,7 @@ func TestDebugCommands(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.members.addrs.Client)
+	cl := dial(t, n.members.Addrs.Client)
 
 	for range digestEvery + 8 { // one record each
 		cl.send("XADD s * f v")
@@ -93,7 +94,7 @@ func TestClockOffset(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.members.addrs.Client)
+	cl := dial(t, n.members.Addrs.Client)
 	add := func() (ms int64) {
 		t.Helper()
 		cl.send("XADD s * f v")

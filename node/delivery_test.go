@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"millrace/internal/protocol/call"
@@ -24,22 +25,22 @@ func TestDelivery(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	other := testID('9')
-	for node, want := range map[string]error{n.members.id: call.ErrNoShard, other: call.ErrNotSent} {
+	other := strings.Repeat("9", 40)
+	for node, want := range map[string]error{n.members.ID: call.ErrNoShard, other: call.ErrNotSent} {
 		answer := make(chan call.Result, 1)
 		c := &call.Call{Shard: 9, Kind: call.Block, Proto: 2, TimeoutMS: 1000, Done: func(r call.Result) { answer <- r }}
-		n.shards.delivery.Submit(node, c)
+		n.shards.Delivery.Submit(node, c)
 		if res := <-answer; !errors.Is(res.Err, want) {
 			t.Errorf("Submit to %.8s: %v, want %v", node, res.Err, want)
 		}
-		n.shards.delivery.Cancel(node, c) // nothing is waiting
+		n.shards.Delivery.Cancel(node, c) // nothing is waiting
 	}
 	for shard, hosted := range map[uint32]bool{placement.MetaShard: true, 9: false} {
-		if p, err := n.shards.delivery.Probe(context.Background(), n.members.id, shard); err != nil || p.Hosted != hosted {
+		if p, err := n.shards.Delivery.Probe(context.Background(), n.members.ID, shard); err != nil || p.Hosted != hosted {
 			t.Errorf("Probe of shard %d here: %+v, %v", shard, p, err)
 		}
 	}
-	if _, err := n.shards.delivery.Probe(context.Background(), other, placement.MetaShard); !errors.Is(err, call.ErrNotSent) {
+	if _, err := n.shards.Delivery.Probe(context.Background(), other, placement.MetaShard); !errors.Is(err, call.ErrNotSent) {
 		t.Errorf("Probe of another node: %v", err)
 	}
 }

@@ -7,19 +7,28 @@
 // map and the shard's leader both say that the replica lives elsewhere. A failing disk
 // ends the process with an exit code that names the kind of failure.
 //
-// A Node is an assembly of parts, and no part sees the Node. Each line needs only earlier ones:
+// This package has the wiring, and the life of the process and of its replicas:
 //
-//	limits, space, disks  file descriptors, memory, free room, the two databases
-//	members               this node and the others, from the map and from gossip
-//	replicas, delivery    the running replicas, and the way of a call to one
-//	fitnessWatch          whether this node should lead, and why not
-//	shardClient           the node's own requests to shards
-//	hosting, metaGroup    open and remove replicas; join a cluster and run its controller
-//	leaderships           hands leaderships over
-//	services              health, metrics and the subcommands of MILLRACE (operate.go)
+//	config.go                       the settings
+//	node.go, services.go            open the parts and connect them
+//	run.go                          lists their background tasks, and stops them
+//	subcommands.go, metrics.go      join their subcommands of MILLRACE, and their metrics
+//	startcheck.go, disks.go         check and open the two databases
+//	meta.go, standing.go, world.go  join or found a cluster, and run its controller
+//	hosting.go                      opens and removes replicas to match the map
 //
-// node.go and services.go connect the parts, and run.go lists their background tasks.
+// The subsystems are packages below internal, and none sees the Node. No line imports a later one:
 //
-// Whether a request for a replica is handled here or sent to another node is decided in
-// delivery.go, and nowhere else in this package.
+//	subcommand, metrics, ownaudit   the forms of replies, of metrics and of audit lines
+//	space                           free room, and the calls that are refused without it
+//	members, founding               this node and the others; a cluster founded by mistake
+//	leadercall, gather              the node's own calls to one leader, and to all nodes
+//	usage, password                 the load of keys and scripts; the setting requirepass
+//	replicas, delivery, shardclient the running replicas, and the way of a call to one
+//	logwitness, gate                doubts about the log; processes that are no members
+//	fitness, leaderships            whether this node should lead; hands leaderships over
+//	couriers, zones, digests        open intents; time zones; replicas that differ
+//	tiering, backups, mirrors       the bucket; backups; copies of another cluster's streams
+//	policies, monitor               the setting stream-policies; listings and history
+//	health, operator                readiness and status; MILLRACE NODE, SHARD and CLUSTER
 package node

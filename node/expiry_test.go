@@ -15,7 +15,7 @@ func TestExpiry(t *testing.T) {
 	c.EnableDebug = true
 	n := runNode(t, c)
 	defer n.end(t)
-	cl := dial(t, n.members.addrs.Client)
+	cl := dial(t, n.members.Addrs.Client)
 	ask := func(line string) string {
 		t.Helper()
 		cl.send(line)

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/directfs"
+	"millrace/node/internal/subcommand"
 )
 
 // openFS returns the file system of a data directory. In a build with the tag faults, that
@@ -13,4 +14,4 @@ import (
 func openFS(string) (vfs.FS, error) { return directfs.Default, nil }
 
 // addFault adds DEBUG FAULT in a build with the tag faults.
-func (*debugger) addFault(subcommands) {}
+func (*debugger) addFault(subcommand.Table) {}

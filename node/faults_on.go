@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/internal/base/directfs"
+	"millrace/node/internal/subcommand"
 	"millrace/raftlog/disk/faultfs"
 	"millrace/resp"
 )
@@ -51,11 +52,11 @@ func openFS(dir string) (vfs.FS, error) {
 }
 
 // addFault adds DEBUG FAULT.
-func (d *debugger) addFault(to subcommands) {
-	to["fault"] = subcommand{
-		usage:   "FAULT [CLEAR | CUT | <effect> [<amount>] [ops=…] [files=…] [under=…] [after=n] [times=n]]",
-		summary: "Show, remove or add rules by which this node's disk fails, or cut its power.",
-		max:     16, run: d.fault,
+func (d *debugger) addFault(to subcommand.Table) {
+	to["fault"] = subcommand.Spec{
+		Usage:   "FAULT [CLEAR | CUT | <effect> [<amount>] [ops=…] [files=…] [under=…] [after=n] [times=n]]",
+		Summary: "Show, remove or add rules by which this node's disk fails, or cut its power.",
+		Max:     16, Run: d.fault,
 	}
 }
 

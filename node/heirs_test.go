@@ -38,11 +38,11 @@ func TestDiscardWholeShard(t *testing.T) {
 		return keys
 	}
 	const cut = 12288 // the first slot of the shard that stays
-	for _, s := range []placement.Shard{{ID: 1, Last: cut - 1, Founders: []string{n.members.id}}, {ID: 2, First: cut, Last: placement.Slots - 1, Founders: []string{n.members.id}}} {
+	for _, s := range []placement.Shard{{ID: 1, Last: cut - 1, Founders: []string{n.members.ID}}, {ID: 2, First: cut, Last: placement.Slots - 1, Founders: []string{n.members.ID}}} {
 		if err := n.hosting.open(&s); err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(startTimeout); !n.replicas.get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
+		for deadline := time.Now().Add(startTimeout); !n.replicas.Get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatal("the shard has no leader")
 			}

@@ -18,7 +18,11 @@ import (
 	"millrace/internal/base/wake"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/members"
 	"millrace/node/internal/peer"
+	"millrace/node/internal/replicas"
+	"millrace/node/internal/space"
 	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/raftlog"
@@ -38,10 +42,10 @@ type hosting struct {
 	id, dir  string // of this node
 	log      *slog.Logger
 	machine  *placement.Machine
-	members  *members
-	replicas *replicas
+	members  *members.Roster
+	replicas *replicas.Set
 	disks    *disks
-	space    *space
+	space    *space.Disk
 	limits   *limits
 	peers    *peer.Peers
 	common   shard.Config // the part that all replicas share
@@ -92,7 +96,7 @@ func (h *hosting) reconcile(ctx context.Context) error {
 	}
 	for i := range m.Shards {
 		s := &m.Shards[i]
-		open := h.replicas.get(s.ID) != nil
+		open := h.replicas.Get(s.ID) != nil
 		if !open {
 			switch may, err := h.mayOpen(m, s); {
 			case err != nil:
@@ -128,12 +132,12 @@ func (h *hosting) reconcile(ctx context.Context) error {
 
 // dropOutdated closes and empties the replicas that need their own room for a copy. The round then opens them again.
 func (h *hosting) dropOutdated() error {
-	for id, r := range h.replicas.all() {
+	for id, r := range h.replicas.All() {
 		if !r.Outdated() {
 			continue
 		}
 		first, last := r.Slots()
-		h.replicas.put(id, nil)
+		h.replicas.Put(id, nil)
 		if err := r.Close(); err != nil {
 			return err
 		}
@@ -191,19 +195,19 @@ func (h *hosting) onDisk(id uint32) (bool, error) {
 // open starts this node's replica of a data shard.
 func (h *hosting) open(s *placement.Shard) error {
 	sm := state.New(s.First, s.Last)
-	sm.CountLookups(&h.replicas.counts.lookups)
-	sm.CountChanges(&h.replicas.counts.changes)
-	sm.LogChanges(h.replicas.changeLog(s.ID))
-	sm.CountEvents(&h.replicas.counts.events)
-	sm.CountJobEvents(&h.replicas.counts.jobs)
-	sm.CountScripts(h.replicas.counts.scripts)
-	sm.CountKeys(h.replicas.counts.keys.Count)
+	sm.CountLookups(&h.replicas.Counts.Lookups)
+	sm.CountChanges(&h.replicas.Counts.Changes)
+	sm.LogChanges(h.replicas.ChangeLog(s.ID))
+	sm.CountEvents(&h.replicas.Counts.Events)
+	sm.CountJobEvents(&h.replicas.Counts.Jobs)
+	sm.CountScripts(h.replicas.Counts.Scripts)
+	sm.CountKeys(h.replicas.Counts.Keys.Count)
 	sm.OnDatabase(pebblekv.Reader{R: h.disks.state.DB}, h.disks.used.Add)
-	sm.ObserveTakes(&h.space.ledger)
-	sm.OnUnattended(h.replicas.unattended.Send)
+	sm.ObserveTakes(&h.space.Ledger)
+	sm.OnUnattended(h.replicas.Unattended.Send)
 	sm.ShareLargeCalls(&h.limits.largeCall)
-	replicas := func() int { return len(h.replicas.all()) }
-	cfg := h.config(s.ID, s.First, s.Last, machine.New(sm, h.limits.memoryBytes, replicas, func() bool { return h.space.lacking(s.ID) }, &h.space.headroom))
+	replicas := func() int { return len(h.replicas.All()) }
+	cfg := h.config(s.ID, s.First, s.Last, machine.New(sm, h.limits.memoryBytes, replicas, func() bool { return h.space.Lacking(s.ID) }, &h.space.Headroom))
 	cfg.Founders, cfg.Born, cfg.OnOutdated = h.founders(s), s.Parent != 0, h.notify
 	old, err := h.onDisk(s.ID)
 	if err != nil {
@@ -226,13 +230,13 @@ func (h *hosting) open(s *placement.Shard) error {
 	if err != nil {
 		return err
 	}
-	h.replicas.put(s.ID, r)
+	h.replicas.Put(s.ID, r)
 	return nil
 }
 
 // appliedElsewhere returns how far the other replicas of a shard have come, or 0 if none tells in time.
 func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
-	ctx, cancel := context.WithTimeout(context.Background(), leaderHintTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), leadercall.HintTimeout)
 	defer cancel()
 	applied := make([]uint64, len(s.Replicas))
 	var wg sync.WaitGroup
@@ -250,12 +254,12 @@ func (h *hosting) appliedElsewhere(s *placement.Shard) uint64 {
 func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.Config {
 	c := h.common
 	c.ID, c.FirstSlot, c.LastSlot, c.Machine = id, first, last, m
-	c.Log, c.State, c.Flusher, c.FS = h.disks.log.Store(id), h.disks.state.DB, h.disks.state.Flusher, h.space.fs
+	c.Log, c.State, c.Flusher, c.FS = h.disks.log.Store(id), h.disks.state.DB, h.disks.state.Flusher, h.space.FS
 	c.Transport = func() raft.Transport {
 		room := func(leader string, bytes int64) error { return h.room(id, leader, bytes) }
 		return h.peers.Transport(id, peer.TransportOptions{Applied: h.applied(id), Room: room})
 	}
-	c.MovesPaused = func() bool { return id != placement.MetaShard && h.members.maps.Table().Map().Settings.MovesPaused }
+	c.MovesPaused = func() bool { return id != placement.MetaShard && h.members.Table().Map().Settings.MovesPaused }
 	c.OnLeader = func(leader string, term uint64) { h.learn(id, leader, term) }
 	c.OnEnd = h.notify
 	c.OnFatal = func(err error) { h.shardFailed(id, err) }
@@ -264,11 +268,11 @@ func (h *hosting) config(id uint32, first, last uint16, m shard.Machine) shard.C
 
 // room returns why this node does not take records of a shard from the leader on another node, or nil.
 func (h *hosting) room(id uint32, leader string, bytes int64) error {
-	return h.space.takes(bytes, func() bool {
-		if h.space.fullShard(id) != room.Enough {
+	return h.space.Takes(bytes, func() bool {
+		if h.space.FullShard(id) != room.Enough {
 			return true
 		}
-		m, ok := h.members.gossip.Lookup(leader)
+		m, ok := h.members.Gossip.Lookup(leader)
 		return ok && m.Meta.Draining // its disk is nearly full, or it stops
 	})
 }
@@ -277,7 +281,7 @@ func (h *hosting) room(id uint32, leader string, bytes int64) error {
 // while the replica is not running.
 func (h *hosting) applied(id uint32) func() uint64 {
 	return func() uint64 {
-		if r := h.replicas.get(id); r != nil {
+		if r := h.replicas.Get(id); r != nil {
 			return r.Applied()
 		}
 		return 0
@@ -295,7 +299,7 @@ func (h *hosting) hostEnded(ctx context.Context, m *placement.Map) error {
 		e := &m.Ended[i]
 		s := &placement.Shard{ID: e.ID, First: m.Shard(e.Heir).First, Last: m.Shard(e.Heir + 1).Last, Founded: true}
 		onDisk, err := h.onDisk(e.ID)
-		r := h.replicas.get(e.ID)
+		r := h.replicas.Get(e.ID)
 		switch {
 		case err != nil:
 		case r == nil && onDisk:
@@ -324,8 +328,8 @@ func (h *hosting) hostEnded(ctx context.Context, m *placement.Map) error {
 // discard removes what is left of a shard that was split. All its members have come to the end of the log.
 // So if this node's replica has not, it had left this node before, and its state is of no use.
 func (h *hosting) discard(m *placement.Map, id uint32) error {
-	if r := h.replicas.get(id); r != nil {
-		h.replicas.put(id, nil)
+	if r := h.replicas.Get(id); r != nil {
+		h.replicas.Put(id, nil)
 		if err := r.Close(); err != nil {
 			return err
 		}
@@ -368,7 +372,7 @@ func (h *hosting) lastUnowned(m *placement.Map, i int) (uint16, error) {
 	last := m.Shards[i].Last
 	for _, s := range m.Shards[i+1:] {
 		owner, err := shard.OwnerOf(h.disks.state.DB, s.First)
-		if err != nil || owner != 0 || h.replicas.get(s.ID) != nil {
+		if err != nil || owner != 0 || h.replicas.Get(s.ID) != nil {
 			return last, err
 		}
 		if onDisk, err := h.onDisk(s.ID); err != nil || onDisk {
@@ -389,7 +393,7 @@ func (h *hosting) mayOpen(m *placement.Map, s *placement.Shard) (bool, error) {
 	if parent == nil {
 		return true, nil
 	}
-	if r := h.replicas.get(parent.ID); r != nil {
+	if r := h.replicas.Get(parent.ID); r != nil {
 		return r.Ended() != nil, nil
 	}
 	onDisk, err := h.onDisk(parent.ID)
@@ -454,7 +458,7 @@ func (r retirement) mark(dir string) error {
 // answer. It does not vote or acknowledge records either, so the term on its disk remains
 // the last term that it has seen. So the second answer stays true.
 func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
-	r := h.replicas.get(s.ID)
+	r := h.replicas.Get(s.ID)
 	term, err := h.lastTerm(s.ID)
 	if err != nil || r.Status().Term < term { // a replica that does not run shows the term 0
 		return err
@@ -465,10 +469,10 @@ func (h *hosting) retire(ctx context.Context, s *placement.Shard) error {
 	if flushed, err := h.flushMap(); err != nil {
 		return err
 	} else if !flushed {
-		h.space.dropBallast()
+		h.space.DropBallast()
 		return nil // a later round tries again
 	}
-	h.replicas.put(s.ID, nil)
+	h.replicas.Put(s.ID, nil)
 	if err := r.Close(); err != nil {
 		return err
 	}
@@ -542,7 +546,7 @@ func (h *hosting) withRoom(remove func() error) (err error) {
 		f := h.disks.failure()
 		lacksFiles := f != nil && disk.Classify(f.Err) == disk.Starved
 		if !lacksFiles {
-			h.space.dropBallast()
+			h.space.DropBallast()
 		}
 		if f == nil { // only a compaction has failed
 			failingSince = time.Time{}
@@ -561,15 +565,15 @@ func (h *hosting) withRoom(remove func() error) (err error) {
 // await waits until done is closed by work that needs a flush. It gives up and returns false if a flush fails
 // or a compaction meets a full disk meanwhile, because Pebble then repeats it until there is room.
 func (h *hosting) await(done <-chan struct{}) bool {
-	before := h.space.fullAt.Load()
-	t := time.NewTicker(spaceInterval)
+	before := h.space.LastFull()
+	t := time.NewTicker(space.Interval)
 	defer t.Stop()
 	for {
 		select {
 		case <-done:
 			return true
 		case <-t.C:
-			if h.space.fullAt.Load() != before || h.disks.failure() != nil {
+			if h.space.LastFull() != before || h.disks.failure() != nil {
 				return false
 			}
 		}

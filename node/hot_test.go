@@ -34,7 +34,7 @@ func TestRecordsOfHotCommands(t *testing.T) {
 	c := testConfig(t.TempDir())
 	c.Shards = 1
 	r := runNode(t, c)
-	nc, err := net.Dial("tcp", r.members.addrs.Client)
+	nc, err := net.Dial("tcp", r.members.Addrs.Client)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,12 @@ import (
 	"millrace/internal/base/wake"
 	"millrace/internal/protocol/call"
 	"millrace/node/datadir"
+	"millrace/node/internal/gate"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/members"
+	"millrace/node/internal/password"
 	"millrace/node/internal/peer"
+	"millrace/node/internal/replicas"
 	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/shard"
@@ -32,8 +37,6 @@ const (
 	// the flushed map, with its users and passwords, until it hears from a leader of the meta group.
 	// hosting.flushMap says which steps cannot wait for it.
 	mapFlushDelay = time.Second
-	// helloTimeout limits the greeting of one node.
-	helloTimeout = time.Second
 )
 
 // metaGroup is this node's part in the meta group. It owns the replica of shard 0, brings
@@ -42,14 +45,14 @@ type metaGroup struct {
 	id         string // of this node
 	cfg        *Config
 	log        *slog.Logger
-	members    *members
-	gate       *gate
-	replicas   *replicas
+	members    *members.Roster
+	gate       *gate.Gate
+	replicas   *replicas.Set
 	disks      *disks
 	hosting    *hosting
-	caller     *leaderCaller
+	caller     *leadercall.Caller
 	upgrades   *upgrades
-	passwords  *passwordHistory
+	passwords  *password.History
 	machine    *placement.Machine
 	controller *placement.Controller
 
@@ -70,11 +73,11 @@ func (m *metaGroup) start() error {
 		return datadir.Corrupt(err)
 	}
 	m.machine.OnChange(func(cur *placement.Map) {
-		m.passwords.see(cur)
-		m.gate.learn(cur)
-		m.members.maps.Publish(cur)
+		m.passwords.See(cur)
+		m.gate.Learn(cur)
+		m.members.Maps.Publish(cur)
 		m.disks.state.Flusher.Within(mapFlushDelay)
-		m.members.peers.SetSnapshotRate(cur.Settings.SnapshotRate())
+		m.members.Peers.SetSnapshotRate(cur.Settings.SnapshotRate())
 		m.hosting.notify()
 		m.controller.Wake()
 		m.notify()
@@ -94,7 +97,7 @@ func (m *metaGroup) open(create bool) error {
 	if err != nil {
 		return fmt.Errorf("open the meta group: %w", err)
 	}
-	m.replicas.put(placement.MetaShard, s)
+	m.replicas.Put(placement.MetaShard, s)
 	return nil
 }
 
@@ -103,7 +106,7 @@ func (m *metaGroup) notify() { m.wake.Send() }
 
 // leads reports whether this node believes that it leads the meta group.
 func (m *metaGroup) leads() bool {
-	s := m.replicas.get(placement.MetaShard)
+	s := m.replicas.Get(placement.MetaShard)
 	return s != nil && s.Status().Leader == m.id
 }
 
@@ -170,7 +173,7 @@ func (m *metaGroup) run(ctx context.Context) error {
 // node.
 func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	cur := m.machine.Map()
-	if m.members.dir.ClusterID() != "" {
+	if m.members.Dir.ClusterID() != "" {
 		if err := m.checkStanding(ctx, cur); err != nil {
 			return false, err
 		}
@@ -180,13 +183,13 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 	}
 	switch {
 	case cur != nil:
-		if err := m.members.dir.Adopt(cur, m.disks.raise); err != nil {
+		if err := m.members.Dir.Adopt(cur, m.disks.raise); err != nil {
 			return false, err
 		}
-		if err := m.gate.founding.see(cur); err != nil {
+		if err := m.replicas.Founding.See(cur); err != nil {
 			return false, err
 		}
-		m.members.announce()
+		m.members.Announce()
 		if !m.compared {
 			m.compared = true
 			m.compareSettings(cur.Settings)
@@ -196,7 +199,7 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 			return m.unled.IsZero(), nil
 		}
 		return false, m.attempt(m.join(ctx, cur.ClusterID))
-	case m.members.dir.ClusterID() != "":
+	case m.members.Dir.ClusterID() != "":
 		return false, m.checkLost()
 	case m.leads():
 		// This process, or an earlier one that was killed here, has started the meta group,
@@ -211,17 +214,17 @@ func (m *metaGroup) step(ctx context.Context) (settled bool, err error) {
 // checkLost returns an error if the cluster's map is lost: this node was in a cluster,
 // leads the meta group, and has applied all of its log, but has no map.
 func (m *metaGroup) checkLost() error {
-	st := m.replicas.get(placement.MetaShard).Status()
+	st := m.replicas.Get(placement.MetaShard).Status()
 	if !st.Ready || st.Leader != m.id || m.machine.Map() != nil {
 		return nil
 	}
-	return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.cfg.DataDir, m.members.dir.ClusterID()))
+	return datadir.Corrupt(fmt.Errorf("%s belongs to a node of cluster %.8s, but the cluster's map is gone", m.cfg.DataDir, m.members.Dir.ClusterID()))
 }
 
 // creating reports whether this node has started the meta group, and only has to be elected
 // as its one voter. An earlier process may have started it and been killed.
 func (m *metaGroup) creating() bool {
-	s := m.replicas.get(placement.MetaShard)
+	s := m.replicas.Get(placement.MetaShard)
 	return m.created || s != nil && slices.Contains(s.Status().Voters, m.id)
 }
 
@@ -241,7 +244,7 @@ func (m *metaGroup) attempt(err error) error {
 
 // waiting logs why this node is in no cluster yet. It logs the same reason only once.
 func (m *metaGroup) waiting(why string) {
-	m.members.waitsFor.Store(&why)
+	m.members.WaitsFor.Store(&why)
 	if why != m.lastWhy {
 		m.lastWhy = why
 		m.log.Info("not in a cluster yet", "why", why)
@@ -250,7 +253,7 @@ func (m *metaGroup) waiting(why string) {
 
 // placed reports whether the map has this node with its present addresses and version.
 func (m *metaGroup) placed(cur *placement.Map) bool {
-	node, a := cur.Node(m.id), m.members.addrs
+	node, a := cur.Node(m.id), m.members.Addrs
 	return node != nil && node.PeerAddr == a.Peer && node.ClientAddr == a.Client && node.GossipAddr == a.Gossip && node.HTTPAddr == a.HTTP &&
 		node.ClientTLSAddr == a.ClientTLS && node.Levels == level.Served && node.Release == release() &&
 		(node.Locality == m.cfg.Locality || cur.Level < level.Operations)
@@ -261,11 +264,11 @@ func (m *metaGroup) placed(cur *placement.Map) bool {
 func (m *metaGroup) decide(ctx context.Context) error {
 	g := m.greeting()
 	var misfit error
-	for _, member := range m.members.gossip.Members() {
+	for _, member := range m.members.Gossip.Members() {
 		if member.ID == m.id || !member.Alive {
 			continue
 		}
-		info, err := m.members.hello(ctx, member.PeerAddr())
+		info, err := m.members.Hello(ctx, member.PeerAddr())
 		if errors.Is(err, peer.ErrVersion) && member.Meta.InCluster {
 			misfit = fmt.Errorf("%w: cannot join through node %.8s: %w", level.ErrMisfit, member.ID, err)
 		}
@@ -278,7 +281,7 @@ func (m *metaGroup) decide(ctx context.Context) error {
 	if misfit != nil && !reachesCluster {
 		return misfit
 	}
-	m.members.lowest.Store(g.Lowest())
+	m.members.Lowest.Store(g.Lowest())
 	switch d := placement.Decide(g); d.Verdict {
 	case placement.CreateCluster:
 		m.log.Info("creating a cluster", "why", d.Why)
@@ -295,12 +298,12 @@ func (m *metaGroup) decide(ctx context.Context) error {
 // step proposes the cluster itself.
 func (m *metaGroup) create() error {
 	if m.cfg.BootstrapExpect <= 1 {
-		if err := m.gate.founding.begin(); err != nil {
+		if err := m.replicas.Founding.Begin(); err != nil {
 			return err
 		}
 	}
-	s := m.replicas.get(placement.MetaShard)
-	m.replicas.put(placement.MetaShard, nil)
+	s := m.replicas.Get(placement.MetaShard)
+	m.replicas.Put(placement.MetaShard, nil)
 	if err := s.Close(); err != nil {
 		return err
 	}
@@ -322,7 +325,7 @@ func (m *metaGroup) foundArgv() []string {
 // self returns this node's ID, addresses, levels and version, in the order that FOUND and NODE.JOIN
 // expect.
 func (m *metaGroup) self() []string {
-	a := m.members.addrs
+	a := m.members.Addrs
 	return []string{m.id, a.Peer, a.Client, a.Gossip, a.HTTP, a.ClientTLS, fmt.Sprint(level.Served.Min), fmt.Sprint(level.Served.Max), release(), m.cfg.Locality}
 }
 
@@ -334,11 +337,11 @@ func (m *metaGroup) join(ctx context.Context, clusterID string) error {
 // propose runs a command on the leader of the meta group. It returns a refusal as an error, which is
 // level.ErrMisfit if this version does not fit the cluster.
 func (m *metaGroup) propose(ctx context.Context, argv []string) error {
-	w := words(argv)
-	if refusal, ok := placement.Check(w, m.members.level()); !ok {
+	w := leadercall.Words(argv)
+	if refusal, ok := placement.Check(w, m.members.Level()); !ok {
 		return errors.New(string(refusal.Str))
 	}
-	reply, err := m.caller.do(ctx, placement.MetaShard, call.Write, w...)
+	reply, err := m.caller.Do(ctx, placement.MetaShard, call.Write, w...)
 	if why, misfit := strings.CutPrefix(string(reply.Str), "MISFIT "); misfit && reply.IsErr() {
 		return fmt.Errorf("%w: %s", level.ErrMisfit, why)
 	}
@@ -372,7 +375,7 @@ func (m *metaGroup) autoFinalize(ctx context.Context, cur *placement.Map) {
 // this node's map, or nil. If the level rose while this node was running, its replica of the meta
 // group has halted before it took the new map.
 func (m *metaGroup) checkLevel(cur *placement.Map) error {
-	if s := m.replicas.get(placement.MetaShard); s != nil {
+	if s := m.replicas.Get(placement.MetaShard); s != nil {
 		if err := s.Halted(); errors.Is(err, level.ErrMisfit) {
 			return err
 		}
@@ -389,7 +392,7 @@ func (m *metaGroup) watchMembers(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-m.members.gossip.Events():
+		case <-m.members.Gossip.Events():
 			m.controller.Wake()
 			m.notify()
 		}
@@ -398,5 +401,5 @@ func (m *metaGroup) watchMembers(ctx context.Context) error {
 
 // namesOthers reports whether --join names any node but this one.
 func (m *metaGroup) namesOthers() bool {
-	return slices.ContainsFunc(m.cfg.Join, func(addr string) bool { return !m.members.isSelf(addr) })
+	return slices.ContainsFunc(m.cfg.Join, func(addr string) bool { return !m.members.IsSelf(addr) })
 }

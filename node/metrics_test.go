@@ -4,22 +4,23 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/base/latency"
 	"millrace/internal/base/secure"
+	"millrace/internal/format/op"
+	"millrace/internal/protocol/call"
 	"millrace/node/internal/census"
+	"millrace/node/internal/leadercall"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/metrics.md from the metrics of a node")
@@ -46,18 +47,22 @@ func TestMetrics(t *testing.T) {
 	if err := client.Get(ctx, "s").Err(); err == nil {
 		t.Fatal("GET reads a stream")
 	}
-	if !await(t.Context(), func() bool {
-		r.services.listings.census.Refresh(ctx)
-		sum := census.Sum(r.services.listings.census.Tables())
+	if !leadercall.Await(t.Context(), func() bool {
+		r.services.census.Refresh(ctx)
+		sum := census.Sum(r.services.census.Tables())
 		return sum.Groups == 2 && sum.Entries == 1 && sum.Queues == 1
 	}) {
 		t.Fatal("the stream is not counted")
 	}
-	if v := r.services.mirrors.changeMirror(ctx, "m", "paused", "m:", "host:1", "c"); v.IsErr() || !await(t.Context(), func() bool { return r.services.mirrors.puller.Progress() != nil }) {
-		t.Fatalf("no mirror: %s", v.Str)
+	if _, err := r.shards.AskShards(ctx, call.Write, op.Mirror("m", "paused", "m:", "host:1", "c")); err != nil {
+		t.Fatal(err)
 	}
-	r.services.backups.archive.note(1, 1, 0)
-	for range seriesCalls {
+	hasLag := func(f *dto.MetricFamily) bool { return f.GetName() == "millrace_mirror_lag_seconds" }
+	if !leadercall.Await(t.Context(), func() bool { return slices.ContainsFunc(scraped(t, r.Node), hasLag) }) {
+		t.Fatal("no mirror")
+	}
+	ask("MILLRACE BACKUP ARCHIVED 1 0")
+	for range 10 { // from then on, a script has metrics
 		ask("EVAL return(1) 0")
 	}
 	if err := r.disks.state.Flusher.Flush(); err != nil { // for database_bytes
@@ -158,26 +163,5 @@ func testNames(t *testing.T, families []*dto.MetricFamily) {
 				t.Errorf("%s: no node serves %s", file, name)
 			}
 		}
-	}
-}
-
-// Both kinds of buckets have a duration in the right place.
-func TestHistogram(t *testing.T) {
-	var h latency.Histogram
-	h.Add(3e6)
-	reg := prometheus.NewRegistry()
-	reg.MustRegister(collector(func(s scrape) { s.histogram("x_seconds", &h, "x") }))
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := families[0].Metric[0].Histogram
-	for _, b := range got.Bucket {
-		if (b.GetCumulativeCount() == 1) != (b.GetUpperBound() > 0.003) {
-			t.Errorf("classic: %v", b)
-		}
-	}
-	if end := math.Exp2(float64(got.PositiveSpan[0].GetOffset()) / 8); end < 0.0027 || end > 0.0035 || len(got.Bucket) != 20 {
-		t.Errorf("the native bucket ends at %v, beside %d classic ones", end, len(got.Bucket))
 	}
 }

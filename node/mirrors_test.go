@@ -14,6 +14,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/protocol/call"
+	"millrace/node/internal/leadercall"
 	"millrace/node/offline"
 	streams "millrace/stream"
 )
@@ -31,14 +32,14 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 		}
 	}()
 	r := runNode(t, testConfig(t.TempDir()))
-	if _, err := r.shards.callSlot(t.Context(), 0, call.Write, "",
+	if _, err := r.shards.CallSlot(t.Context(), 0, call.Write, "",
 		[]string{"_MIRROR", "m", "following", "", source.Addr().String(), "c"},
 		[]string{"_MIRROR", "m", "BEHIND", fmt.Sprint(time.Now().Add(-time.Minute).UnixMilli())}); err != nil {
 		t.Fatal(err)
 	}
 	var rows []admin.Mirror
-	if !await(t.Context(), func() bool {
-		return json.Unmarshal(r.services.mirrors.list(t.Context(), nil).Str, &rows) == nil && strings.HasPrefix(rows[0].Problem, "the source: ")
+	if !leadercall.Await(t.Context(), func() bool {
+		return json.Unmarshal(operateDo(r.Node, "mirror list").Str, &rows) == nil && strings.HasPrefix(rows[0].Problem, "the source: ")
 	}) || rows[0].State != admin.Stalled {
 		t.Fatalf("the list has %+v", rows)
 	}
@@ -46,7 +47,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 	if st := r.Status(t.Context()); st.Healthy || !slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("the status has %v", st.Problems)
 	}
-	r.services.mirrors.changeMirror(t.Context(), "m", streams.MirrorPromoted)
+	operateDo(r.Node, "mirror promote m")
 	if st := r.Status(t.Context()); slices.ContainsFunc(st.Problems, stalled) {
 		t.Errorf("after the promotion, the status has %v", st.Problems)
 	}
@@ -57,7 +58,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 
 func TestRestoreRaisesFences(t *testing.T) {
 	lost := runNode(t, testConfig(t.TempDir()))
-	m, dir, floor := lost.members.maps.Table().Map(), t.TempDir(), streams.FenceFloor(time.Now().UnixMilli())
+	m, dir, floor := lost.members.Table().Map(), t.TempDir(), streams.FenceFloor(time.Now().UnixMilli())
 	if err := lost.end(t); err != nil {
 		t.Fatal(err)
 	}
@@ -65,26 +66,10 @@ func TestRestoreRaisesFences(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := runNode(t, testConfig(dir))
-	if v, err := r.shards.callSlot(t.Context(), 0, call.Write, "s", []string{"XFENCE", "s"}); err != nil || uint64(v.Int) <= floor {
+	if v, err := r.shards.CallSlot(t.Context(), 0, call.Write, "s", []string{"XFENCE", "s"}); err != nil || uint64(v.Int) <= floor {
 		t.Errorf("the first fence is %d, %v", v.Int, err)
 	}
 	if err := r.end(t); err != nil {
 		t.Error(err)
-	}
-}
-
-// Each stored address has its port.
-func TestSourceIsStoredWithPorts(t *testing.T) {
-	for from, want := range map[string]string{
-		"db1, db2:7000":            "db1:6379,db2:7000",
-		"::1":                      "[::1]:6379",
-		"rediss://ann@db1":         "rediss://ann@db1:6379",
-		"redis://db1:6379/0":       "redis://db1:6379/0",
-		"db1,redis://db2:6379/1":   "",
-		"redis://:secret@db1:6379": "",
-	} {
-		if got, err := checkSource(from); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: %q, %v; want %q", from, got, err, want)
-		}
 	}
 }

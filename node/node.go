@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"time"
@@ -17,12 +18,27 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
 	"millrace/node/datadir"
+	"millrace/node/internal/delivery"
+	"millrace/node/internal/fitness"
+	"millrace/node/internal/founding"
+	"millrace/node/internal/gate"
+	"millrace/node/internal/gather"
 	"millrace/node/internal/gossip"
 	"millrace/node/internal/history"
 	"millrace/node/internal/httpserver"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/leaderships"
+	"millrace/node/internal/logwitness"
+	"millrace/node/internal/members"
+	"millrace/node/internal/password"
 	"millrace/node/internal/peer"
+	"millrace/node/internal/replicas"
+	"millrace/node/internal/shardclient"
+	"millrace/node/internal/space"
+	"millrace/node/internal/tiering"
 	"millrace/node/internal/tracing"
 	"millrace/node/placement"
+	"millrace/node/tier"
 	"millrace/raftlog/disk"
 	"millrace/resp"
 	"millrace/router"
@@ -42,24 +58,25 @@ type Node struct {
 	limits *limits
 
 	dir   *datadir.Dir
-	space *space
+	space *space.Disk
 	disks *disks
-	logs  *logWitness
+	logs  *logwitness.Party
 
 	certs     certificates
 	listeners listeners
 	peers     *peer.Peers
-	members   *members
-	gate      *gate
-	fitness   *fitnessWatch
+	members   *members.Roster
+	gate      *gate.Gate
+	fitness   *fitness.Watch
 	sentinels sentinels
 
-	replicas    *replicas
-	shards      *shardClient
+	replicas    *replicas.Set
+	shards      *shardclient.Client
+	gatherer    *gather.Gatherer
 	hosting     *hosting
 	meta        *metaGroup
-	leaderships *leaderships
-	tier        *tiering // nil without a bucket
+	leaderships *leaderships.Keeper
+	tier        *tiering.Storage // nil without a bucket
 
 	router   *router.Router
 	services *services
@@ -82,19 +99,21 @@ func Open(cfg Config) (*Node, error) {
 	n := newNode(cfg, dir)
 	for _, step := range []func() error{
 		func() error { return n.certs.open(&n.cfg, n.log) },
-		func() error { return n.replicas.founding.load(&n.cfg) },
+		func() error {
+			return n.replicas.Founding.Load(founding.Settings{DataDir: cfg.DataDir, PeerAddr: cfg.PeerAddr, Join: cfg.Join})
+		},
 		n.startTracer,
 		n.listen, // before the disks, so that a port in use is found before anything is written
 		n.advertise,
-		func() error { return n.members.checkOriginal(cfg.DataDir) },
-		func() (err error) { n.tier, err = openTiering(&n.cfg, n.shards, n.log); return err },
+		n.checkOriginal,
+		n.openBucket,
 		n.openStorage,
 		n.openClaimant,
-		func() error { return n.logs.start(cfg.DataDir, n.disks, n.log) },
+		func() error { return n.logs.Start(cfg.DataDir, n.disks.log, n.disks.lost, n.log) },
 		n.startGossip,
 		n.startReplicas,
 		n.startRouter,
-		func() error { return n.members.addrs.save(cfg.DataDir) },
+		func() error { return n.Addresses().save(cfg.DataDir) },
 	} {
 		if err := step(); err != nil {
 			return nil, errors.Join(err, n.close())
@@ -111,27 +130,26 @@ func newNode(cfg Config, dir *datadir.Dir) *Node {
 	n := &Node{cfg: cfg, dir: dir, limits: newLimits(&cfg), failed: make(chan error, 1), stopping: make(chan struct{})}
 	id, log := dir.Identity().NodeID, cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	n.log = slog.New(slog.NewMultiHandler(log.Handler(), repeat.NewHandler(n.logged.Handler()))).With("node", id[:8])
-	n.space = &space{dir: cfg.DataDir, log: n.log}
+	n.space = &space.Disk{Dir: cfg.DataDir, Log: n.log}
 	if dir.ClusterID() != "" {
-		n.space.ledger.Restarted()
+		n.space.Ledger.Restarted()
 	}
-	n.members = &members{id: id, log: n.log, dir: dir, maps: placement.NewHolder(), space: n.space, started: time.Now(), restarted: dir.ClusterID() != ""}
-	n.members.lowest.Store(id)
-	n.members.secretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
-	n.fitness = newFitnessWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() }, n.flushFailure)
-	n.replicas = newReplicas(n.members, n.space)
-	n.space.logsHeld = n.replicas.logsHeld
-	n.logs = &logWitness{members: n.members, replicas: n.replicas}
-	n.gate = newGate(n)
-	n.shards = &shardClient{log: n.log, members: n.members, replicas: n.replicas, leaders: placement.NewLeaders()}
+	n.members = members.New(dir, n.space, n.log)
+	n.members.SecretsMark.Store(markOf(cfg.Secret, cfg.SecondSecret))
+	n.fitness = fitness.NewWatch(n.log, n.members, func() bool { return n.disks != nil && n.disks.stalled() }, n.flushFailure)
+	n.replicas = replicas.New(n.members, n.space)
+	n.space.LogsHeld = n.replicas.LogsHeld
+	n.logs = &logwitness.Party{Members: n.members, Replicas: n.replicas}
+	n.gate = gate.New(n.members, n.replicas, n.logs, cfg.DeadAfter, n.log)
+	n.shards = &shardclient.Client{Log: n.log, Members: n.members, Replicas: n.replicas, Leaders: placement.NewLeaders()}
 	return n
 }
 
 // startTracer prepares traces, if there is a collector for them.
 func (n *Node) startTracer() (err error) {
 	if n.cfg.Tracing.Endpoint != "" {
-		n.tracer, err = tracing.New(n.cfg.Tracing, n.members.id, n.log)
-		n.replicas.tracer = n.tracer
+		n.tracer, err = tracing.New(n.cfg.Tracing, n.members.ID, n.log)
+		n.replicas.Tracer = n.tracer
 	}
 	return err
 }
@@ -156,8 +174,8 @@ func (n *Node) listen() (err error) {
 	}
 	n.peers, err = peer.Listen(peer.Config{
 		TLS:    between,
-		NodeID: n.members.id, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
-		Resolve: n.members.resolve, Handler: peerHandler{n.replicas, n.cfg.BootstrapExpect, n.fitness}, Stalled: n.fitness.stalled, Logger: n.log,
+		NodeID: n.members.ID, ClusterID: n.dir.ClusterID, Secret: n.cfg.Secret, SecondSecret: n.cfg.SecondSecret, ListenAddr: n.cfg.PeerAddr,
+		Resolve: n.members.Resolve, Handler: peerHandler{n.replicas, n.members, n.cfg.BootstrapExpect, n.fitness}, Stalled: n.fitness.Stalled, Logger: n.log,
 		Account: n.limits.queued, Clock: n.clock.nowMS, Witness: n.logs, Gate: n.gate,
 		Watcher: failover{n.shards, n.fitness},
 		Limits: peer.Limits{
@@ -169,9 +187,10 @@ func (n *Node) listen() (err error) {
 	if err != nil {
 		return fmt.Errorf("peer-addr: %w", err)
 	}
-	n.members.peers = n.peers
-	n.shards.delivery = &delivery{self: n.members.id, local: n.replicas, peers: n.peers, trips: &roundTrips{links: n.peers.Stats}, fitness: n.fitness}
-	n.shards.caller = newLeaderCaller(n.shards.delivery, routerLeaders{n.shards.leaders}, n.shards.nodesToAsk)
+	n.members.Peers = n.peers
+	n.shards.Delivery = delivery.New(n.members.ID, n.replicas, n.peers, n.fitness.TakesFrom)
+	n.shards.Caller = leadercall.New(n.shards.Delivery, leadercall.Leaders{Leaders: n.shards.Leaders}, n.shards.NodesToAsk)
+	n.gatherer = gather.New(n.members, n.shards.Caller)
 	if err := checkFree(n.cfg.GossipAddr); err != nil {
 		return fmt.Errorf("gossip-addr: %w", err)
 	}
@@ -244,32 +263,57 @@ func (n *Node) openStorage() (err error) {
 	if !n.cfg.Embedded {
 		debug.SetMemoryLimit(n.cfg.MemoryBytes)
 	}
-	if n.space.fs, err = openFS(dir); err != nil {
+	if n.space.FS, err = openFS(dir); err != nil {
 		return err
 	}
-	if _, err := n.space.check(time.Now()); err != nil { // before replicas take anything
+	if _, err := n.space.Check(time.Now()); err != nil { // before replicas take anything
 		return err
 	}
 	id := n.dir.Identity()
-	checked, err := checkDirectory(n.space.fs, dir, id, n.fatal)
+	checked, err := checkDirectory(n.space.FS, dir, id, n.fatal)
 	if err == nil {
-		n.disks, err = openDisks(n.space.fs, dir, diskBudget{n.cfg.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull)
+		n.disks, err = openDisks(n.space.FS, dir, diskBudget{n.cfg.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.DiskFull)
 	}
 	if err != nil {
 		if ExitCode(err) == disk.Full.ExitCode() {
-			err = fmt.Errorf("%w; %s", err, n.space.hint())
+			err = fmt.Errorf("%w; %s", err, n.space.Hint())
 		}
 		return err
 	}
 	if cacheOutsideHeap && !n.cfg.Embedded {
 		debug.SetMemoryLimit(n.cfg.MemoryBytes - n.disks.cache.MaxSize()) // the cache's size includes the memtables
 	}
-	n.space.flusher, n.space.ballastBytes = n.disks.state.Flusher, n.cfg.BallastBytes
-	n.space.layBallast(n.cfg.BallastBytes)
+	n.space.Flusher, n.space.BallastBytes = n.disks.state.Flusher, n.cfg.BallastBytes
+	n.space.LayBallast(n.cfg.BallastBytes)
 	if err := checked.handOver(n.disks); err != nil || id.ClusterID == "" {
 		return err
 	}
 	return n.disks.raise(id.Format) // a crash may have come between the identity file and the databases
+}
+
+// openBucket opens tiered storage, if it is configured.
+func (n *Node) openBucket() error {
+	if n.cfg.Tier == "" {
+		return nil
+	}
+	bucket, err := tier.Open(n.cfg.Tier, n.cfg.TierIdentityFile)
+	if err != nil {
+		return badSetting("tier", "%v", err)
+	}
+	n.tier, err = tiering.Open(tiering.Env{Bucket: bucket, DataDir: n.cfg.DataDir, CacheBytes: n.cfg.TierCacheBytes, Shards: n.shards, Short: n.space.ShortFor, Log: n.log})
+	if err != nil {
+		return err
+	}
+	n.space.Brake = n.tier.Keeper.Brake
+	return nil
+}
+
+// openClaimant gives a node with a bucket its part in the claim on it.
+func (n *Node) openClaimant() error {
+	if n.tier == nil {
+		return nil
+	}
+	return n.tier.OpenClaimant(func(ctx context.Context) bool { return n.services.tier.Vouched(ctx) })
 }
 
 // startGossip makes this node known to the others.
@@ -280,12 +324,12 @@ func (n *Node) startGossip() error {
 	}
 	// Gossip must know the members' addresses from its first packet on. startReplicas reports a map that cannot be read.
 	if stored, err := placement.ReadMap(pebblekv.Reader{R: n.disks.state.DB}); err == nil {
-		n.gate.learn(stored)
+		n.gate.Learn(stored)
 	}
 	g, err := gossip.Start(gossip.Config{
-		NodeID: n.members.id, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
-		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, peersFile),
-		Meta: n.members.gossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip, Expected: n.members.gossipAddrs, Admit: n.gate.admitsGossip,
+		NodeID: n.members.ID, BindAddr: n.cfg.GossipAddr, Advertise: n.cfg.Advertise, Label: "millrace",
+		SecretKey: key, SecondKey: second, Seeds: n.cfg.Join, PeersFile: filepath.Join(n.cfg.DataDir, logwitness.PeersFile),
+		Meta: n.members.GossipMeta(), Logger: n.log, MaxStreams: n.limits.files.gossip, Expected: n.members.GossipAddrs, Admit: n.gate.AdmitsGossip,
 	})
 	if errors.Is(err, gossip.ErrHost) {
 		return fmt.Errorf("advertise: %w; set --advertise to a name that this machine can resolve, or to an IP address of it", err)
@@ -293,8 +337,9 @@ func (n *Node) startGossip() error {
 	if err != nil {
 		return fmt.Errorf("gossip-addr: %w", err)
 	}
-	n.members.gossip = g
-	n.members.addrs.Gossip = g.LocalAddr()
+	n.members.Gossip = g
+	n.space.JoinCluster(space.Cluster{Self: n.members.ID, Table: n.members.Table, Gossip: g, Announce: n.members.Announce})
+	n.members.Addrs.Gossip = g.LocalAddr()
 	return nil
 }
 
@@ -305,42 +350,50 @@ func (n *Node) startReplicas() error {
 	ms, shards, state := n.members, n.shards, n.disks.state.DB
 	machine := placement.NewMachine(func(read func(kv.Reader) error) error { return read(pebblekv.Reader{R: state}) })
 	n.hosting = &hosting{
-		id: ms.id, dir: n.cfg.DataDir, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, space: n.space,
-		peers: n.peers, common: n.shardConfig(), status: shards.shardStatus, learn: n.learn, shardFailed: n.shardFailed,
+		id: ms.ID, dir: n.cfg.DataDir, log: n.log, machine: machine, members: ms, replicas: n.replicas, disks: n.disks, space: n.space,
+		peers: n.peers, common: n.shardConfig(), status: shards.ShardStatus, learn: n.learn, shardFailed: n.shardFailed,
 		limits: n.limits, changed: wake.NewSignal(), met: make(map[string]bool),
 	}
 	n.meta = &metaGroup{
-		id: ms.id, cfg: &n.cfg, log: n.log, machine: machine, members: ms, gate: n.gate, replicas: n.replicas, disks: n.disks, hosting: n.hosting,
-		caller: shards.caller, upgrades: &upgrades{machine, ms, shards}, wake: wake.NewSignal(),
-		passwords: loadPasswordHistory(filepath.Join(n.cfg.DataDir, passwordsFile), n.dir.ClusterID() != "", n.cfg.passwordSums()),
+		id: ms.ID, cfg: &n.cfg, log: n.log, machine: machine, members: ms, gate: n.gate, replicas: n.replicas, disks: n.disks, hosting: n.hosting,
+		caller: shards.Caller, upgrades: &upgrades{machine, ms, shards}, wake: wake.NewSignal(),
+		passwords: password.LoadHistory(n.cfg.DataDir, n.dir.ClusterID() != "", password.Sums(n.cfg.RequirePass, n.cfg.SecondPass)),
 	}
 	n.meta.controller = placement.NewController(world{shards, n.meta}, n.log)
 	n.meta.controller.DeadAfter = n.cfg.DeadAfter
-	n.leaderships = &leaderships{log: n.log, members: ms, replicas: n.replicas, leaders: shards.leaders, caller: shards.caller, delivery: shards.delivery, fitness: n.fitness}
+	n.leaderships = &leaderships.Keeper{Log: n.log, Members: ms, Replicas: n.replicas, Leaders: shards.Leaders, Caller: shards.Caller, Delivery: shards.Delivery, Fitness: n.fitness}
 	if err := n.hosting.finishRetiring(); err != nil {
 		return err
 	}
 	return n.meta.start()
 }
 
+const (
+	// productionDigestEvery is the DigestEvery of shards, the same on all nodes. At 1,000 records a second, a
+	// part of the state is digested each quarter of a minute, or less often if it is large.
+	productionDigestEvery = 1 << 14
+	// productionDigestBytes is the size of these parts.
+	productionDigestBytes = 256 << 20
+)
+
 // shardConfig returns the configuration that all replicas of this node have in common.
 func (n *Node) shardConfig() shard.Config {
-	counts := &n.replicas.counts
+	counts := &n.replicas.Counts
 	c := shard.Config{
-		NodeID: n.members.id, StagingDir: filepath.Join(n.cfg.DataDir, datadir.StagingDir), SnapshotSlots: make(chan struct{}, shard.SendsDefault),
-		Prober: n.shards.delivery, LargeReads: n.limits.large, Clock: n.clock.nowMS, ClockOf: n.peers.Clock, Level: n.members.level,
+		NodeID: n.members.ID, StagingDir: filepath.Join(n.cfg.DataDir, datadir.StagingDir), SnapshotSlots: make(chan struct{}, shard.SendsDefault),
+		Prober: n.shards.Delivery, LargeReads: n.limits.large, Clock: n.clock.nowMS, ClockOf: n.peers.Clock, Level: n.members.Level,
 		Limits: shard.Limits{
 			LogRecords: uint64(n.cfg.LogRecords), TrailingRecords: uint64(n.cfg.LogRecords / 4),
 			QueueBytes: int(min(max(n.cfg.MemoryBytes/writeQueueShare, minWriteQueue), maxWriteQueue)),
 		},
 		Witness: n.logs.Witness, AskLog: n.peers.LogView, Started: time.Now(),
 		Timing: shard.Timing{Heartbeat: n.cfg.leaderTimeout()}, Lost: n.peers.Lost,
-		Tight: n.space.tight.Load, Scarce: n.space.low.Load, CopyRoom: shard.NewCopyRoom(n.space.forCopies),
-		OnDue:  func(names int64) { counts.expired.Add(names) },
-		Logger: n.log, Metrics: counts.stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
+		Tight: n.space.LogsMustShrink, Scarce: n.space.NearlyFull, CopyRoom: shard.NewCopyRoom(n.space.ForCopies),
+		OnDue:  func(names int64) { counts.Expired.Add(names) },
+		Logger: n.log, Metrics: counts.Stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
 	}
 	if n.tier != nil {
-		c.Cold = n.tier.reader
+		c.Cold = n.tier.Reader
 	}
 	if n.cfg.EnableDebug {
 		c.DigestEvery, c.DigestBytes = digestEvery, 0
@@ -352,9 +405,9 @@ func (n *Node) shardConfig() shard.Config {
 // empty leader means that the leader of term is lost.
 func (n *Node) learn(id uint32, leader string, term uint64) {
 	if leader == "" {
-		n.shards.leaders.Forget(id, term)
+		n.shards.Leaders.Forget(id, term)
 	} else {
-		n.shards.leaders.Learn(id, leader, term)
+		n.shards.Leaders.Learn(id, leader, term)
 	}
 	if id == placement.MetaShard {
 		n.meta.notify()
@@ -376,27 +429,20 @@ func (n *Node) startRouter() (err error) {
 	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes}
 	names, _ := sentinel.ParseNames(n.cfg.SentinelNames, n.cfg.DefaultDB) // Open has checked them
 	n.sentinels.directory = sentinel.New(names, &n.sentinels)
+	others := otherRouters{n.members, n.gatherer}
 	rc := router.Config{
-		NodeID: n.members.id, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.delivery, Topology: n.members.topology, Leaders: routerLeaders{n.shards.leaders},
-		Users: clusterUsers{n.members.maps, n.shards.caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
-		Progress: n.shards.progress, CatchUp: n.shards.applyAcknowledged, Probe: n.shards.delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.fullest.Load,
-		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.level,
+		NodeID: n.members.ID, Listener: n.listeners.clients, TLSListener: n.listeners.tlsClients, Backend: n.shards.Delivery, Topology: n.members.Topology, Leaders: leadercall.Leaders{Leaders: n.shards.Leaders},
+		Users: clusterUsers{n.members.Maps, n.shards.Caller}, RequirePass: n.cfg.RequirePass, SecondPass: n.cfg.SecondPass, Version: Version, Info: info.fields, ResetStats: info.resetStats,
+		Progress: n.shards.Progress, CatchUp: n.shards.ApplyAcknowledged, Probe: n.shards.Delivery.Probe, Shutdown: n.shutdown(), DiskUsed: n.space.FullestPercent,
+		DataDir: n.cfg.DataDir, KeyspaceScope: n.cfg.KeyspaceScope, DefaultDB: n.cfg.DefaultDB, EnableFlush: n.cfg.EnableFlush, Logger: n.log, LogLevel: n.cfg.LogLevel, Account: n.limits.account, LargeRate: &n.limits.largeRate, Level: n.members.Level,
 		Tiered: n.tier != nil, Sentinel: n.sentinels.directory, SentinelListener: n.listeners.sentinel,
-		PendingPass: n.meta.passwords.isPending,
-		PassDiffers: func(ctx context.Context) bool { return n.services.health.password.differs(ctx) },
-		FlushDB:     func() bool { return n.members.maps.Table().Map().Settings.FlushDB },
+		PendingPass: n.meta.passwords.IsPending,
+		PassDiffers: func(ctx context.Context) bool { return n.services.passwordFiles.Differs(ctx) },
+		FlushDB:     func() bool { return n.members.Table().Map().Settings.FlushDB },
 		Operate: func(ctx context.Context, argv [][]byte) resp.Value {
-			return n.services.commands.run(ctx, "MILLRACE", argv)
+			return n.services.commands.Run(ctx, "MILLRACE", argv)
 		},
-		PubSubParts: func(ctx context.Context, words []string) resp.Value {
-			return n.services.gatherer.pubsubParts(ctx, words)
-		},
-		ClientListParts: func(ctx context.Context, words []string) resp.Value {
-			return n.services.gatherer.clientListParts(ctx, words)
-		},
-		ReviewOthers: func(ctx context.Context, version uint64, users []string) {
-			n.services.gatherer.reviewOthers(ctx, version, users)
-		},
+		PubSubParts: others.pubsubParts, ClientListParts: others.clientListParts, ReviewOthers: others.reviewOthers,
 		ClientIDBase: clientIDBase(),
 		Limits: router.Limits{
 			MaxConnections: n.limits.files.clients, Connections: n.limits.clientsAtOnce(),
@@ -404,7 +450,7 @@ func (n *Node) startRouter() (err error) {
 		},
 	}
 	if n.cfg.Audit != nil {
-		rc.Audit = n.cfg.Audit.With("node", n.members.id[:8])
+		rc.Audit = n.cfg.Audit.With("node", n.members.ID[:8])
 	}
 	if n.tracer != nil {
 		rc.Trace = n.tracer.Begin
@@ -412,8 +458,8 @@ func (n *Node) startRouter() (err error) {
 	n.cfg.warnShortPassword(n.log)
 	if n.cfg.EnableDebug {
 		n.log.Warn("enable-debug is set: clients can disturb this node with DEBUG")
-		commands := (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.fs}).commands()
-		rc.Debug = func(ctx context.Context, argv [][]byte) resp.Value { return commands.run(ctx, "DEBUG", argv) }
+		commands := (&debugger{n.log, n.replicas, n.shards, &n.clock, n.space.FS}).commands()
+		rc.Debug = func(ctx context.Context, argv [][]byte) resp.Value { return commands.Run(ctx, "DEBUG", argv) }
 	}
 	if n.router, err = router.New(rc); err != nil {
 		return err
@@ -433,19 +479,19 @@ func (n *Node) close() error {
 	}
 	n.listeners.close()
 	if n.services != nil {
-		n.services.backups.closeIf(func(string, *viewSet) bool { return true })
+		n.services.backups.CloseViews()
 	}
-	if n.shards.caller != nil {
-		n.shards.caller.calls.Close()
+	if n.shards.Caller != nil {
+		n.shards.Caller.Calls.Close()
 	}
-	errs = append(errs, n.replicas.close())
+	errs = append(errs, n.replicas.Close())
 	if n.tier != nil {
-		n.tier.reader.Close()
+		n.tier.Reader.Close()
 	}
-	if n.members.gossip != nil {
+	if n.members.Gossip != nil {
 		// An error means that some node has not heard the goodbye. It will notice by itself.
-		_ = n.members.gossip.Leave(leaveTimeout)
-		errs = append(errs, n.members.gossip.Close())
+		_ = n.members.Gossip.Leave(leaveTimeout)
+		errs = append(errs, n.members.Gossip.Close())
 	}
 	if n.peers != nil {
 		n.peers.Close()
@@ -462,11 +508,14 @@ func (n *Node) close() error {
 }
 
 // flushFailure returns why the databases cannot flush, or nil if they can or are not open yet.
-func (n *Node) flushFailure() *disk.Failure {
+func (n *Node) flushFailure() error {
 	if n.disks == nil {
 		return nil
 	}
-	return n.disks.failure()
+	if f := n.disks.failure(); f != nil {
+		return f.Err
+	}
+	return nil
 }
 
 // Ready returns nil when clients should use this node: it has the cluster's map, has once known a
@@ -474,7 +523,7 @@ func (n *Node) flushFailure() *disk.Failure {
 //
 // A shard that loses its leader later leaves the node ready. All nodes would report that loss together, and a
 // load balancer would then keep clients from the other shards too.
-func (n *Node) Ready() error { return n.services.health.ready() }
+func (n *Node) Ready() error { return n.services.health.Ready() }
 
 // CaughtUp returns nil once the leaders of all shards have reached this node's replicas and found them
 // up to date. From then on it always returns nil, so that a burst of writes does not take the node
@@ -482,11 +531,11 @@ func (n *Node) Ready() error { return n.services.health.ready() }
 //
 // Ready does not wait for that, because a node that is behind can forward commands. But a program that
 // restarts one node after the other must wait: until then, the next node's shards have no majority without it.
-func (n *Node) CaughtUp(ctx context.Context) error { return n.services.health.caughtUp(ctx) }
+func (n *Node) CaughtUp(ctx context.Context) error { return n.services.health.CaughtUp(ctx) }
 
 // Status asks the leaders and replicas of all shards for their state, and lists everything
 // that an operator should know.
-func (n *Node) Status(ctx context.Context) admin.Status { return n.services.health.status(ctx) }
+func (n *Node) Status(ctx context.Context) admin.Status { return n.services.health.Status(ctx) }
 
 // ReloadFiles reads the files of all certificates and secrets now, instead of within five seconds.
 func (n *Node) ReloadFiles() {
@@ -495,4 +544,7 @@ func (n *Node) ReloadFiles() {
 }
 
 // Addresses returns the addresses at which clients and other nodes reach this node.
-func (n *Node) Addresses() Addresses { return n.members.addrs }
+func (n *Node) Addresses() Addresses {
+	a := n.members.Addrs
+	return Addresses{PID: os.Getpid(), NodeID: n.members.ID, Client: a.Client, ClientTLS: a.ClientTLS, Peer: a.Peer, Gossip: a.Gossip, HTTP: a.HTTP, Sentinel: a.Sentinel}
+}

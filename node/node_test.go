@@ -17,6 +17,8 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/protocol/call"
 	"millrace/node/datadir"
+	"millrace/node/internal/health"
+	"millrace/node/internal/leadercall"
 	"millrace/node/placement"
 	"millrace/shard"
 )
@@ -146,7 +148,7 @@ func TestStopLeavesNothing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	for round := range 2 {
 		n := runNode(t, testConfig(dir))
-		writer, blocked, idle := dial(t, n.members.addrs.Client), dial(t, n.members.addrs.Client), dial(t, n.members.addrs.Client)
+		writer, blocked, idle := dial(t, n.members.Addrs.Client), dial(t, n.members.Addrs.Client), dial(t, n.members.Addrs.Client)
 		idle.send("PING")
 		if got := idle.line(); got != "+PONG" {
 			t.Fatal(got)
@@ -170,7 +172,7 @@ func TestStopLeavesNothing(t *testing.T) {
 		if err := n.end(t); err != nil {
 			t.Errorf("Run returned %v", err)
 		}
-		if _, err := net.DialTimeout("tcp", n.members.addrs.Client, time.Second); err == nil {
+		if _, err := net.DialTimeout("tcp", n.members.Addrs.Client, time.Second); err == nil {
 			t.Error("the stopped node still listens")
 		}
 	}
@@ -179,7 +181,7 @@ func TestStopLeavesNothing(t *testing.T) {
 // waitBlocked waits until a call is blocked in shard 1.
 func waitBlocked(t *testing.T, n *Node) {
 	t.Helper()
-	for deadline := time.Now().Add(startTimeout); n.replicas.get(1).Status().Waiters != 1; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(startTimeout); n.replicas.Get(1).Status().Waiters != 1; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the call does not block")
 		}
@@ -268,13 +270,13 @@ func TestUnknownMetaCommand(t *testing.T) {
 	if err := r.meta.propose(context.Background(), []string{"SHARDS.FLY", "1"}); err == nil || !strings.Contains(err.Error(), "unknown command") {
 		t.Errorf("from this node: %v", err)
 	}
-	leader, term := r.shards.leaders.Get(placement.MetaShard)
+	leader, term := r.shards.Leaders.Get(placement.MetaShard)
 	answer := make(chan call.Result, 1)
-	peerHandler{replicas: r.replicas, fitness: r.fitness}.Submit(&call.Call{
-		Shard: placement.MetaShard, Term: term, Kind: call.Write, Cmds: [][][]byte{words([]string{"SHARDS.FLY"})}, Proto: 2, TimeoutMS: 1000,
+	peerHandler{Set: r.replicas, fitness: r.fitness}.Submit(&call.Call{
+		Shard: placement.MetaShard, Term: term, Kind: call.Write, Cmds: [][][]byte{leadercall.Words([]string{"SHARDS.FLY"})}, Proto: 2, TimeoutMS: 1000,
 		Done: func(res call.Result) { answer <- res },
 	})
-	if res := <-answer; leader != r.members.id || res.Err != nil || !strings.HasPrefix(string(res.Reply), "-ERR unknown command") {
+	if res := <-answer; leader != r.members.ID || res.Err != nil || !strings.HasPrefix(string(res.Reply), "-ERR unknown command") {
 		t.Errorf("from a peer: %q, %v", res.Reply, res.Err)
 	}
 	if err := r.end(t); err != nil {
@@ -294,7 +296,7 @@ func testRemovalIsFinished(t *testing.T, stays bool) {
 	checkGoroutines(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	r := runNode(t, testConfig(dir))
-	w := dial(t, r.members.addrs.Client)
+	w := dial(t, r.members.Addrs.Client)
 	w.send("XADD s 1-1 a b")
 	w.line()
 	if err := r.end(t); err != nil {
@@ -332,14 +334,14 @@ func TestReadyBeforeCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Ready(); !errors.Is(err, errNotReady) {
+	if err := n.Ready(); !errors.Is(err, health.ErrNotReady) {
 		t.Errorf("ready: %v", err)
 	}
 	st := n.Status(context.Background())
 	if st.Healthy || len(st.Problems) == 0 || st.ClusterID != "" || len(st.Shards) != 0 {
 		t.Errorf("%+v", st)
 	}
-	if _, err := n.shards.caller.do(expired(), placement.MetaShard, call.Admin, []byte("STATUS")); err == nil {
+	if _, err := n.shards.Caller.Do(expired(), placement.MetaShard, call.Admin, []byte("STATUS")); err == nil {
 		t.Error("a meta group without a leader answers")
 	}
 	if err := n.close(); err != nil {

@@ -9,15 +9,15 @@ import (
 // another node.
 func TestReachItself(t *testing.T) {
 	n, other := runNode(t, testConfig(t.TempDir())), runNode(t, testConfig(t.TempDir()))
-	own := n.members.addrs.Peer
-	if err := n.members.reachItself(t.Context(), own); err != nil {
+	own := n.members.Addrs.Peer
+	if err := n.members.ReachItself(t.Context(), own); err != nil {
 		t.Error(err)
 	}
 	for _, tc := range []struct{ addr, want string }{
-		{other.members.addrs.Peer, "cluster"}, // another node, of another cluster
+		{other.members.Addrs.Peer, "cluster"}, // another node, of another cluster
 		{strings.Replace(own, "127.0.0.1", "127.0.0.99", 1), "refused"},
 	} {
-		if err := n.members.reachItself(t.Context(), tc.addr); err == nil || !strings.Contains(err.Error(), tc.want) {
+		if err := n.members.ReachItself(t.Context(), tc.addr); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v, want %q", tc.addr, err, tc.want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/node/datadir"
+	"millrace/node/internal/metrics"
 	"millrace/raftlog/disk"
 	"millrace/test/released"
 )
@@ -24,7 +25,7 @@ func testReleasedMetrics(t *testing.T, families []*dto.MetricFamily) {
 		for _, l := range f.GetMetric()[0].GetLabel() {
 			line += " " + l.GetName()
 		}
-		if strings.HasPrefix(line, metricPrefix) {
+		if strings.HasPrefix(line, metrics.Prefix) {
 			today = append(today, line)
 		}
 	}

@@ -2,51 +2,18 @@ package node
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"millrace/internal/protocol/call"
-	"millrace/node/placement"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/replicas"
 )
-
-// TestUnknownCommandsStayOutOfTheLog checks that a call is refused if one of its commands would halt
-// the replicas of its shard. It may come from a node of a newer version.
-func TestUnknownCommandsStayOutOfTheLog(t *testing.T) {
-	for _, tc := range []struct {
-		shard    uint32
-		commands []string
-		want     string
-	}{
-		{1, []string{"XADD s * f v", "xgroup CREATE s g 0", "_FLUSH", "XADD"}, ""},
-		{1, []string{"SET k v", "MILLRACE HELP"}, "ERR unknown command 'MILLRACE'"},
-		{1, []string{"XGROUP FOO s"}, "ERR unknown command 'XGROUP'"},
-		{1, []string{"NODE.JOIN x"}, "ERR unknown command 'NODE.JOIN'"},
-		{placement.MetaShard, []string{"SET k v"}, "unknown command"},
-		{placement.MetaShard, []string{"SHARDS.CREATE 1"}, ""},
-	} {
-		c := &call.Call{Shard: tc.shard, Kind: call.Write}
-		for _, line := range tc.commands {
-			var argv [][]byte
-			for w := range strings.FieldsSeq(line) {
-				argv = append(argv, []byte(w))
-			}
-			c.Cmds = append(c.Cmds, argv)
-		}
-		got := ""
-		if refusal := unknownIn(c, 1); refusal != nil {
-			got = string(refusal.Str)
-		}
-		if tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
-			t.Errorf("%q: %q, want %q", tc.commands, got, tc.want)
-		}
-	}
-}
 
 // TestReturnedReplicaIsNotRead gives a node a replica that is behind the one that it had before. Stale reads wait for it.
 func TestReturnedReplicaIsNotRead(t *testing.T) {
 	n := runNode(t, testConfig(t.TempDir()))
 	defer n.end(t)
-	w := dial(t, n.members.addrs.Client)
+	w := dial(t, n.members.Addrs.Client)
 	incr := func(times int) {
 		for range times {
 			w.send("INCR k")
@@ -56,17 +23,23 @@ func TestReturnedReplicaIsNotRead(t *testing.T) {
 	incr(20)
 	other := runNode(t, testConfig(t.TempDir())) // its replica stands for the new one
 	defer other.end(t)
-	r := newReplicas(n.members, n.space)
-	r.put(1, n.replicas.get(1))
-	r.put(1, nil)
-	r.put(1, other.replicas.get(1))
-	read := newCall(1, 0, call.ReadStale, words([]string{"GET", "k"}))
-	if res, _ := r.refuses(r.get(1), read); !errors.Is(res.Err, call.ErrNoShard) {
-		t.Errorf("behind the old replica: %+v", res)
+	r := replicas.New(n.members, n.space)
+	r.Put(1, n.replicas.Get(1))
+	r.Put(1, nil)
+	r.Put(1, other.replicas.Get(1))
+	read := func() error {
+		done := make(chan call.Result, 1)
+		c := leadercall.NewCall(1, 0, call.ReadStale, leadercall.Words([]string{"GET", "k"}))
+		c.TimeoutMS, c.Done = uint32(startTimeout.Milliseconds()), func(res call.Result) { done <- res }
+		r.Submit(c)
+		return (<-done).Err
 	}
-	w = dial(t, other.members.addrs.Client)
+	if err := read(); !errors.Is(err, call.ErrNoShard) {
+		t.Errorf("behind the old replica: %v", err)
+	}
+	w = dial(t, other.members.Addrs.Client)
 	incr(40)
-	if res, refused := r.refuses(r.get(1), read); refused {
-		t.Errorf("ahead of the old replica: %+v", res)
+	if err := read(); err != nil {
+		t.Errorf("ahead of the old replica: %v", err)
 	}
 }

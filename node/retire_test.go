@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/node/internal/space"
 	"millrace/node/placement"
 	"millrace/raftlog/disk"
 	"millrace/shard"
@@ -50,7 +51,7 @@ func TestMayRetire(t *testing.T) {
 // echoLog answers for a leader that does not exist, with the log of n's own replica, which leads or is empty.
 func echoLog(n *Node) func(context.Context, string, uint32) (witness.View, error) {
 	return func(_ context.Context, _ string, id uint32) (witness.View, error) {
-		v := n.replicas.get(id).LogView()
+		v := n.replicas.Get(id).LogView()
 		if len(v.Voters) == 0 {
 			v.Log = new(epoch.List)
 		}
@@ -64,7 +65,7 @@ func openLed(t *testing.T, n *Node, s *placement.Shard) {
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(startTimeout); !n.replicas.get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(startTimeout); !n.replicas.Get(s.ID).Status().Ready; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the shard has no leader")
 		}
@@ -85,14 +86,14 @@ func TestRetireThinksAgain(t *testing.T) {
 		}
 	}()
 	n.hosting.common.AskLog = echoLog(n)
-	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.id}}
+	s := &placement.Shard{ID: 1, Last: placement.Slots - 1, Founders: []string{n.members.ID}}
 	openLed(t, n, s)
 	gone := shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}
 	back := gone
-	back.Nonvoters = []string{n.members.id}
+	back.Nonvoters = []string{n.members.ID}
 	answers := []shard.Status{gone, back, gone, gone}
 	n.hosting.status = func(context.Context, uint32) (shard.Status, error) {
-		if runs := n.replicas.get(1) != nil; runs != (len(answers)%2 == 0) {
+		if runs := n.replicas.Get(1) != nil; runs != (len(answers)%2 == 0) {
 			t.Errorf("with %d answers left, the replica runs: %v", len(answers), runs)
 		}
 		st := answers[0]
@@ -122,7 +123,7 @@ func TestRetireThinksAgain(t *testing.T) {
 	if err := n.hosting.open(s); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.hosting.retire(t.Context(), s); err != nil || n.replicas.get(1) != nil || len(answers) != 0 {
+	if err := n.hosting.retire(t.Context(), s); err != nil || n.replicas.Get(1) != nil || len(answers) != 0 {
 		t.Errorf("an empty replica stays: %v", err)
 	}
 }
@@ -142,7 +143,7 @@ func (f *crampedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 
 func (f *crampedFS) Remove(name string) error {
 	err := f.FS.Remove(name)
-	if err == nil && filepath.Base(name) == ballastFile {
+	if err == nil && filepath.Base(name) == "ballast" {
 		f.full.Store(false)
 	}
 	return err
@@ -157,14 +158,14 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fs := &crampedFS{FS: n.space.fs}
-	meta := n.replicas.get(placement.MetaShard)
-	n.replicas.put(placement.MetaShard, nil)
+	fs := &crampedFS{FS: n.space.FS}
+	meta := n.replicas.Get(placement.MetaShard)
+	n.replicas.Put(placement.MetaShard, nil)
 	if err := errors.Join(meta.Close(), n.disks.close()); err != nil {
 		t.Fatal(err)
 	}
-	n.space.fs = fs
-	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.diskFull); err != nil {
+	n.space.FS = fs
+	if n.disks, err = openDisks(fs, c.DataDir, diskBudget{c.MemoryBytes, n.limits.files.tables}, n.log, n.fatal, n.space.DiskFull); err != nil {
 		t.Fatal(err)
 	}
 	n.hosting.disks, n.hosting.common.AskLog = n.disks, echoLog(n)
@@ -174,7 +175,7 @@ func openCramped(t *testing.T, s *placement.Shard) (*Node, *crampedFS) {
 			t.Error(err)
 		}
 	})
-	s.Founders = []string{n.members.id}
+	s.Founders = []string{n.members.ID}
 	openLed(t, n, s)
 	n.hosting.status = func(context.Context, uint32) (shard.Status, error) {
 		return shard.Status{Ready: true, Term: math.MaxUint64, Voters: []string{"other"}}, nil
@@ -189,16 +190,16 @@ func TestRetireOnFullDisk(t *testing.T) {
 	n, fs := openCramped(t, s)
 	h := n.hosting
 	fs.full.Store(true)
-	if err := h.retire(t.Context(), s); err != nil || n.replicas.get(1) == nil {
+	if err := h.retire(t.Context(), s); err != nil || n.replicas.Get(1) == nil {
 		t.Fatalf("without a ballast, the replica does not stay: %v", err)
 	}
-	if err := h.open(&placement.Shard{ID: 2, First: 100, Last: 199}); err != nil || n.replicas.get(2) != nil {
+	if err := h.open(&placement.Shard{ID: 2, First: 100, Last: 199}); err != nil || n.replicas.Get(2) != nil {
 		t.Errorf("a new replica begins in a round that has put a removal off: %v", err)
 	}
-	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, ballastFile), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "ballast"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(startTimeout); n.replicas.get(1) != nil && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(startTimeout); n.replicas.Get(1) != nil && time.Now().Before(deadline); {
 		if err := errors.Join(h.reconcile(t.Context()), h.retire(t.Context(), s)); err != nil {
 			t.Fatal(err)
 		}
@@ -212,12 +213,12 @@ func TestRetireOnFullDisk(t *testing.T) {
 func TestDiskFillsDuringRetire(t *testing.T) {
 	s := &placement.Shard{ID: 1, Last: 99}
 	n, fs := openCramped(t, s)
-	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, ballastFile), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.cfg.DataDir, "ballast"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	status := n.hosting.status
 	n.hosting.status = func(ctx context.Context, id uint32) (shard.Status, error) {
-		if n.replicas.get(id) == nil { // the second question
+		if n.replicas.Get(id) == nil { // the second question
 			fs.full.Store(true)
 			if err := n.disks.state.Set([]byte("unflushed"), nil, pebble.NoSync); err != nil {
 				t.Error(err)
@@ -262,7 +263,7 @@ func TestRemovalWithoutRoomEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		room, began := make(chan struct{}), time.Now()
 		var ended time.Duration
-		h := &hosting{space: &space{fs: vfs.NewMem(), log: slog.New(slog.DiscardHandler)}, disks: &disks{fatal: func(class disk.Class, _ error) {
+		h := &hosting{space: &space.Disk{FS: vfs.NewMem(), Log: slog.New(slog.DiscardHandler)}, disks: &disks{fatal: func(class disk.Class, _ error) {
 			if class != disk.Starved {
 				t.Errorf("the process ends with %v", class)
 			}
@@ -271,16 +272,16 @@ func TestRemovalWithoutRoomEnds(t *testing.T) {
 		}}}
 		go func() {
 			for range 60 {
-				time.Sleep(spaceInterval / 2)
-				h.space.diskFull(syscall.ENOSPC)
-				time.Sleep(spaceInterval / 2)
+				time.Sleep(space.Interval / 2)
+				h.space.DiskFull(syscall.ENOSPC)
+				time.Sleep(space.Interval / 2)
 			}
 			h.disks.stateFailure.Store(&disk.Failure{Err: syscall.EMFILE})
 		}()
 		if err := h.withRoom(func() error { <-room; return nil }); err != nil {
 			t.Error(err)
 		}
-		if waited := ended - 60*spaceInterval; waited < maxRemovalWait || waited > maxRemovalWait+spaceInterval {
+		if waited := ended - 60*space.Interval; waited < maxRemovalWait || waited > maxRemovalWait+space.Interval {
 			t.Errorf("the process ends %v after the first failed flush", waited)
 		}
 	})

@@ -11,15 +11,16 @@ import (
 
 	"millrace/internal/base/version"
 	"millrace/node/internal/hangup"
+	"millrace/node/internal/leaderships"
+	"millrace/node/internal/policies"
 	"millrace/raftlog/disk"
 )
 
 // Time limits for the steps of stopping. A step that takes longer is abandoned, and the
 // next one begins.
 const (
-	transferTimeout = 5 * time.Second  // moving leaderships to other nodes
-	drainTimeout    = 10 * time.Second // sending clients away, and answering the commands that they have sent
-	leaveTimeout    = 2 * time.Second  // telling the other nodes, on their connections and through gossip
+	drainTimeout = 10 * time.Second // sending clients away, and answering the commands that they have sent
+	leaveTimeout = 2 * time.Second  // telling the other nodes, on their connections and through gossip
 )
 
 // tasks returns the background tasks of a node. Run gives each a goroutine, and waits for all of them. A task is
@@ -32,42 +33,39 @@ func (n *Node) tasks() []func(context.Context) error {
 		n.hosting.run,             // opens and removes replicas to match the map
 		n.meta.run,                // joins or creates a cluster; runs the controller while this node leads
 		n.meta.watchMembers,       // wakes the controller
-		n.gate.watch,              // examines the new addresses that gossip hears of
-		n.members.checkAdvertised, // warns of an address that leads elsewhere
-		n.members.watchSpace,      // refuses commands that need room while there is little
+		n.gate.Watch,              // examines the new addresses that gossip hears of
+		n.members.CheckAdvertised, // warns of an address that leads elsewhere
+		n.space.Watch,             // refuses commands that need room while there is little
 		n.disks.watchStalls,       // ends the process if the log's disk hangs
-		n.logs.run,                // ends the doubt about the log; saves the marks of peers
-		n.fitness.watch,           // finds out whether this node should lead
-		n.fitness.watchPings,      // measures the queues of the links
-		n.fitness.probeDisk,       // measures a disk that seems slow
-		s.health.cutOff.watch,     // this node is not ready while it alone cannot reach a leader
-		n.leaderships.watch,       // hands leaderships over while this node should have none
-		n.leaderships.findLeaders, // this node is not ready before it knows them
-		s.health.awaitCatchUp,     // after that, other nodes do not matter for its readiness
-		s.name.run,                // this node leads nothing before its name leads to it
+		n.logs.Run,                // ends the doubt about the log; saves the marks of peers
+		n.fitness.Run,             // finds out whether this node should lead
+		n.fitness.WatchPings,      // measures the queues of the links
+		n.fitness.ProbeDisk,       // measures a disk that seems slow
+		s.cutOff.Run,              // this node is not ready while it alone cannot reach a leader
+		n.leaderships.Watch,       // hands leaderships over while this node should have none
+		n.leaderships.FindLeaders, // this node is not ready before it knows them
+		s.health.AwaitCatchUp,     // after that, other nodes do not matter for its readiness
+		s.name.Run,                // this node leads nothing before its name leads to it
 		s.sentinels.directory.Run, // tells clients of Sentinel when their node is gone
 		s.sentinels.watchLeave,    // moves the names of a drained node
 		s.credentials.watchFiles,  // takes new certificates and secrets into use
-		s.password.run,            // gives a new requirepass to the cluster; saves the history of passwords
-		s.digests.watch,           // finds replicas with other data
-		s.listings.census.Run,     // counts streams and groups
-		s.recorder.run,            // adds a point to the history each second
-		s.backups.watch,           // closes the views that backups have left
-		s.couriers.run,            // finishes transactions and changes that no router drives
-		s.mirrors.run,             // copies streams from other clusters
+		s.password.Run,            // gives a new requirepass to the cluster; saves the history of passwords
+		s.digests.Watch,           // finds replicas with other data
+		s.census.Run,              // counts streams and groups
+		s.monitor.Recorder.Run,    // adds a point to the history each second
+		s.backups.Watch,           // closes the views that backups have left
+		s.couriers.Run,            // finishes transactions and changes that no router drives
+		s.mirrors.Run,             // copies streams from other clusters
+		s.zones.Run,               // gives schedules the newer rules of their time zones
+		s.succession.Run,          // replaces the nodes whose address this one has taken
+		s.tier.CompareSettings,    // also without a bucket, because that may be the mistake
+		func(ctx context.Context) error { return n.gatherer.Serve(ctx, n.replicas.Parts) },
 	}
-	for range partWorkers {
-		tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.parts) })
-	}
-	tasks = append(tasks, func(ctx context.Context) error { return s.gatherer.serve(ctx, n.replicas.quickParts) })
-	tasks = append(tasks, zoneCorrector{n.log, n.shards}.run)
-	tasks = append(tasks, succession{s.health, newOwnAudit(&n.cfg, n.members.id), n.cfg.AutoReplace}.run)
 	if n.cfg.StreamPoliciesGiven {
-		tasks = append(tasks, newStartPolicies(&n.cfg, n.log, n.shards, s.health.policies).run)
+		tasks = append(tasks, policies.NewStartSetting(n.cfg.StreamPolicies, n.cfg.DataDir, n.log, n.shards, s.policies).Run)
 	}
-	tasks = append(tasks, tierCheck{s.tier, n.fitness}.run) // also without a bucket, because that may be the mistake
 	if n.tier != nil {
-		tasks = append(tasks, n.tier.keeper.Run, n.tier.claimant.Run, n.services.tier.watchLosses)
+		tasks = append(tasks, n.tier.Keeper.Run, n.tier.Claimant.Run, n.services.tier.WatchLosses)
 	}
 	if n.http != nil {
 		tasks = append(tasks, func(ctx context.Context) error { return n.http.Serve(ctx, n.listeners.http) })
@@ -79,8 +77,8 @@ func (n *Node) tasks() []func(context.Context) error {
 // everything. Unless a part failed, it first hands over leaderships and answers the
 // commands that were already sent, and returns nil.
 func (n *Node) Run(ctx context.Context) error {
-	n.log.Info("millrace is up", "version", Version, "commit", version.Get().Revision(), "client_addr", n.members.addrs.Client, "client_tls_addr", n.members.addrs.ClientTLS, "peer_addr", n.members.addrs.Peer,
-		"gossip_addr", n.members.addrs.Gossip, "http_addr", n.members.addrs.HTTP, "data", n.cfg.DataDir)
+	n.log.Info("millrace is up", "version", Version, "commit", version.Get().Revision(), "client_addr", n.members.Addrs.Client, "client_tls_addr", n.members.Addrs.ClientTLS, "peer_addr", n.members.Addrs.Peer,
+		"gossip_addr", n.members.Addrs.Gossip, "http_addr", n.members.Addrs.HTTP, "data", n.cfg.DataDir)
 	// The parts have a context of their own, because drain needs them after ctx has ended.
 	partsCtx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -110,19 +108,19 @@ func (n *Node) Run(ctx context.Context) error {
 // that no client has to wait for an election.
 func (n *Node) drain() {
 	n.log.Info("stopping: leaderships move to other nodes, then connections close")
-	n.members.draining.Store(true)
-	n.members.announce()
-	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
-	n.leaderships.handOver(ctx)
+	n.members.Draining.Store(true)
+	n.members.Announce()
+	ctx, cancel := context.WithTimeout(context.Background(), leaderships.TransferTimeout)
+	n.leaderships.HandOver(ctx)
 	cancel()
 	n.sentinels.handOver()
-	n.sentinels.gatherer.shareSlotAskers(n.router)
+	otherRouters{n.members, n.gatherer}.shareSlotAskers(n.router)
 	ctx, cancel = context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	if err := n.router.Drain(ctx); err != nil {
 		n.log.Warn("connections were closed before every command was answered", "error", err)
 	}
-	n.leaderships.handOver(ctx) // a leadership may have come while the first ones went
+	n.leaderships.HandOver(ctx) // a leadership may have come while the first ones went
 	ctx, cancel = context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if err := n.peers.Leave(ctx); err != nil {
@@ -160,7 +158,7 @@ func (n *Node) fail(err error) {
 func (n *Node) fatal(class disk.Class, err error) {
 	hint := "docs/how-to/recovery.md says what to do for this exit code"
 	if class == disk.Full {
-		hint = n.space.hint()
+		hint = n.space.Hint()
 	}
 	exit := func() {
 		hangup.All()

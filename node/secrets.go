@@ -13,7 +13,9 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/node/datadir"
+	"millrace/node/internal/members"
 	"millrace/node/internal/peer"
+	"millrace/node/internal/subcommand"
 	"millrace/node/placement"
 	"millrace/resp"
 )
@@ -22,7 +24,7 @@ import (
 type credentials struct {
 	log         *slog.Logger
 	certs       *certificates
-	members     *members
+	members     *members.Roster
 	machine     *placement.Machine
 	readSecrets func() (first, second []byte, err error) // nil: they never change
 	session     atomic.Pointer[[]byte]                   // signs the cookies of the console
@@ -120,12 +122,12 @@ func (c *credentials) refreshSecrets(insist bool) {
 	if !same {
 		return
 	}
-	if err == nil && c.read != c.members.secretsMark.Load() {
-		if err = c.members.gossip.SetKeys(gossipKeys(first, second)); err == nil {
+	if err == nil && c.read != c.members.SecretsMark.Load() {
+		if err = c.members.Gossip.SetKeys(gossipKeys(first, second)); err == nil {
 			c.useForSessions(first)
-			c.members.peers.SetSecrets(first, second)
-			c.members.secretsMark.Store(markOf(first, second))
-			c.members.announce()
+			c.members.Peers.SetSecrets(first, second)
+			c.members.SecretsMark.Store(markOf(first, second))
+			c.members.Announce()
 			c.log.Info("new cluster secrets are in use", "a_second_is_accepted", len(second) > 0)
 		}
 	}
@@ -155,14 +157,14 @@ type NodeSecrets struct {
 func SecretsMark(first, second []byte) string { return fmt.Sprintf("%016x", markOf(first, second)) }
 
 func (c *credentials) secretCompare(_ context.Context, marks []string) resp.Value {
-	return operated(c.compareSecrets(marks))
+	return subcommand.Reply(c.compareSecrets(marks))
 }
 
 // compareSecrets returns which of the marks the secrets of each node have.
 func (c *credentials) compareSecrets(marks []string) ([]NodeSecrets, error) {
 	m := c.machine.Map()
 	if m == nil {
-		return nil, errNoCluster
+		return nil, members.ErrNoCluster
 	}
 	var out []NodeSecrets
 	for i := range m.Nodes {
@@ -170,10 +172,10 @@ func (c *credentials) compareSecrets(marks []string) ([]NodeSecrets, error) {
 		if node.State == placement.Removed {
 			continue
 		}
-		s := NodeSecrets{ID: node.ID, Addr: node.ClientAddr, Alive: c.members.alive(node.ID)}
-		mark := c.members.secretsMark.Load()
-		if node.ID != c.members.id {
-			member, _ := c.members.gossip.Lookup(node.ID)
+		s := NodeSecrets{ID: node.ID, Addr: node.ClientAddr, Alive: c.members.Alive(node.ID)}
+		mark := c.members.SecretsMark.Load()
+		if node.ID != c.members.ID {
+			member, _ := c.members.Gossip.Lookup(node.ID)
 			mark = member.Meta.Secrets
 		}
 		if s.Alive && mark != 0 { // 0: the node has no secret

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -13,7 +12,12 @@ import (
 
 	"millrace/internal/base/tick"
 	"millrace/internal/format/database"
+	"millrace/node/internal/fitness"
+	"millrace/node/internal/gather"
+	"millrace/node/internal/health"
+	"millrace/node/internal/members"
 	"millrace/node/internal/peer"
+	"millrace/node/internal/subcommand"
 	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
@@ -21,7 +25,6 @@ import (
 )
 
 const (
-	sentinelPart = "sentinel"
 	// sentinelTimeout limits an exchange of reports. A node that is later keeps its names.
 	sentinelTimeout = 400 * time.Millisecond
 	// handOverTimeout limits the wait for other nodes to take this node's names. It covers a database without a leader.
@@ -35,8 +38,11 @@ const (
 // sentinels connects this node's sentinel.Directory to the cluster. It implements sentinel.Cluster.
 type sentinels struct {
 	directory *sentinel.Directory
-	health    *health
-	gatherer  *gatherer
+	members   *members.Roster
+	leaders   *placement.Leaders
+	fitness   *fitness.Watch
+	health    *health.Checker
+	gatherer  *gather.Gatherer
 	router    *router.Router
 
 	handingOver sync.Mutex
@@ -45,14 +51,14 @@ type sentinels struct {
 
 // leavesByPlan reports whether this node stops, is drained or is being removed.
 func (s *sentinels) leavesByPlan() bool {
-	ms := s.health.members
-	self := ms.maps.Table().Node(ms.id)
-	return self == nil || self.Drained || self.State == placement.Leaving || ms.draining.Load()
+	ms := s.members
+	self := ms.Table().Node(ms.ID)
+	return self == nil || self.Drained || self.State == placement.Leaving || ms.Draining.Load()
 }
 
 // keepsNames reports whether this node leaves by plan, and has names that handOver has yet to give up.
 func (s *sentinels) keepsNames() bool {
-	return s.leavesByPlan() && !s.gaveUp.Load() && s.directory.IsMaster(s.health.members.id)
+	return s.leavesByPlan() && !s.gaveUp.Load() && s.directory.IsMaster(s.members.ID)
 }
 
 // watchLeave hands the names of a node that leaves by plan over once its leaderships have gone, so that the switch is quick.
@@ -75,29 +81,29 @@ func (s *sentinels) watchLeave(ctx context.Context) error {
 
 // Report implements sentinel.Cluster.
 func (s *sentinels) Report() sentinel.Report {
-	ms := s.health.members
-	t := ms.maps.Table()
-	self := t.Node(ms.id)
-	unready := s.health.ready()
+	ms := s.members
+	t := ms.Table()
+	self := t.Node(ms.ID)
+	unready := s.health.Ready()
 	active := self != nil && self.State == placement.Active
 	// After a restart, the map or the DNS may still lead clients to an address at which nobody listens.
-	reachable := active && self.ClientAddr == ms.addrs.Client && self.ClientTLSAddr == ms.addrs.ClientTLS && !ms.oldAddress.Load()
+	reachable := active && self.ClientAddr == ms.Addrs.Client && self.ClientTLSAddr == ms.Addrs.ClientTLS && !ms.OldAddress.Load()
 	r := sentinel.Report{
-		Node: ms.id, Ready: reachable && unready == nil, Stopping: ms.draining.Load(), Full: s.router.Full(), Addr: ms.addrs.Sentinel,
-		Faulty: errors.Is(unready, errHalted) || errors.Is(unready, errFlush) || s.health.cutOff.err() != nil,
+		Node: ms.ID, Ready: reachable && unready == nil, Stopping: ms.Draining.Load(), Full: s.router.Full(), Addr: ms.Addrs.Sentinel,
+		Faulty: s.health.Faulty(unready),
 	}
 	if !r.Faulty && s.keepsNames() {
 		r.Ready = true // otherwise another node could publish the switch before the router holds writes back
 	}
 	for _, node := range t.Nodes() {
-		if node.ID != ms.id && ms.linked(node.ID) {
+		if node.ID != ms.ID && ms.Linked(node.ID) {
 			r.Links = append(r.Links, node.ID)
 		}
 	}
 	r.Quorate = len(r.Links)+1 > len(t.Map().Active())/2
 	for db := range database.Number(database.Count) {
 		if shard := t.Shard(db.Slot()); shard != nil {
-			if leader, _ := s.health.leaders.Get(shard.ID); leader == ms.id {
+			if leader, _ := s.leaders.Get(shard.ID); leader == ms.ID {
 				r.Leads = append(r.Leads, db)
 			}
 		}
@@ -108,7 +114,7 @@ func (s *sentinels) Report() sentinel.Report {
 // Others implements sentinel.Cluster.
 func (s *sentinels) Others() []string {
 	var serving, rest []string
-	for _, node := range s.gatherer.others() {
+	for _, node := range s.members.Others() {
 		if node.State == placement.Active && !node.Drained {
 			serving = append(serving, node.ID)
 		} else {
@@ -120,23 +126,23 @@ func (s *sentinels) Others() []string {
 
 // Refuses implements sentinel.Cluster.
 func (s *sentinels) Refuses(node string) bool {
-	return slices.ContainsFunc(s.health.members.peers.Stats(), func(l peer.LinkStats) bool {
+	return slices.ContainsFunc(s.members.Peers.Stats(), func(l peer.LinkStats) bool {
 		return l.Node == node && strings.Contains(l.LastError, syscall.ECONNREFUSED.Error())
 	})
 }
 
 // Exchange implements sentinel.Cluster. It waits for no new connection, so that a dead node delays no client.
 func (s *sentinels) Exchange(ctx context.Context, own sentinel.Report) []sentinel.Report {
-	for _, node := range s.health.fitness.others() {
-		s.health.members.peers.Connect(node)
+	for _, node := range s.fitness.Others() {
+		s.members.Peers.Connect(node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, sentinelTimeout)
 	defer cancel()
-	request := []string{sentinelPart, string(operated(own, nil).Str)}
+	request := []string{gather.SentinelPart, string(subcommand.Reply(own, nil).Str)}
 	answers := make([]sentinel.Report, len(own.Links))
 	var wg sync.WaitGroup
 	for i, node := range own.Links {
-		wg.Go(func() { _ = json.Unmarshal(s.gatherer.askPart(ctx, node, request).Str, &answers[i]) }) // an error leaves it empty
+		wg.Go(func() { _ = json.Unmarshal(s.gatherer.AskPart(ctx, node, request).Str, &answers[i]) }) // an error leaves it empty
 	}
 	wg.Wait()
 	return slices.DeleteFunc(answers, func(r sentinel.Report) bool { return r.Node == "" })
@@ -144,7 +150,7 @@ func (s *sentinels) Exchange(ctx context.Context, own sentinel.Report) []sentine
 
 // Switched implements sentinel.Cluster.
 func (s *sentinels) Switched(name, from, to string) {
-	s.health.members.log.Info("clients of Sentinel go to another node", "name", name, "from", from[:8], "to", to[:8])
+	s.members.Log.Info("clients of Sentinel go to another node", "name", name, "from", from[:8], "to", to[:8])
 	s.router.SwitchMaster(name, from, to)
 }
 
@@ -158,7 +164,7 @@ func (s *sentinels) Deposed() {
 
 // CutOff implements sentinel.Cluster.
 func (s *sentinels) CutOff(wasMaster bool) {
-	if !s.health.members.draining.Load() { // a node that stops has its own order of closing
+	if !s.members.Draining.Load() { // a node that stops has its own order of closing
 		s.router.ReleaseSentinelClients(wasMaster)
 	}
 }
@@ -185,7 +191,7 @@ func (s *sentinels) handOver() {
 func (s *sentinels) closeSome(most int) (left int) {
 	s.handOver()
 	if most == 0 {
-		s.gatherer.shareSlotAskers(s.router)
+		otherRouters{s.members, s.gatherer}.shareSlotAskers(s.router)
 	}
 	return s.router.CloseSome(most)
 }
@@ -194,7 +200,7 @@ func (s *sentinels) closeSome(most int) (left int) {
 func (s *sentinels) part(_ context.Context, words []string) resp.Value {
 	var from sentinel.Report
 	if err := json.Unmarshal([]byte(words[0]), &from); err != nil {
-		return errSyntax
+		return subcommand.ErrSyntax
 	}
-	return operated(s.directory.Hear(from), nil)
+	return subcommand.Reply(s.directory.Hear(from), nil)
 }

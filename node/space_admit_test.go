@@ -1,20 +1,12 @@
 package node
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"millrace/internal/base/level"
-	"millrace/internal/format/intent"
-	"millrace/internal/protocol/call"
-	"millrace/node/internal/tiering/keeper"
-	"millrace/node/placement"
 	"millrace/router/room"
 )
 
@@ -42,7 +34,9 @@ func TestLaggingStreamsAreRefusedFirst(t *testing.T) {
 	db3 := redis.NewClient(&redis.Options{Addr: n.client.Options().Addr, DB: 3, ReadTimeout: startTimeout, MaxRetries: -1})
 	defer db3.Close()
 	do := func(c *redis.Client, line string) error { return c.Do(t.Context(), anyWords(line)...).Err() }
-	stalled := func(err error) bool { return fmt.Sprint(err) == string(errLagging.Str) }
+	stalled := func(err error) bool {
+		return strings.HasPrefix(fmt.Sprint(err), "NOSPACE Uploads of the stream to the bucket have stalled")
+	}
 	large := strings.Repeat("v", 64<<10)
 
 	mount := n.unmount()
@@ -116,7 +110,7 @@ func TestCappedStreamsGoOnWithoutSpace(t *testing.T) {
 	n.ask("XCFGSET bytes TRIM-MAXBYTES 1024")
 	n.until("entries are cold", func() bool { return n.policy("cold", "cold-entries") > 0 })
 	n.disk.free.Store(lowBytes)
-	n.until("the shard lacks room", func() bool { return n.n.space.fullShard(1) == room.Low })
+	n.until("the shard lacks room", func() bool { return n.n.space.FullShard(1) == room.Low })
 	for range 30 {
 		n.ask("XADD s MAXLEN ~ 20 * k %s", value)
 		n.ask("XADD parted MAXLEN 10 * k %s", value)
@@ -127,70 +121,4 @@ func TestCappedStreamsGoOnWithoutSpace(t *testing.T) {
 	}
 	n.refuses("NOSPACE", "XADD", "cold", "MAXLEN", 39, "*", "k", 1) // it frees room only in the bucket
 	n.refuses("ERR", "XADD", "s", "_NOSPACE", "MAXLEN", 20, "*", "k", 1)
-}
-
-// admitLine returns what s makes of a write, and the channel of its answer.
-func admitLine(s *space, line string, featureLevel uint8) (*call.Call, call.Result, chan call.Result) {
-	done := make(chan call.Result, 1)
-	c := &call.Call{Shard: 1, Kind: call.Write, Proto: 2, Cmds: [][][]byte{bytes.Fields([]byte(line))}, Done: func(res call.Result) { done <- res }}
-	admitted, res := s.admit(c, func() uint8 { return featureLevel })
-	return admitted, res, done
-}
-
-// These XADDs must not reach the log.
-func TestXAddsThatAreNotTried(t *testing.T) {
-	for _, tc := range []struct {
-		name  string
-		most  room.Stage // of the replicas
-		level uint8
-		after int // refused XADDs of 8 KiB
-		tried bool
-	}{
-		{"room is low", room.Low, level.Four, 1, true},
-		{"its refusals fill the log", room.Low, level.Four, 2, false},
-		{"room is scarce", room.Scarce, level.Four, 0, false},
-		{"replicas do not know the mark", room.Low, level.Three, 0, false},
-		{"another replica is about to lead", room.Enough, level.Four, 0, false},
-	} {
-		s, line := new(space), "XADD s MAXLEN 1 * k "+strings.Repeat("v", 8<<10)
-		s.low.Store(true)
-		s.full.Store(&map[uint32]room.Stage{1: tc.most})
-		for range tc.after {
-			c, _, _ := admitLine(s, line, tc.level)
-			c.Done(call.Result{Reply: []byte("-NOSPACE The disks are nearly full\r\n")})
-		}
-		if c, res, _ := admitLine(s, line, tc.level); (c != nil) != tc.tried || errors.Is(res.Err, call.ErrNoSpace) == tc.tried {
-			t.Errorf("%s: tried: %t, %v", tc.name, c != nil, res.Err)
-		}
-	}
-}
-
-// A leader with room slows a lagging stream for the disk of one follower.
-func TestShortFollowerSlowsWriters(t *testing.T) {
-	const delay = 10 * time.Millisecond
-	m := &placement.Map{Shards: []placement.Shard{{ID: 1, Replicas: []string{"a", "b", "c"}}}}
-	s := &space{brake: func(uint32, []byte, uint64) keeper.Brake { return keeper.Brake{Delay: delay} }}
-	for short, slowed := range map[string]bool{"c": true, "d": false} {
-		s.shorts.Store(new(shortShards(m, func(node string) bool { return node == short })))
-		c, _, done := admitLine(s, "XADD s * k v", level.Four)
-		start := time.Now()
-		c.Done(call.Result{Reply: []byte("+OK\r\n")})
-		atOnce := len(done) == 1
-		if res := <-done; string(res.Reply) != "+OK\r\n" || slowed && time.Since(start) < delay || !slowed && !atOnce {
-			t.Errorf("%s is short: %q after %v", short, res.Reply, time.Since(start))
-		}
-	}
-}
-
-func TestFullDisksTakeNoHandover(t *testing.T) {
-	s := new(space)
-	d := intent.Delivery{Path: intent.Below(nil, 0), Cmds: [][][]byte{bytes.Fields([]byte("_XTAKE {p0.1}s 7 entries"))}}
-	c := &call.Call{Shard: 1, Kind: call.Write, Cmds: [][][]byte{intent.Command(intent.CmdDeliver, 0, 0, d.Append(nil))}}
-	for _, low := range []bool{true, false} {
-		s.low.Store(low)
-		admitted, _ := s.admit(c, func() uint8 { return level.Four })
-		if bytes.Contains(admitted.Cmds[0][3], []byte("entries")) == low {
-			t.Errorf("with low=%t the shard gets %q", low, admitted.Cmds)
-		}
-	}
 }

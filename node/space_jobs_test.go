@@ -25,7 +25,7 @@ func TestFullDiskLosesNoJob(t *testing.T) {
 	take, keep := asker(t, taker), asker(t, dial())
 	reach := func(stage room.Stage, freeBytes uint64) {
 		n.disk.free.Store(freeBytes)
-		n.until("the stage is reached", func() bool { return n.n.space.fullShard(1) == stage })
+		n.until("the stage is reached", func() bool { return n.n.space.FullShard(1) == stage })
 	}
 	refused := func(line string) {
 		t.Helper()
@@ -68,7 +68,7 @@ func TestFullDiskRefusesLargeResults(t *testing.T) {
 	n.ask("RPUSH {q}queue a")
 	n.ask("LPOP {q}queue")
 	n.disk.free.Store(2*exhaustedBytes + 8<<20) // 8 MiB above the stage Exhausted
-	n.until("room is scarce", func() bool { return n.n.space.fullShard(1) == room.Scarce })
+	n.until("room is scarce", func() bool { return n.n.space.FullShard(1) == room.Scarce })
 	n.refuses("NOSPACE", "SETRANGE", "{q}large", 4<<20, "x")
 	n.refuses("NOSPACE", "EVAL", "return redis.call('set', KEYS[1], string.rep('v', 4e6))", 1, "{q}large")
 	if got := n.ask("EXISTS {q}large") + n.ask("SETRANGE {q}small 99999 x") + n.ask("RPUSH {q}queue a"); got != "0"+"100000"+"1" {
@@ -81,18 +81,18 @@ func TestResultsCannotLeapOverTheReserve(t *testing.T) {
 	t.Parallel()
 	n := startTieredNode(t)
 	n.disk.free.Store(shortBytes)
-	n.until("the disk is measured", func() bool { return n.n.space.free.Load() == shortBytes })
+	n.until("the disk is measured", func() bool { return n.n.space.FreeBytes() == shortBytes })
 	if got := n.ask("SETRANGE small 999999 x"); got != "1000000" {
 		t.Fatalf("with room, the reply is %s", got)
 	}
 	tries := 0
 	n.until("a result is refused after a burst", func() bool {
 		tries++
-		n.n.space.headroom.Wrote(shortBytes) // counts until the next measurement
+		n.n.space.Headroom.Wrote(shortBytes) // counts until the next measurement
 		err := n.client.Do(t.Context(), "SETRANGE", fmt.Sprint("large", tries), 999999, "x").Err()
 		return strings.HasPrefix(fmt.Sprint(err), "NOSPACE")
 	})
-	if n.n.space.stage() != room.Enough {
+	if n.n.space.Stage() != room.Enough {
 		t.Error("the stage has refused it")
 	}
 }
@@ -112,10 +112,10 @@ func TestHeldWorkersResume(t *testing.T) {
 	n.disk.free.Store(exhaustedBytes)
 	n.until("status asks for room", func() bool { return strings.Contains(remedy(), "too little room") })
 	n.disk.free.Store(scarceBytes)
-	n.until("status says that workers resume", func() bool { return remedy() == admin.WorkersHeld.Remedy && n.n.space.fullShard(1) == room.Scarce })
+	n.until("status says that workers resume", func() bool { return remedy() == admin.WorkersHeld.Remedy && n.n.space.FullShard(1) == room.Scarce })
 	n.refuses("NOSPACE", "RPOP", "queue")
 
-	n.n.space.ledger.Measure(time.Now().Add(room.CalmTime), room.Disk{FreeBytes: scarceBytes, ReserveBytes: reserveOf(roomyBytes)})
+	n.n.space.Ledger.Measure(time.Now().Add(room.CalmTime), room.Disk{FreeBytes: scarceBytes, ReserveBytes: roomyBytes / 20})
 	n.until("the problem has ended", func() bool { return remedy() == "" })
 	if job := n.ask("RPOP queue"); job != "a" {
 		t.Errorf("the job is %s", job)

@@ -54,7 +54,7 @@ func TestNoLeadershipWhileTheDiskHangs(t *testing.T) {
 		hangs bool
 	}{{"right after a suspension", 0, false}, {"two seconds later", 2 * time.Second, true}} {
 		n.disks.noteSlow(now.Add(step.after), time.Minute)
-		if p := (peerHandler{replicas: n.replicas, fitness: n.fitness}).Probe(placement.MetaShard); !p.Hosted || p.Draining != step.hangs {
+		if p := (peerHandler{Set: n.replicas, roster: n.members, fitness: n.fitness}).Probe(placement.MetaShard); !p.Hosted || p.Draining != step.hangs {
 			t.Errorf("%s: %+v", step.name, p)
 		}
 	}

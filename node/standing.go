@@ -12,6 +12,8 @@ import (
 
 	"millrace/internal/protocol/call"
 	"millrace/node/internal/gossip"
+	"millrace/node/internal/leadercall"
+	"millrace/node/internal/members"
 	"millrace/node/internal/membership"
 	"millrace/node/internal/peer"
 	"millrace/node/placement"
@@ -49,15 +51,16 @@ func endFor(s membership.Standing, dir, memberAt string) error {
 
 // checkOriginal ends a node whose directory was last used at another address, if a node with its ID still answers there. It runs
 // before the disks are opened, because the only voter of a shard needs no other node to serve.
-func (ms *members) checkOriginal(dir string) error {
+func (n *Node) checkOriginal() error {
+	ms, dir := n.members, n.cfg.DataDir
 	var last Addresses
 	b, err := os.ReadFile(filepath.Join(dir, AddressesFile))
-	ms.moved = err == nil && json.Unmarshal(b, &last) == nil && last.Peer != ms.addrs.Peer
-	if !ms.moved {
+	ms.Moved = err == nil && json.Unmarshal(b, &last) == nil && last.Peer != ms.Addrs.Peer
+	if !ms.Moved {
 		return nil
 	}
 	// This node answers no greeting yet, so it cannot meet itself under another name.
-	_, err = ms.hello(context.Background(), last.Peer)
+	_, err = ms.Hello(context.Background(), last.Peer)
 	return endFor(membership.Judge(membership.Facts{Elsewhere: true, Rival: errors.Is(err, peer.ErrSameNode)}), dir, last.Peer)
 }
 
@@ -65,13 +68,13 @@ func (ms *members) checkOriginal(dir string) error {
 // of the map. Its own map, own, may still list it, or be nil: a crash can take the map, and the log brings it back only once a
 // leader tells how far it is committed. So a node without a leader asks all nodes that it knows.
 func (m *metaGroup) checkStanding(ctx context.Context, own *placement.Map) error {
-	cluster := m.members.dir.ClusterID()
+	cluster := m.members.Dir.ClusterID()
 	if err := endFor(standingIn(m.id, cluster, own, own), m.cfg.DataDir, ""); err != nil {
 		return err
 	}
-	refusal := m.gate.refused()
+	refusal := m.gate.Refused()
 	switch {
-	case m.gate.led():
+	case m.gate.Led():
 		m.unled = time.Time{}
 		return nil
 	case m.unled.IsZero():
@@ -93,8 +96,8 @@ func (m *metaGroup) checkStanding(ctx context.Context, own *placement.Map) error
 		if err := endFor(standingIn(m.id, cluster, own, theirs), m.cfg.DataDir, ""); err != nil {
 			return err
 		}
-		if hasNotMoved := own != nil && peerAddrIn(own, id) == peerAddrIn(theirs, id); hasNotMoved && theirs.ClusterID == cluster {
-			m.gate.learn(theirs)
+		if hasNotMoved := own != nil && members.PeerAddrIn(own, id) == members.PeerAddrIn(theirs, id); hasNotMoved && theirs.ClusterID == cluster {
+			m.gate.Learn(theirs)
 		}
 	}
 	return nil
@@ -108,7 +111,7 @@ func (m *metaGroup) mapsOfOthers(ctx context.Context) map[string]*placement.Map 
 		node string
 		m    *placement.Map
 	}
-	others := slices.DeleteFunc(slices.Clone(m.members.gossip.Members()), func(o gossip.Member) bool { return o.ID == m.id || !o.Alive })
+	others := slices.DeleteFunc(slices.Clone(m.members.Gossip.Members()), func(o gossip.Member) bool { return o.ID == m.id || !o.Alive })
 	answers := make(chan answer)
 	for _, o := range others {
 		go func() { answers <- answer{o.ID, m.mapOf(ctx, o.ID)} }() // the loop below waits for it
@@ -124,7 +127,7 @@ func (m *metaGroup) mapsOfOthers(ctx context.Context) map[string]*placement.Map 
 
 // mapOf returns the map of another node, or nil if it does not answer.
 func (m *metaGroup) mapOf(ctx context.Context, node string) *placement.Map {
-	v, err := m.caller.ask(ctx, node, newCall(placement.MetaShard, 0, call.ReadStale, words([]string{"MAP"})))
+	v, err := m.caller.Ask(ctx, node, leadercall.NewCall(placement.MetaShard, 0, call.ReadStale, leadercall.Words([]string{"MAP"})))
 	if err != nil || v.IsErr() || v.IsNull() {
 		return nil
 	}
@@ -142,18 +145,5 @@ func standingIn(id, cluster string, own, theirs *placement.Map) membership.Stand
 	}
 	listed := theirs.Node(id) != nil
 	dropped := own != nil && membership.Dropped(own.Node(id) != nil, own.Version, listed, theirs.Version)
-	return membership.Judge(membership.Facts{Removed: isRemoved(theirs, id) || dropped, Unlisted: !listed})
-}
-
-// refusedBecause returns why the members do not admit this node, or "".
-func (g *gate) refusedBecause() string {
-	m := g.refused()
-	if m == nil {
-		return ""
-	}
-	why := fmt.Sprintf("node %.8s finds that this process %v", m.Node, m.Self())
-	if m.Self() == membership.Outdated {
-		why += fmt.Sprintf(", and waits for the member at %s. If that one is lost for good, start this one at its address, or wait for --dead-after", m.Theirs.YouAt)
-	}
-	return why
+	return membership.Judge(membership.Facts{Removed: members.IsRemoved(theirs, id) || dropped, Unlisted: !listed})
 }

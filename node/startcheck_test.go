@@ -86,7 +86,7 @@ func usedDirectory(t *testing.T) (killed, stopped dirImage) {
 	c, next := dirImage{}.config(t), 1
 	for _, last := range []int{flushedEntries - 10, flushedEntries, imageEntries} {
 		r := runNode(t, c)
-		s := dial(t, r.members.addrs.Client)
+		s := dial(t, r.members.Addrs.Client)
 		for ; next <= last; next++ {
 			s.send(fmt.Sprintf("XADD s %d-1 v %s", next, imageValue(next)))
 			if got := s.line(); got[0] != '$' {
@@ -114,7 +114,7 @@ func usedDirectory(t *testing.T) (killed, stopped dirImage) {
 func servedEntries(t *testing.T, n *Node) (entries int) {
 	t.Helper()
 	r := runOpened(t, n)
-	s := dial(t, r.members.addrs.Client)
+	s := dial(t, r.members.Addrs.Client)
 	s.send("XRANGE s - +")
 	if _, err := fmt.Sscanf(s.line(), "*%d", &entries); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/redis/go-redis/v9"
 
+	"millrace/node/internal/leadercall"
 	"millrace/router/room"
 )
 
@@ -53,14 +54,14 @@ func startTieredShards(t *testing.T, shards int) *tieredNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk := &fillingFS{FS: n.space.fs}
+	disk := &fillingFS{FS: n.space.FS}
 	disk.free.Store(roomyBytes)
-	n.space.fs = disk
+	n.space.FS = disk
 	r := runOpened(t, n)
 	client := redis.NewClient(&redis.Options{Addr: r.Addresses().Client, ReadTimeout: startTimeout, MaxRetries: -1})
 	t.Cleanup(func() { client.Close(); r.end(t) })
 	tiered := &tieredNode{browserOf(t, n), client, asker(t, client), c.Tier, disk}
-	tiered.until("the cluster has a marker", func() bool { return n.members.maps.Table().Map().Tier.Marker != "" })
+	tiered.until("the cluster has a marker", func() bool { return n.members.Table().Map().Tier.Marker != "" })
 	return tiered
 }
 
@@ -68,7 +69,7 @@ func (n *tieredNode) until(what string, done func() bool) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), startTimeout)
 	defer cancel()
-	if !await(ctx, done) {
+	if !leadercall.Await(ctx, done) {
 		n.t.Fatalf("not in time: %s", what)
 	}
 }
@@ -112,7 +113,7 @@ func (n *tieredNode) unmount() (mount func()) {
 		if err := os.Rename(from, to); err != nil {
 			n.t.Fatal(err)
 		}
-		if err := n.n.tier.keeper.Check(n.t.Context()); (err == nil) != reachable {
+		if err := n.n.tier.Keeper.Check(n.t.Context()); (err == nil) != reachable {
 			n.t.Fatalf("the marker after a move to %s: %v", to, err)
 		}
 	}
@@ -121,7 +122,7 @@ func (n *tieredNode) unmount() (mount func()) {
 }
 
 func (n *tieredNode) objects() []string {
-	files, _ := filepath.Glob(filepath.Join(n.bucket, n.n.members.dir.ClusterID(), "*"))
+	files, _ := filepath.Glob(filepath.Join(n.bucket, n.n.members.Dir.ClusterID(), "*"))
 	return files
 }
 
@@ -142,7 +143,7 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	n.ask("XCFGSET s LOCAL-MAXBYTES 1mb")
 	n.fill("s")
 	n.disk.free.Store(scarceBytes)
-	n.until("the disk is full", n.n.space.low.Load)
+	n.until("the disk is full", n.n.space.NearlyFull)
 
 	mount()
 	n.until("the entries have moved", func() bool { return n.policy("s", "local-bytes") <= 1<<20 })
@@ -153,8 +154,8 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	// A group reads cold entries for as long as it reads local ones: until half of the reserve is gone.
 	n.refuses("NOSPACE", "XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">")
 	n.disk.free.Store(lowBytes)
-	n.until("half of the reserve is free", func() bool { return !n.n.space.scarce.Load() && n.n.space.fullShard(1) != room.Scarce })
-	if !n.n.space.lacking(1) {
+	n.until("half of the reserve is free", func() bool { return n.n.space.Stage() < room.Scarce && n.n.space.FullShard(1) != room.Scarce })
+	if !n.n.space.Lacking(1) {
 		t.Fatal("the shard has room")
 	}
 	for read := 0; read < 40; {
@@ -166,7 +167,7 @@ func TestFullDiskDrainsIntoBucket(t *testing.T) {
 	}
 
 	n.disk.free.Store(scarceBytes)
-	n.until("the disk is full again", n.n.space.scarce.Load)
+	n.until("the disk is full again", func() bool { return n.n.space.Stage() >= room.Scarce })
 	n.ask("DEL s")
 	n.until("the garbage is deleted and forgotten", func() bool {
 		return len(n.objects()) == 0 && strings.Contains(n.ask("MILLRACE TIERING"), `"garbage":0,`)
@@ -179,7 +180,7 @@ func TestTierProblemsAndMetrics(t *testing.T) {
 	n.fill("s")
 	n.ask("XCFGSET s LOCAL-MAXBYTES 1mb")
 	n.until("the cold entries are counted", func() bool {
-		n.n.services.listings.census.Refresh(t.Context())
+		n.n.services.census.Refresh(t.Context())
 		return n.policy("s", "local-bytes") <= 1<<20 && n.metric("tier_uploads_total", "") > 0 && n.metric("tier_cold_bytes", "") == float64(n.policy("s", "cold-bytes"))
 	})
 	state := func(reachable, unreachable, lost float64) {
@@ -213,7 +214,7 @@ func TestTierProblemsAndMetrics(t *testing.T) {
 
 	review := func() {
 		t.Helper()
-		if err := n.n.services.tier.reviewLosses(t.Context()); err != nil {
+		if err := n.n.services.tier.ReviewLosses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -248,7 +249,7 @@ func TestConsoleOfColdStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n.n.services.listings.census.Refresh(t.Context())
+	n.n.services.census.Refresh(t.Context())
 	n.shows("streams", ">Cold<")
 	for _, key := range []string{"parted", "s"} {
 		n.want("stream?key="+key, "", 200, "TIERLOST", "8 entries in ", "1MiB", `id="groups"`)

@@ -111,6 +111,17 @@ func (c *certificates) refresh(insist bool) {
 	}
 }
 
+// expiries returns when the certificate of each listener expires.
+func (c *certificates) expiries() (ends []time.Time) {
+	for _, s := range c.of {
+		ends = append(ends, s.Material().Expires)
+	}
+	return ends
+}
+
+// asClient returns the TLS with which this node connects to the port for clients of another cluster.
+func (c *certificates) asClient(host string) *tls.Config { return c.of["client"].AsClient(host) }
+
 // betweenNodes returns the TLS of the connections to other nodes, or nil if this node has no
 // certificate for them.
 func (c *certificates) betweenNodes(t TLS) (*secure.Nodes, error) {

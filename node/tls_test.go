@@ -23,6 +23,7 @@ import (
 
 	"millrace/internal/base/secure"
 	"millrace/node/internal/httpserver"
+	"millrace/node/internal/leadercall"
 )
 
 // testAuthority signs the certificates of a test, whose files are in a directory of its own.
@@ -141,7 +142,7 @@ func TestHTTPS(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	await(ctx, func() bool { return r.Status(ctx).Healthy }) // the shards apply their first records
+	leadercall.Await(ctx, func() bool { return r.Status(ctx).Healthy }) // the shards apply their first records
 	a.files("http", 100*time.Hour)
 	r.ReloadFiles()
 	if body, second := get("https://" + addr + "/status"); second.Equal(first) || !strings.Contains(body, `"healthy":true`) {

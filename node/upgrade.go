@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -12,6 +11,9 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/database"
 	"millrace/internal/format/op"
+	"millrace/node/internal/members"
+	"millrace/node/internal/shardclient"
+	"millrace/node/internal/subcommand"
 	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/state/generic"
@@ -35,22 +37,21 @@ type NodeVersion struct {
 	Alive   bool   `json:"alive"`  // whether gossip reaches the node: a hint
 }
 
-// errNoCluster is the refusal of an operation on a node that is in no cluster.
-var errNoCluster = errors.New("this node is in no cluster yet")
-
 // upgrades runs MILLRACE UPGRADE, and raises the feature level of the cluster.
 type upgrades struct {
 	machine *placement.Machine
-	members *members
-	shards  *shardClient
+	members *members.Roster
+	shards  *shardclient.Client
 }
 
-func (up *upgrades) show(_ context.Context, _ []string) resp.Value { return operated(up.status()) }
+func (up *upgrades) show(_ context.Context, _ []string) resp.Value {
+	return subcommand.Reply(up.status())
+}
 
 func (up *upgrades) status() (*Upgrade, error) {
 	m := up.machine.Map()
 	if m == nil {
-		return nil, errNoCluster
+		return nil, members.ErrNoCluster
 	}
 	u := &Upgrade{Level: m.Level, Release: m.Release, AutoFinalize: m.AutoFinalize}
 	if err := m.LevelBlocker(); err != nil {
@@ -61,7 +62,7 @@ func (up *upgrades) status() (*Upgrade, error) {
 	}
 	for i := range m.Nodes {
 		if node := &m.Nodes[i]; node.State != placement.Removed {
-			u.Nodes = append(u.Nodes, NodeVersion{ID: node.ID, Release: node.Release, Levels: node.Levels.String(), Alive: up.members.alive(node.ID)})
+			u.Nodes = append(u.Nodes, NodeVersion{ID: node.ID, Release: node.Release, Levels: node.Levels.String(), Alive: up.members.Alive(node.ID)})
 		}
 	}
 	return u, nil
@@ -69,9 +70,9 @@ func (up *upgrades) status() (*Upgrade, error) {
 
 func (up *upgrades) finalizeNow(ctx context.Context, _ []string) resp.Value {
 	if err := up.finalize(ctx); err != nil {
-		return operated(nil, err)
+		return subcommand.Reply(nil, err)
 	}
-	return operated(up.status())
+	return subcommand.Reply(up.status())
 }
 
 // finalize makes the highest feature level active that all nodes serve. It asks all nodes first, because one that is down
@@ -79,14 +80,14 @@ func (up *upgrades) finalizeNow(ctx context.Context, _ []string) resp.Value {
 func (up *upgrades) finalize(ctx context.Context) error {
 	m := up.machine.Map()
 	if m == nil {
-		return errNoCluster
+		return members.ErrNoCluster
 	}
 	if err := m.LevelBlocker(); err != nil {
 		return err
 	}
 	to := commonLevel(m)
 	if to <= m.Level { // this node has just gone back to an older version, and the map does not know that yet
-		return fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first", up.members.id, release(), level.Served)
+		return fmt.Errorf("node %.8s runs %s, which serves level %v: upgrade it first", up.members.ID, release(), level.Served)
 	}
 	if err := up.askVersions(ctx, m, to); err != nil {
 		return err
@@ -97,7 +98,7 @@ func (up *upgrades) finalize(ctx context.Context) error {
 		}
 	}
 	for active := m.Level; active < to; active++ {
-		if err := up.shards.changeMap(ctx, "LEVEL.SET", fmt.Sprint(active+1), release()); err != nil {
+		if err := up.shards.ChangeMap(ctx, "LEVEL.SET", fmt.Sprint(active+1), release()); err != nil {
 			if active > m.Level {
 				return fmt.Errorf("the level has risen to %d, but the step to %d failed: %w", active, active+1, err)
 			}
@@ -121,12 +122,12 @@ func commonLevel(m *placement.Map) uint8 {
 // checkPrefixes returns an error if a key has the prefix of a numbered database. At level 3 it would leave database 0.
 func (up *upgrades) checkPrefixes(ctx context.Context) error {
 	for db := database.Number(1); db < database.Count; db++ {
-		shard, ok := up.shards.shardOf(db.Key(nil))
+		shard, ok := up.shards.ShardOf(db.Key(nil))
 		if !ok {
-			return errNoCluster
+			return members.ErrNoCluster
 		}
 		for cursor := ""; cursor != "0"; {
-			v, err := up.shards.readLeader(ctx, shard, op.SlotNames(db.Slot(), []byte(cmp.Or(cursor, "0")), generic.MaxSlotStep).Strings()...)
+			v, err := up.shards.ReadLeader(ctx, shard, op.SlotNames(db.Slot(), []byte(cmp.Or(cursor, "0")), generic.MaxSlotStep).Strings()...)
 			if err != nil {
 				return fmt.Errorf("look for keys with the prefix %s: %w", db.Key(nil), err)
 			}
@@ -148,12 +149,12 @@ func (up *upgrades) askVersions(ctx context.Context, m *placement.Map, to uint8)
 	var wg sync.WaitGroup
 	for i := range m.Nodes {
 		node := &m.Nodes[i]
-		if node.State == placement.Removed || node.ID == up.members.id {
+		if node.State == placement.Removed || node.ID == up.members.ID {
 			continue
 		}
 		wg.Go(func() {
-			addr, _ := up.members.resolve(node.ID)
-			switch info, err := up.members.hello(ctx, addr); {
+			addr, _ := up.members.Resolve(node.ID)
+			switch info, err := up.members.Hello(ctx, addr); {
 			case err != nil:
 				errs[i] = fmt.Errorf("node %.8s does not answer: start it, or let it leave the cluster: %w", node.ID, err)
 			case info.NodeID != node.ID || info.Levels.Max < to:
@@ -168,12 +169,12 @@ func (up *upgrades) askVersions(ctx context.Context, m *placement.Map, to uint8)
 func (up *upgrades) setAuto(ctx context.Context, argv []string) resp.Value {
 	on, err := input.Bool(argv[0])
 	if err != nil {
-		return unexpected(argv[0])
+		return subcommand.Unexpected(argv[0])
 	}
-	if err := up.shards.changeMap(ctx, "LEVEL.AUTO", strconv.FormatBool(on)); err != nil {
-		return operated(nil, err)
+	if err := up.shards.ChangeMap(ctx, "LEVEL.AUTO", strconv.FormatBool(on)); err != nil {
+		return subcommand.Reply(nil, err)
 	}
-	return operated(up.status())
+	return subcommand.Reply(up.status())
 }
 
 // release returns this build's version as the cluster map keeps it.

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"millrace/internal/base/level"
+	"millrace/node/internal/leadercall"
 	"millrace/node/placement"
 	"millrace/resp"
 )
 
 func operateDo(n *Node, line string) resp.Value {
-	return n.services.commands.run(context.Background(), "MILLRACE", words(strings.Fields(line)))
+	return n.services.commands.Run(context.Background(), "MILLRACE", leadercall.Words(strings.Fields(line)))
 }
 
 // TestUpgradeOfOneNode shows the answers of a node whose version has no newer level.
@@ -26,7 +27,7 @@ func TestUpgradeOfOneNode(t *testing.T) {
 	if err := json.Unmarshal(v.Str, &u); err != nil {
 		t.Fatalf("%s: %v", v.Str, err)
 	}
-	if u.Level != level.Served.Max || !u.AutoFinalize || len(u.Nodes) != 1 || u.Nodes[0] != (NodeVersion{n.members.id, release(), level.Served.String(), true}) {
+	if u.Level != level.Served.Max || !u.AutoFinalize || len(u.Nodes) != 1 || u.Nodes[0] != (NodeVersion{n.members.ID, release(), level.Served.String(), true}) {
 		t.Errorf("upgrade auto on: %s", v.Str)
 	}
 	for _, tc := range []struct{ line, want string }{
@@ -53,7 +54,7 @@ func TestFinalizeKeepsPrefixedKeys(t *testing.T) {
 	level.Served = served
 	n := runNode(t, cfg)
 	defer n.end(t)
-	s := dial(t, n.members.addrs.Client)
+	s := dial(t, n.members.Addrs.Client)
 	want := func(line, reply string) {
 		t.Helper()
 		got := ""
@@ -71,7 +72,7 @@ func TestFinalizeKeepsPrefixedKeys(t *testing.T) {
 	want("RENAME {millrace-db-12}k k{millrace-db-12}", "+OK")
 	want("DBSIZE", ":1")
 	want("MILLRACE UPGRADE FINALIZE", "$")
-	if got := n.members.level(); got != served.Max {
+	if got := n.members.Level(); got != served.Max {
 		t.Errorf("one FINALIZE leads from level 2 to %d, want %d", got, served.Max)
 	}
 }

@@ -17,16 +17,16 @@ func TestKeySizes(t *testing.T) {
 	}
 	ask("RPUSH jobs a b c")
 	for line, want := range map[string]string{
-		"0":           `"key":"jobs","type":"list"`,
-		"0 DB 1":      `{"rows":[],"totals":[],"missing":[],"cursor":"0"}`,
-		"0 MATCH job": `"rows":[]`,
-		"0 DB 16":     "ERR DB index is out of range",
-		"0 MATCH":     `ERR syntax error: "MATCH" needs a value`,
-		"xyz":         "ERR invalid cursor",
-		"01":          "ERR invalid cursor",
-		"ffff":        "ERR invalid cursor",
-		"0000 DB 1":   "ERR invalid cursor",
-		"0 MATCH " + strings.Repeat("*", maxSizesPattern+1): "ERR MATCH takes",
+		"0":                                    `"key":"jobs","type":"list"`,
+		"0 DB 1":                               `{"rows":[],"totals":[],"missing":[],"cursor":"0"}`,
+		"0 MATCH job":                          `"rows":[]`,
+		"0 DB 16":                              "ERR DB index is out of range",
+		"0 MATCH":                              `ERR syntax error: "MATCH" needs a value`,
+		"xyz":                                  "ERR invalid cursor",
+		"01":                                   "ERR invalid cursor",
+		"ffff":                                 "ERR invalid cursor",
+		"0000 DB 1":                            "ERR invalid cursor",
+		"0 MATCH " + strings.Repeat("*", 1025): "ERR MATCH takes",
 	} {
 		if got := ask("MILLRACE KEYSIZES " + line); !strings.Contains(got, want) {
 			t.Errorf("%.20s: %s, want %s", line, got, want)
@@ -38,15 +38,4 @@ func TestKeySizes(t *testing.T) {
 	if got := ask("ACL DRYRUN reader MILLRACE KEYSIZES 0"); !strings.Contains(got, "no permissions") {
 		t.Errorf("a reader: %s", got)
 	}
-}
-
-func FuzzSizesQuery(f *testing.F) {
-	f.Add("0 MATCH a* DB 3")
-	f.Add("01")
-	f.Fuzz(func(t *testing.T, line string) {
-		q, refusal := parseSizesQuery(strings.Split(line, " "))
-		if refusal == nil && (q.slot() >= 16384 || q.cursor(q.from) == "0") {
-			t.Errorf("%q leads to the place %x", line, q.from)
-		}
-	})
 }

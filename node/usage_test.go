@@ -9,12 +9,13 @@ import (
 
 	"millrace/admin"
 	"millrace/admin/figures"
+	"millrace/node/internal/leadercall"
 )
 
 // TestUsage names the script that costs most, the hottest keys that a user may read, and the largest database.
 func TestUsage(t *testing.T) {
 	b, _ := consoleNode(t, func(*Config) {})
-	nc, err := net.Dial("tcp", b.n.members.addrs.Client)
+	nc, err := net.Dial("tcp", b.n.members.Addrs.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +46,7 @@ func TestUsage(t *testing.T) {
 		t.Errorf("hot keys: %+v, %v", h, err)
 	}
 	var d admin.Databases
-	flushed := await(t.Context(), func() bool { // the flush may take longer than the command waits
+	flushed := leadercall.Await(t.Context(), func() bool { // the flush may take longer than the command waits
 		d, err = conn.Databases()
 		return err == nil && len(d.Rows) == 2 && d.Rows[0].Bytes != nil && d.Rows[1].Bytes != nil && len(d.Missing) == 0
 	})
@@ -71,12 +72,6 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-func TestScriptsAreCountedSinceTheYoungestStart(t *testing.T) {
-	if all := mergeScripts(map[string]figures.Scripts{"a": {CountedMS: 9000}, "b": {CountedMS: 20}, "c": {}}, nil); all.CountedMS != 20 {
-		t.Errorf("counted for %d ms", all.CountedMS)
-	}
-}
-
 // A worker names all its queues in each pop, and the busy one need not be the first. Only that one is hot.
 func TestHotKeysOfAPopWithSeveralKeys(t *testing.T) {
 	b, client := consoleNode(t, func(*Config) {})
@@ -94,7 +89,7 @@ func TestHotKeysOfAPopWithSeveralKeys(t *testing.T) {
 	if _, err := pipe.Exec(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if rates := b.n.services.hotKeys.counts.Rates(); !slices.Equal(slices.Sorted(maps.Keys(rates)), []string{"{q}busy", "{q}group", "{q}read"}) {
+	if rates := b.n.replicas.Counts.Keys.Rates(); !slices.Equal(slices.Sorted(maps.Keys(rates)), []string{"{q}busy", "{q}group", "{q}read"}) {
 		t.Errorf("calls a second: %v", rates)
 	}
 }

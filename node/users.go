@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"millrace/internal/base/tick"
 	"millrace/internal/protocol/acl"
 	"millrace/internal/protocol/call"
+	"millrace/node/internal/leadercall"
 	"millrace/node/placement"
 	"millrace/router"
 	"millrace/router/fanout"
@@ -32,7 +31,7 @@ func ParseUsers(text string) ([]*acl.User, error) {
 // clusterUsers implements router.Users with the cluster map.
 type clusterUsers struct {
 	maps   *placement.Holder
-	caller *leaderCaller
+	caller *leadercall.Caller
 }
 
 // Version implements router.Users.
@@ -47,19 +46,16 @@ func (u clusterUsers) Rules() map[string]acl.Rules {
 	return rules
 }
 
-// mapPause is the time between two looks whether this node has a new map.
-const mapPause = 2 * time.Millisecond
-
 // Change implements router.Users. It returns once this node has the new map.
 func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[string]string) error {
 	argv := [][]byte{[]byte("USERS.SET"), strconv.AppendUint(nil, version, 10)}
 	for _, name := range slices.Sorted(maps.Keys(rules)) {
 		argv = append(argv, []byte(name), []byte(rules[name]))
 	}
-	reply, err := u.caller.do(ctx, placement.MetaShard, call.Write, argv...)
+	reply, err := u.caller.Do(ctx, placement.MetaShard, call.Write, argv...)
 	if err != nil {
 		if reply.IsErr() && strings.HasPrefix(string(reply.Str), "STALE") {
-			_ = await(ctx, func() bool { return u.Version() != version }) // else the next try is as stale
+			_ = leadercall.Await(ctx, func() bool { return u.Version() != version }) // else the next try is as stale
 			return router.ErrStaleUsers
 		}
 		if reply.IsErr() && strings.HasPrefix(string(reply.Str), "CLUSTERDOWN") {
@@ -67,18 +63,8 @@ func (u clusterUsers) Change(ctx context.Context, version uint64, rules map[stri
 		}
 		return err
 	}
-	if !await(ctx, func() bool { return u.maps.Table().Version() >= uint64(reply.Int) }) {
+	if !leadercall.Await(ctx, func() bool { return u.maps.Table().Version() >= uint64(reply.Int) }) {
 		return call.ErrInDoubt // it is done, but this node does not know it yet
 	}
 	return nil
-}
-
-// await waits until done reports true, and returns false if ctx ends before.
-func await(ctx context.Context, done func() bool) bool {
-	for !done() {
-		if !tick.Sleep(ctx, mapPause) {
-			return false
-		}
-	}
-	return true
 }

@@ -68,7 +68,7 @@ func clusterSetCommand() *cobra.Command {
 
 // clusterReport is the answer to MILLRACE CLUSTER.
 type clusterReport struct {
-	node.Cluster
+	admin.Cluster
 	FlushDB        bool   `json:"flushdb"`
 	LeaderLocality string `json:"leader_locality,omitempty"`
 	LeaderAway     string `json:"leader_away,omitempty"`

@@ -161,7 +161,7 @@ func report(stderr io.Writer, err error) int {
 		return exitDiffers
 	case errors.Is(err, admin.ErrInDoubt), admin.Refused(err, "INDOUBT"):
 		return exitInDoubt
-	case admin.Refused(err, "ERR "+node.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "FULL"):
+	case admin.Refused(err, "ERR "+admin.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "NOSPACE", "FULL"):
 		return exitRefused
 	}
 	return node.ExitCode(err)

@@ -12,7 +12,6 @@ import (
 
 	"millrace/admin"
 	"millrace/cmd/millrace/internal/columns"
-	"millrace/node"
 )
 
 func nodeCommand() *cobra.Command {
@@ -107,7 +106,7 @@ func (o *operator) whenSafe(ctx context.Context, words []string) error {
 	return o.wait(ctx, func() (string, error) {
 		var nodes []admin.NodeStatus
 		err := o.do(ctx, &nodes, append([]string{"NODE"}, words...)...)
-		if admin.Refused(err, "ERR "+node.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN") {
+		if admin.Refused(err, "ERR "+admin.ErrUnsafe.Error(), "CLUSTERDOWN", "TRYAGAIN") {
 			return strings.TrimPrefix(err.Error(), "ERR "), nil
 		}
 		return "", err

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"millrace/node"
+	"millrace/admin"
 	"millrace/test/cluster"
 )
 
@@ -167,7 +167,7 @@ func (c *copyCheck) noteRate(ctx context.Context, sent, installed []copyEvent) e
 	if err != nil {
 		return err
 	}
-	var settings node.Cluster
+	var settings admin.Cluster
 	if err := json.Unmarshal(out, &settings); err != nil {
 		return fmt.Errorf("cluster show: %w", err)
 	}

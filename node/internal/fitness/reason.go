@@ -1,7 +1,3 @@
-// Package fitness decides whether a node should lead shards, and says why not.
-//
-// A node judges only itself. Its [Tracker] takes the times of its syncs, the states and round trips of its links, and the [Report]s of
-// other nodes. The package has no clock, no goroutine and no I/O. docs/design/fitness.md explains the rules.
 package fitness
 
 // A Reason says why a node should not lead. Its text is part of the status, and does not change.

@@ -1,0 +1,35 @@
+package backups
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestArchiveReport(t *testing.T) {
+	var a archiveReport
+	for _, step := range []struct {
+		name           string
+		untilMS, nowMS int64
+		want           string
+	}{
+		{"the first report", 100_000, 108_000, "&{100000 8000 false}"},
+		{"an older one", 90_000, 150_000, "&{100000 50000 false}"},
+		{"two segments and the slack are over", 100_000, 150_001, "&{100000 50001 true}"},
+		{"it goes on", 150_000, 150_001, "&{150000 1 false}"},
+		{"its moment lies ahead", 9_000_000, 160_000, "&{160000 0 false}"},
+		{"it is stuck there", 9_000_000, 220_000, "&{160000 60000 true}"},
+		{"it goes on there", 9_000_001, 230_000, "&{230000 0 false}"},
+		{"the clock is an hour ahead", 9_000_002, 3_830_000, "&{3830000 0 false}"},
+		{"the clock is set back", 9_000_003, 235_000, "&{235000 0 false}"},
+		{"the clock is ahead again", 9_000_004, 3_836_000, "&{3836000 0 false}"},
+		{"it is stuck, and the clock is set back", 9_000_004, 237_000, "&{237000 0 false}"},
+		{"it is still stuck", 9_000_004, 297_000, "&{237000 60000 true}"},
+		{"it is forgotten", 0, 300_000, "<nil>"},
+	} {
+		a.note(step.untilMS, step.nowMS, 10*time.Second)
+		if got := fmt.Sprint(a.status(step.nowMS)); got != step.want {
+			t.Errorf("%s: %s, want %s", step.name, got, step.want)
+		}
+	}
+}
