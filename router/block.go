@@ -312,6 +312,7 @@ func (b *blockedRead) interrupted() ending {
 	case p.readerDone, b.isSentAway():
 		return endDrained
 	case b.delaysSwitch():
+		b.noteWithheld()
 		return endUnblocked
 	case len(b.unblock.mode) == 0:
 		return 0

@@ -27,6 +27,7 @@ type habits struct {
 	pipelines   bool       // a command has followed a write in one batch
 	mayContinue bool       // see stop.Facts
 	wasMoved    bool
+	withheld    withheld // it outlasts the batch, unless the stop is over
 
 	look     atomic.Pointer[command.Command] // the last read that came right before a take
 	lookedAt int64                           // now() of the last look
@@ -71,14 +72,19 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 	writes := !queued && (mayWrite(cmd) || generic.Publishes(cmd) || cmd.Name == "exec")
 	h.pipelines = h.pipelines || h.batch.Wrote
 	h.before = h.batch
-	if c.pipe.stopStage() == stop.Serving { // the same as below, at less cost
+	serving := c.pipe.stopStage() == stop.Serving
+	if serving && !h.batch.Begun && !h.withheld.isZero() {
+		h.withheld.reset()
+	}
+	if serving && h.withheld.isZero() { // the same as below, at less cost
 		h.wasMoved = false
 		h.batch.Begun, h.batch.Wrote = true, h.batch.Wrote || writes
 		h.batch.GaveJob = h.batch.GaveJob || writes && repliesWithJobs(cmd)
 		return false, false
 	}
+	mayDrop := c.mayDropWithheld(q) // first, because it may wait
 	f, moved := c.factsOf(q)
-	f.More = c.in.hasMore()
+	f.MayDropWithheld, f.More = mayDrop, c.in.hasMore()
 	action := stop.Decide(stop.Arrives, f).Action
 	if action == stop.Repeat && !f.More { // the client repeats the whole batch, so a late packet of it must not run either
 		f.More = c.in.awaitMore(stop.SilentTime)
@@ -98,15 +104,19 @@ func (c *conn) turnsAway(q *request) (answered, last bool) {
 		c.reject(q, []byte(moved.text()))
 	case stop.Repeat:
 		c.reject(q, []byte(moved.textRepeat()))
+	case stop.Reject:
+		c.reject(q, []byte(textWouldDropJobs))
 	case stop.Close:
 		q.last, q.cmd = true, nil
 		c.finish(q, nil, nil)
 	case stop.Empty:
+		h.withheld.emptied.addTakes(c.session.runsWith(q)...)
 		return c.answerEmpty(q), last
 	case stop.Try:
 		q.noTakes, q.closes = true, true // in place of the shard's refusal
 		return false, last
 	case stop.Refuse:
+		h.withheld.scripts.addScripts(c.session.runsWith(q)...)
 		q.noTakes = true
 		return false, last
 	default:
@@ -153,11 +163,12 @@ func (r *Router) askedSentinel(cmd *command.Command) bool {
 func (q *request) isTried() bool { return q.closes && q.c.pipe.stopStage() != stop.Serving }
 
 // explainRefusal returns the reply to a script that has got the action Refuse. The shard words its refusal as that of a full disk.
-func explainRefusal(reply []byte) []byte {
+func (q *request) explainRefusal(reply []byte) []byte {
 	before, _, isRefusal := bytes.Cut(reply, []byte("NOSPACE "))
 	if !isRefusal || reply[0] != '-' {
 		return reply
 	}
+	q.c.pipe.habits.withheld.scriptUndone.Store(true)
 	return errorReply(string(before[1:]) + textStopping)
 }
 
@@ -180,6 +191,7 @@ func (b *blockedRead) dismissed() ([]byte, error) {
 	case stop.Move:
 		return errorReply(moved.text()), nil
 	case stop.Empty:
+		b.noteWithheld()
 		return b.null(), nil
 	case stop.Repeat:
 		c.pipe.drain()
@@ -187,6 +199,11 @@ func (b *blockedRead) dismissed() ([]byte, error) {
 	}
 	c.pipe.drain()
 	return nil, errGone
+}
+
+// noteWithheld notes that the read ends as empty before its time. The commands behind it have yet to be dispatched.
+func (b *blockedRead) noteWithheld() {
+	b.q.c.pipe.habits.withheld.emptied.addTakes(queued{cmd: b.q.cmd, argv: b.q.argv})
 }
 
 // closeIfIdle carries out the verdict about a connection between its commands. Any goroutine may call it.

@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,6 +35,67 @@ func TestEmptyReplyHarmsNothing(t *testing.T) {
 			await := g.sendAway(plannedClosings["stop"])
 			batch(c, worker)
 			await()
+		})
+	}
+}
+
+// A take that gets no job at a planned stop leaves the jobs in their key, so no later command of its client may remove them.
+func TestWithheldJobsStay(t *testing.T) {
+	const (
+		refused = "-" + textWouldDropJobs
+		pop     = "EVAL return(redis.call('LPOP',KEYS[1])) 1 jobs"
+	)
+	for name, tc := range map[string]struct{ batch, replies []string }{
+		"DEL":            {[]string{"LPOP jobs 100", "DEL jobs", "INCR n"}, []string{"nilarray", refused, ":2"}},
+		"LTRIM":          {[]string{"RPOP jobs", "LTRIM jobs 1 0"}, []string{"nil", refused}},
+		"SET":            {[]string{"BLPOP jobs 0", "SET jobs v"}, []string{"nilarray", refused}},
+		"XTRIM":          {[]string{"XREADGROUP GROUP g c STREAMS s >", "XTRIM s MAXLEN 0"}, []string{"nilarray", refused}},
+		"FLUSHDB":        {[]string{"LPOP jobs", "FLUSHDB"}, []string{"nil", refused}},
+		"a script":       {[]string{"LPOP jobs", "EVAL return(redis.call('DEL',KEYS[1])) 1 jobs"}, []string{"nil", refused}},
+		"a script's pop": {[]string{pop, "DEL jobs"}, []string{"-" + textStopping, refused}},
+		"a take in a transaction": {
+			[]string{"MULTI", "LPOP jobs", "EXEC", "DEL jobs"}, []string{"+OK", "+QUEUED", "[nil]", refused},
+		},
+		"DEL in a transaction": {
+			[]string{"LPOP jobs", "MULTI", "DEL jobs", "EXEC"},
+			[]string{"nil", "+OK", refused, "-EXECABORT Transaction discarded because of previous errors."},
+		},
+		"other keys and harmless commands are served": {
+			[]string{"LMOVE jobs {jobs}busy LEFT LEFT", "LREM {jobs}busy 1 a", "LLEN jobs", "DEL n"}, []string{"nil", ":0", ":1", ":1"},
+		},
+		"so is a DEL behind a script that takes nothing": {[]string{"EVAL return(1) 1 n", "DEL n"}, []string{":1", ":1"}},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			g, worker := busyRig(t)
+			c := g.dial()
+			c.want("PING", "+PONG")
+			await := g.sendAway(plannedClosings["stop"])
+			c.send(append([]string{"INCR n"}, tc.batch...)...)
+			c.receives(append([]string{":1"}, tc.replies...)...)
+			worker.want("LLEN jobs", ":1")
+			worker.want("XLEN s", ":1")
+			await()
+		})
+	}
+}
+
+// A job may arrive right after a wait was ended, and the client would have got it.
+func TestJobsStayBehindAnEndedWait(t *testing.T) {
+	for name, end := range map[string]func(*rig){
+		"stop":   func(g *rig) { g.sendAway(plannedClosings["stop"])() },
+		"switch": func(g *rig) { g.r.HoldForSwitch(func() {}) },
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			g, _ := newFeedRig(t, 1, nil)
+			c := g.dial()
+			c.want("CLIENT SETINFO LIB-NAME go-redis(,go1.26)", "+OK")
+			c.send("INCR n", "BLPOP jobs 0", "DEL jobs")
+			c.receives(":1")
+			time.Sleep(time.Second)
+			var ending sync.WaitGroup
+			ending.Go(func() { end(g) })
+			c.receives("nilarray", "-"+textWouldDropJobs)
+			ending.Wait()
 		})
 	}
 }

@@ -27,32 +27,11 @@ func (s *session) runsWith(q *request) []queued {
 
 // mayBeEmpty is stop.Facts.MayBeEmpty for commands that run together.
 func mayBeEmpty(cmds []queued) bool {
-	taken := make(map[string]bool)
-	for i, it := range cmds {
-		if !takingOf(cmds[i : i+1]).HandsOut {
-			continue
-		}
-		if it.cmd.Group == "string" { // GETDEL mostly redeems a token, and null would call that invalid
-			return false
-		}
-		for _, key := range it.cmd.KeyIndexes(it.argv) {
-			taken[string(it.argv[key])] = true
-		}
-	}
-	mayDropJobs := func(it queued) bool {
-		isTaken := func(key int) bool { return taken[string(it.argv[key])] }
-		return !leavesWaitingJobs(it.cmd) && slices.ContainsFunc(it.cmd.KeyIndexes(it.argv), isTaken)
-	}
-	return len(taken) > 0 && !slices.ContainsFunc(cmds, mayDropJobs)
-}
-
-// leavesWaitingJobs reports whether a command is known to remove no job from its keys that has yet to be handed out.
-func leavesWaitingJobs(cmd *command.Command) bool {
-	switch cmd.Name {
-	case "xadd", "xack", "xackdel", "xackadd", "xnack", "xdel", "lpush", "rpush", "sadd", "zadd":
-		return true
-	}
-	return room.HandsOut(cmd) || !mayWrite(cmd)
+	// GETDEL mostly redeems a token, and null would call that invalid.
+	redeems := func(it queued) bool { return room.HandsOut(it.cmd) && it.cmd.Group == "string" }
+	var taken sourceKeys
+	taken.addTakes(cmds...)
+	return len(taken.keys) > 0 && !slices.ContainsFunc(cmds, redeems) && !slices.ContainsFunc(cmds, taken.mayLoseJobsTo)
 }
 
 func takingOf(cmds []queued) (t room.Taking) {

@@ -96,7 +96,7 @@ func (q *request) conclude(reply []byte, err error) []byte {
 		reply = errorReply(string(q.refusalFor(err)))
 	}
 	if q.noTakes && !q.closes {
-		reply = explainRefusal(reply)
+		reply = q.explainRefusal(reply)
 	}
 	q.code = nil
 	if head, failed := encoded.RefusalHead(reply); failed {

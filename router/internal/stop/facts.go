@@ -85,7 +85,10 @@ type Facts struct {
 	// Taking says whether it hands out jobs (a pop, XREADGROUP, a claim), reads and then removes them, runs a script, or keeps one.
 	Taking room.Taking
 	// MayBeEmpty says that it hands out jobs, and that a false "no job" harms nothing. With SPOP and DEL of one key it would.
-	MayBeEmpty    bool
+	MayBeEmpty bool
+	// MayDropWithheld says that it may remove jobs which an earlier take of the connection was kept from getting.
+	MayDropWithheld bool
+
 	InTransaction bool // a MULTI or a WATCH is open after it
 	LedElsewhere  bool // another node leads the slot of its key, and the client watches no key
 	InRound       bool // the client Polls, and has looked less than StageTime ago

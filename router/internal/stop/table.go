@@ -10,6 +10,8 @@ const (
 	Try   Action = "try"   // run the script; if it takes a job, undo it and Close
 	// Refuse runs the script. If that takes a job, it is undone and answered with an error.
 	Refuse Action = "refuse"
+	// Reject answers with an error after which no client repeats the command.
+	Reject Action = "reject"
 	Move   Action = "move" // answer MOVED
 	// Repeat answers with an error after which both clients of go-redis repeat the command, and the cluster client reloads its slots.
 	Repeat Action = "repeat"
@@ -54,6 +56,9 @@ type clause struct {
 
 var table = [...][]clause{
 	Arrives: {
+		// After a false "no job" to LPOP, a DEL would drop jobs that the client would have got. So it would on another node after MOVED,
+		// and a close would make the client repeat the earlier writes. A Sentinel's switch withholds jobs in the stage Serving.
+		{"would-drop-jobs", Reject, func(f Facts) bool { return f.MayDropWithheld }},
 		{"serving", Serve, func(f Facts) bool { return f.Stage == Serving }},
 		// go-redis repeats the whole batch after such an error to its first command, so none of the others may run.
 		{"rest-of-repeated-batch", Repeat, func(f Facts) bool { return f.Batch.Refused }},

@@ -26,6 +26,8 @@ func TestDecide(t *testing.T) {
 			{"a pop before an XADD", Facts{Stage: StopsTaking, Taking: pop, More: true}, Verdict{"take", Close}},
 			{"a pop behind an XADD", Facts{Stage: StopsTaking, Taking: pop, MayBeEmpty: true, Batch: afterWrite}, Verdict{"take-in-batch", Empty}},
 			{"SPOP and DEL in a transaction", Facts{Stage: StopsTaking, Taking: pop, Batch: afterRead}, Verdict{"take", Close}},
+			{"a DEL behind an emptied pop", Facts{Stage: StopsTaking, MayDropWithheld: true, Batch: afterWrite}, Verdict{"would-drop-jobs", Reject}},
+			{"even if it could be moved", Facts{Stage: Closing, MayDropWithheld: true, Client: Routes, LedElsewhere: true}, Verdict{"would-drop-jobs", Reject}},
 			{"a pop in a late packet", Facts{Stage: StopsTaking, Taking: pop, MayBeEmpty: true, MayContinue: true}, Verdict{"take-in-batch", Empty}},
 			{"a pipelined transaction that pops and pushes", Facts{Stage: Closing, Taking: popAndPush, MayBeEmpty: true, Batch: afterRead}, Verdict{"take-in-batch", Empty}},
 			{"the same, command by command", Facts{Stage: Closing, Taking: popAndPush}, Verdict{"other-command", Serve}},
