@@ -9,6 +9,8 @@ import (
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"millrace/cmd/millrace/internal/cli"
 )
 
 // A harmful lifecycle rule is a warning, and only verify fails for it.
@@ -30,7 +32,7 @@ func TestLifecycleWarning(t *testing.T) {
 	for _, c := range []struct {
 		verb string
 		code int
-	}{{"init", exitOK}, {"create --addr " + addr, exitOK}, {"verify", exitUnhealthy}} {
+	}{{"init", cli.ExitOK}, {"create --addr " + addr, cli.ExitOK}, {"verify", cli.ExitUnhealthy}} {
 		code, out, stderr := execute(t, append(strings.Fields("backup "+c.verb), "s3://bucket/prod?region=r&endpoint="+server.URL)...)
 		if code != c.code || !strings.Contains(stderr, `warning: the lifecycle rule "old" of s3://bucket/prod/ deletes`) {
 			t.Errorf("%s: exit code %d: %s%s", c.verb, code, out, stderr)

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"millrace/cmd/millrace/internal/cli"
 	"millrace/internal/base/secure"
 	"millrace/node"
-	"millrace/resp"
 )
 
 // issueFiles writes a new authority, and a certificate for 127.0.0.1 that it has signed.
@@ -58,21 +58,21 @@ func TestConnectionErrorsNameTheCause(t *testing.T) {
 		code int
 		want string
 	}{
-		{"status --wait --addr SECURE TRUST OWN", exitOK, ""},
-		{"stream list --addr SECURE TRUST", exitError, "demands a client certificate: name one with --cert"},
-		{"stream add s a=b --addr SECURE TRUST", exitError, "demands a client certificate"},
-		{"status --addr SECURE TRUST", exitUnhealthy, "demands a client certificate"},
-		{"bench --count 1 --clients 1 --addr SECURE TRUST", exitError, "certificate"},
-		{"stream list --addr SECURE TRUST FOREIGN", exitError, "refuses the client certificate"},
-		{"stream list --addr SECURE --tls", exitError, "--cacert"},
-		{"stream list --addr SECURE", exitError, "is for clients with TLS: add --tls"},
-		{"backup init REPO", exitOK, ""},
-		{"backup create REPO --addr SECURE", exitError, "is for clients with TLS: add --tls"},
-		{"stream list --addr PLAIN TRUST", exitError, "does not speak TLS"},
-		{"stream list --addr HTTP", exitError, "not in the Redis protocol"},
-		{"stream list --addr PLAIN --user ann", exitDenied, "The user is ann, and no password was given"},
-		{"mirror create m --yes --addr PLAIN --from redis://PLAIN/1", exitError, "only database 0"},
-		{"mirror create m --yes --addr PLAIN --from SECURE", exitError, "rediss://"},
+		{"status --wait --addr SECURE TRUST OWN", cli.ExitOK, ""},
+		{"stream list --addr SECURE TRUST", cli.ExitError, "demands a client certificate: name one with --cert"},
+		{"stream add s a=b --addr SECURE TRUST", cli.ExitError, "demands a client certificate"},
+		{"status --addr SECURE TRUST", cli.ExitUnhealthy, "demands a client certificate"},
+		{"bench --count 1 --clients 1 --addr SECURE TRUST", cli.ExitError, "certificate"},
+		{"stream list --addr SECURE TRUST FOREIGN", cli.ExitError, "refuses the client certificate"},
+		{"stream list --addr SECURE --tls", cli.ExitError, "--cacert"},
+		{"stream list --addr SECURE", cli.ExitError, "is for clients with TLS: add --tls"},
+		{"backup init REPO", cli.ExitOK, ""},
+		{"backup create REPO --addr SECURE", cli.ExitError, "is for clients with TLS: add --tls"},
+		{"stream list --addr PLAIN TRUST", cli.ExitError, "does not speak TLS"},
+		{"stream list --addr HTTP", cli.ExitError, "not in the Redis protocol"},
+		{"stream list --addr PLAIN --user ann", cli.ExitDenied, "The user is ann, and no password was given"},
+		{"mirror create m --yes --addr PLAIN --from redis://PLAIN/1", cli.ExitError, "only database 0"},
+		{"mirror create m --yes --addr PLAIN --from SECURE", cli.ExitError, "rediss://"},
 	} {
 		code, _, stderr := execute(t, strings.Fields(fill.Replace(c.line))...)
 		if code != c.code || !strings.Contains(stderr, c.want) || strings.Contains(stderr, "has stopped") {
@@ -83,14 +83,5 @@ func TestConnectionErrorsNameTheCause(t *testing.T) {
 	_, _, stderr := execute(t, "stream", "list", "--user", "ann", "--addr", n.Addresses().Client)
 	if !strings.Contains(stderr, "the password is from REDISCLI_AUTH") || strings.Contains(stderr, "hunter2") {
 		t.Errorf("a wrong password: %s", stderr)
-	}
-}
-
-func TestMirrorWithoutProblem(t *testing.T) {
-	addr := clientPort(t, "", func(string) resp.Value {
-		return resp.BulkString(`[{"name":"m","from":"db1:6379","state":"following"}]`)
-	})
-	if _, out, _ := execute(t, "mirror", "list", "--addr", addr); !strings.HasSuffix(out, "db1:6379  -\n") {
-		t.Errorf("the list is\n%s", out)
 	}
 }

@@ -10,6 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"millrace/cmd/millrace/internal/cli"
+	"millrace/cmd/millrace/internal/settings"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the pages in docs/reference that are made from the flags")
@@ -43,7 +46,7 @@ func settingsPage() string {
 		"`millrace config print` shows the result of all four places. [Parameters](parameters.md) can change while a node runs.\n\n" +
 		"A variable such as `OPTIONAL_MILLRACE_AUTO_REPLACE` is ignored by a release that lacks the setting, so it suits a deployment that may be rolled back.\n")
 	fs := pflag.NewFlagSet("server", pflag.ContinueOnError)
-	serverFlags(fs)
+	settings.AddFlags(fs)
 	writeFlags(&b, visibleFlags(fs))
 	return b.String() + settingsFiles
 }
@@ -78,7 +81,7 @@ func cliPage() string {
 	root := rootCommand()
 	root.InitDefaultCompletionCmd()
 	fs := pflag.NewFlagSet("common", pflag.ContinueOnError)
-	new(operator).flags(fs)
+	new(cli.Operator).Flags(fs)
 	p := cliWriter{common: visibleFlags(fs)}
 	for _, at := range frequentFlags {
 		cmd, _, _ := root.Find(at[:2])

@@ -9,7 +9,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/admin"
+	"millrace/cmd/millrace/internal/cli"
+	"millrace/cmd/millrace/internal/cluster"
+	"millrace/cmd/millrace/internal/data"
+	"millrace/cmd/millrace/internal/repair"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/cmd/millrace/internal/transfer"
 	"millrace/internal/bench"
 	"millrace/internal/format/timereset"
 	"millrace/node"
@@ -50,11 +55,11 @@ var outputs = map[string]any{
 	"status": admin.Status{}, "bench": bench.Report{}, "doctor-data": offline.Checkup{}, "survey": offline.Survey{}, "plan": offline.RecoveryPlan{}, "addresses": node.Addresses{},
 	"stream": admin.Stream{}, "stream-info": admin.StreamInfo{}, "group": admin.Group{}, "group-info": admin.GroupInfo{}, "entry": admin.Entry{},
 	"pending": admin.Pending{}, "consumer": admin.Consumer{}, "client": admin.Client{}, "slowlog": admin.Slow{}, "setting": admin.Setting{}, "user": admin.User{},
-	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": clusterReport{}, "upgrade": node.Upgrade{},
-	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": outcome{}, "doctor": finding{}, "context": contextRow{}, "bundle": bundle{}, "backup": backupRow{},
+	"events": admin.Events{}, "history": admin.History{}, "digest": admin.Digest{}, "mirror": admin.Mirror{}, "cluster": cluster.Report{}, "upgrade": node.Upgrade{},
+	"secrets": node.NodeSecrets{}, "top": top.Sample{}, "outcome": cli.Outcome{}, "doctor": repair.Finding{}, "context": cli.ContextRow{}, "bundle": repair.Bundle{}, "backup": transfer.BackupRow{},
 	"retention": admin.Retention{}, "rule": admin.Rule{}, "retry": admin.Retry{}, "schedule": admin.Scheduled{}, "dlq": admin.DeadGroup{},
-	"count": migrate.Count{}, "version": versionReport{}, "rotate": nodeStep{},
-	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": queueInfo{},
+	"count": migrate.Count{}, "version": versionReport{}, "rotate": cluster.NodeStep{},
+	"tier": admin.Tier{}, "tier-verify": admin.TierReport{}, "move": admin.Move{}, "backups": admin.Backups{}, "queue": admin.Queue{}, "queue-info": data.QueueInfo{},
 	"scripts": admin.Scripts{}, "hotkeys": admin.HotKeys{}, "databases": admin.Databases{}, "keysizes": admin.KeySizes{}, "doctor-cluster": preflight.Report{},
 	"reset-time": timereset.Report{},
 }

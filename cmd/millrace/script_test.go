@@ -20,7 +20,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/admin"
+	"millrace/cmd/millrace/internal/cli"
+	"millrace/cmd/millrace/internal/clitest"
+	"millrace/cmd/millrace/internal/cluster"
+	"millrace/cmd/millrace/internal/data"
+	"millrace/cmd/millrace/internal/repair"
 	"millrace/cmd/millrace/internal/top"
+	"millrace/cmd/millrace/internal/transfer"
 	"millrace/internal/bench"
 	"millrace/node"
 	"millrace/resp"
@@ -49,21 +55,21 @@ func TestScripts(t *testing.T) {
 		t.Skip("each process waits a second at its end under the race detector")
 	}
 	fakes := []string{
-		"REFUSING=" + clientPort(t, "", func(string) resp.Value { return resp.Err("CLUSTERDOWN x") }),
-		"DOUBTING=" + clientPort(t, "", func(string) resp.Value { return resp.Err("INDOUBT x") }),
-		"DIFFERING=" + clientPort(t, "", func(words string) resp.Value {
+		"REFUSING=" + clitest.ClientPort(t, "", func(string) resp.Value { return resp.Err("CLUSTERDOWN x") }),
+		"DOUBTING=" + clitest.ClientPort(t, "", func(string) resp.Value { return resp.Err("INDOUBT x") }),
+		"DIFFERING=" + clitest.ClientPort(t, "", func(words string) resp.Value {
 			return resp.BulkString(map[bool]string{true: "7", false: `[{"state":"done","differs":[5]}]`}[strings.Contains(words, "START")])
 		}),
-		"PARTIAL=" + clientPort(t, "", byPrefix(resp.BulkString("none"), map[string]resp.Value{
+		"PARTIAL=" + clitest.ClientPort(t, "", byPrefix(resp.BulkString("none"), map[string]resp.Value{
 			"MILLRACE QUEUES":      resp.BulkString(`{"rows":[],"shards":[1],"missing":[2]}`),
 			"MILLRACE KEYSIZES 0":  resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`),
 			"MILLRACE KEYSIZES ab": resp.BulkString(`{"missing":[2],"cursor":"0"}`),
 			"TYPE jobs":            resp.BulkString("list"), "LLEN": resp.Int(1), "LRANGE": resp.Array(resp.BulkString("job")),
 		})),
-		"CUT=" + clientPort(t, "", byPrefix(resp.Err("CLUSTERDOWN x"), map[string]resp.Value{"MILLRACE KEYSIZES 0": resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`)})),
-		"LEADERLESS=" + clientPort(t, "", byPrefix(hangUp, map[string]resp.Value{"SELECT": resp.OK, "MILLRACE STREAMS": resp.BulkString(`{"missing":[1]}`)})),
-		"CLOSING=" + clientPort(t, "", byPrefix(hangUp, nil)),
-		"FORBIDDING=" + clientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("NOPERM x")})),
+		"CUT=" + clitest.ClientPort(t, "", byPrefix(resp.Err("CLUSTERDOWN x"), map[string]resp.Value{"MILLRACE KEYSIZES 0": resp.BulkString(`{"rows":[{"key":"jobs"}],"cursor":"ab"}`)})),
+		"LEADERLESS=" + clitest.ClientPort(t, "", byPrefix(clitest.HangUp, map[string]resp.Value{"SELECT": resp.OK, "MILLRACE STREAMS": resp.BulkString(`{"missing":[1]}`)})),
+		"CLOSING=" + clitest.ClientPort(t, "", byPrefix(clitest.HangUp, nil)),
+		"FORBIDDING=" + clitest.ClientPort(t, "", byPrefix(resp.BulkString(`{"cluster_id":"c"}`), map[string]resp.Value{"MILLRACE QUEUES": resp.Err("NOPERM x")})),
 	}
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", Cmds: map[string]func(*testscript.TestScript, bool, []string){"exits": exits, "decodes": decodes, "redis": sendCommand},
@@ -117,11 +123,11 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 	for _, v := range []any{
 		&admin.Status{}, &[]admin.NodeStatus{}, &[]admin.ShardStatus{}, &[]admin.Stream{}, &[]admin.Group{}, &admin.StreamInfo{}, &admin.GroupInfo{}, &admin.Entry{},
 		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
-		&[]admin.Digest{}, &clusterReport{}, &node.Upgrade{}, &top.Sample{}, &outcome{}, &[]finding{}, &[]contextRow{}, &bundle{}, &[]backupRow{},
+		&[]admin.Digest{}, &cluster.Report{}, &node.Upgrade{}, &top.Sample{}, &cli.Outcome{}, &[]repair.Finding{}, &[]cli.ContextRow{}, &repair.Bundle{}, &[]transfer.BackupRow{},
 		&admin.Retention{}, &[]admin.Rule{}, &admin.Retry{}, &admin.Scheduled{}, &[]admin.Scheduled{}, &[]admin.DeadGroup{},
-		&bench.Report{}, &[]admin.Queue{}, &queueInfo{},
+		&bench.Report{}, &[]admin.Queue{}, &data.QueueInfo{},
 	} {
-		if out := ts.ReadFile("stdout"); fmt.Sprintf("%T", v) == "*"+args[0] && !strings.Contains(out, "null") {
+		if out := ts.ReadFile("stdout"); scriptName(v) == args[0] && !strings.Contains(out, "null") {
 			d := json.NewDecoder(strings.NewReader(out))
 			d.DisallowUnknownFields()
 			ts.Check(d.Decode(v))
@@ -131,8 +137,18 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Fatalf("an unknown type, or null")
 }
 
+// scriptName returns the name that a script has for the type to which v points. Scripts do not depend on where
+// in this program a type is defined, so they write main.data.QueueInfo for data.QueueInfo.
+func scriptName(v any) string {
+	name := strings.TrimPrefix(fmt.Sprintf("%T", v), "*")
+	return ownTypes.Replace(name)
+}
+
+var ownTypes = strings.NewReplacer("cli.Outcome", "main.outcome", "cli.ContextRow", "main.contextRow", "cluster.Report", "main.clusterReport",
+	"data.QueueInfo", "main.queueInfo", "repair.Finding", "main.finding", "repair.Bundle", "main.bundle", "transfer.BackupRow", "main.backupRow")
+
 func sendCommand(ts *testscript.TestScript, _ bool, args []string) {
-	ts.Check((&operator{addr: ts.Getenv("ADDR"), user: "default"}).with(context.Background(), func(c *admin.Conn) error {
+	ts.Check((&cli.Operator{Addr: ts.Getenv("ADDR"), User: "default"}).With(context.Background(), func(c *admin.Conn) error {
 		v, err := c.Do(args...)
 		fmt.Fprintln(ts.Stdout(), admin.Plain(v))
 		return err
@@ -148,7 +164,7 @@ func TestScriptsAreComplete(t *testing.T) {
 		all = append(all, b...)
 	}
 	wanted := []string{}
-	for _, code := range []int{exitOK, exitError, exitUsage, exitRefused, exitDenied, exitInDoubt, exitUnhealthy, exitDiffers} {
+	for _, code := range []int{cli.ExitOK, cli.ExitError, cli.ExitUsage, cli.ExitRefused, cli.ExitDenied, cli.ExitInDoubt, cli.ExitUnhealthy, cli.ExitDiffers} {
 		wanted = append(wanted, fmt.Sprint("exits ", code))
 	}
 	for todo := []*cobra.Command{rootCommand()}; len(todo) > 0; todo = append(todo[1:], todo[0].Commands()...) {

@@ -14,6 +14,8 @@ import (
 	"filippo.io/age"
 
 	"millrace/admin"
+	"millrace/cmd/millrace/internal/cli"
+	"millrace/cmd/millrace/internal/clitest"
 	"millrace/internal/base/tick"
 	"millrace/node"
 	"millrace/node/tier"
@@ -35,14 +37,14 @@ func startTieredNode(t *testing.T) *tieredNode {
 	running.Go(func() { opened.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	n := &tieredNode{t, opened.Addresses().Client, c.Tier}
-	n.want("status --wait", exitOK)
-	must(t, (&operator{addr: n.addr, user: "default"}).with(t.Context(), func(c *admin.Conn) (err error) {
+	n.want("status --wait", cli.ExitOK)
+	must(t, (&cli.Operator{Addr: n.addr, User: "default"}).With(t.Context(), func(c *admin.Conn) (err error) {
 		for i := 1; i <= 40 && err == nil; i++ {
 			_, err = c.Do("XADD", "s", fmt.Sprint(i), "v", strings.Repeat("v", 64<<10))
 		}
 		return err
 	}))
-	n.want("retention set s --local-size 1MiB", exitOK, "")
+	n.want("retention set s --local-size 1MiB", cli.ExitOK, "")
 	n.await("tier status", `in 1 segment\n`)
 	return n
 }
@@ -94,24 +96,24 @@ func (n *tieredNode) segment() string {
 func TestTierVerify(t *testing.T) {
 	t.Parallel()
 	n := startTieredNode(t)
-	n.want("tier verify --deep", exitOK, `checked +1 segment`, `lost +0 segments`, `in the bucket +1 object`, `unknown +0 objects`)
+	n.want("tier verify --deep", cli.ExitOK, `checked +1 segment`, `lost +0 segments`, `in the bucket +1 object`, `unknown +0 objects`)
 
 	segment := n.segment()
 	sound, err := os.ReadFile(segment)
 	must(t, err)
 	damaged := append([]byte{sound[0], ^sound[1]}, sound[2:]...)
 	must(t, os.WriteFile(segment, damaged, 0o600))
-	n.want("tier verify", exitOK) // reads only the last block
-	n.want("tier verify --deep", exitDiffers, `lost +1 segment`, filepath.Base(segment)+` +\d +1-0 `)
+	n.want("tier verify", cli.ExitOK) // reads only the last block
+	n.want("tier verify --deep", cli.ExitDiffers, `lost +1 segment`, filepath.Base(segment)+` +\d +1-0 `)
 	must(t, os.Remove(segment))
-	n.want("tier verify", exitDiffers, `the object is missing`, `1 segment cannot be read`)
-	n.want("tier verify -o json", exitDiffers, `"lost_count": 1,`)
+	n.want("tier verify", cli.ExitDiffers, `the object is missing`, `1 segment cannot be read`)
+	n.want("tier verify -o json", cli.ExitDiffers, `"lost_count": 1,`)
 
 	must(t, os.WriteFile(segment, sound, 0o600))
 	stray := filepath.Join(filepath.Dir(segment), "stray")
 	must(t, os.WriteFile(stray, nil, 0o600))
 	must(t, os.WriteFile(filepath.Join(n.bucket, "repository.json"), nil, 0o600))
-	n.want("tier verify --deep", exitOK, `unknown +1 object`, `/stray\n`, `no segments +repository.json has 1 object`)
+	n.want("tier verify --deep", cli.ExitOK, `unknown +1 object`, `/stray\n`, `no segments +repository.json has 1 object`)
 	if _, err := os.Stat(stray); err != nil {
 		t.Errorf("an unknown object is gone: %v", err)
 	}
@@ -125,17 +127,17 @@ func TestTierVerifyRaisesProblem(t *testing.T) {
 	lose := func() {
 		t.Helper()
 		must(t, os.Rename(segment, away))
-		n.want("tier verify", exitDiffers)
-		n.want("status", exitUnhealthy, `tier-lost`)
-		n.want("tier status", exitUnhealthy, `tier-lost: .*`+filepath.Base(segment))
+		n.want("tier verify", cli.ExitDiffers)
+		n.want("status", cli.ExitUnhealthy, `tier-lost`)
+		n.want("tier status", cli.ExitUnhealthy, `tier-lost: .*`+filepath.Base(segment))
 	}
 	lose()
 	must(t, os.Rename(away, segment))
-	n.want("tier verify", exitOK)
-	n.want("tier status", exitOK)
+	n.want("tier verify", cli.ExitOK)
+	n.want("tier status", cli.ExitOK)
 	lose()
 	must(t, os.Rename(away, segment))
-	n.want("status --wait", exitOK)
+	n.want("status --wait", cli.ExitOK)
 }
 
 func TestBackupWithLostSegment(t *testing.T) {
@@ -144,7 +146,7 @@ func TestBackupWithLostSegment(t *testing.T) {
 	identity, err := age.GenerateX25519Identity()
 	must(t, err)
 	repo, file := filepath.Join(t.TempDir(), "repo"), filepath.Join(t.TempDir(), "s.jsonl")
-	withTier, withKey := " --tier "+n.bucket, " --identity "+privateFile(t, identity.String())
+	withTier, withKey := " --tier "+n.bucket, " --identity "+clitest.PrivateFile(t, identity.String())
 	local := func(line string, want int, pattern string) {
 		t.Helper()
 		code, _, stderr := execute(t, strings.Fields(line)...)
@@ -152,29 +154,29 @@ func TestBackupWithLostSegment(t *testing.T) {
 			t.Fatalf("%s: exit code %d, want %d and %q\n%s", line, code, want, pattern, stderr)
 		}
 	}
-	local("backup init "+repo+" --recipient "+identity.Recipient().String(), exitOK, ``)
-	n.want("backup create --without-cold "+repo, exitOK)
-	local("backup verify "+repo+withTier+withKey, exitOK, `The bucket has the cold entries`)
-	local("backup verify "+repo+withTier, exitUnhealthy, `needs --identity`)
-	local("backup verify "+repo, exitUnhealthy, `--without-cold.* --tier checks them`)
-	local("backup verify --deep "+repo+withKey, exitUnhealthy, `--tier checks them`)
-	local("backup restore "+repo+" "+t.TempDir()+withKey+" --tier "+t.TempDir(), exitError, `no cold entries to fill another one with`)
+	local("backup init "+repo+" --recipient "+identity.Recipient().String(), cli.ExitOK, ``)
+	n.want("backup create --without-cold "+repo, cli.ExitOK)
+	local("backup verify "+repo+withTier+withKey, cli.ExitOK, `The bucket has the cold entries`)
+	local("backup verify "+repo+withTier, cli.ExitUnhealthy, `needs --identity`)
+	local("backup verify "+repo, cli.ExitUnhealthy, `--without-cold.* --tier checks them`)
+	local("backup verify --deep "+repo+withKey, cli.ExitUnhealthy, `--tier checks them`)
+	local("backup restore "+repo+" "+t.TempDir()+withKey+" --tier "+t.TempDir(), cli.ExitError, `no cold entries to fill another one with`)
 
 	segment := n.segment()
 	must(t, os.Remove(segment))
 	names := `the bucket \S+/bucket .*` + filepath.Base(segment)
-	local("backup verify "+repo+withTier+withKey, exitDiffers, names)
-	local("backup verify --deep "+repo+withTier+withKey, exitDiffers, names)
-	local("export "+file+" --from-backup "+repo+withTier+withKey, exitDiffers, names+`.*\n.*backup restore .* tier drop`)
-	n.want("export "+file+withTier, exitDiffers, names, `without it, run millrace tier drop`)
+	local("backup verify "+repo+withTier+withKey, cli.ExitDiffers, names)
+	local("backup verify --deep "+repo+withTier+withKey, cli.ExitDiffers, names)
+	local("export "+file+" --from-backup "+repo+withTier+withKey, cli.ExitDiffers, names+`.*\n.*backup restore .* tier drop`)
+	n.want("export "+file+withTier, cli.ExitDiffers, names, `without it, run millrace tier drop`)
 
-	n.want("backup create "+repo, exitUnhealthy, `has all local data, .* has lost \S+`+filepath.Base(segment))
-	local("backup verify "+repo, exitUnhealthy, `has lost`)
+	n.want("backup create "+repo, cli.ExitUnhealthy, `has all local data, .* has lost \S+`+filepath.Base(segment))
+	local("backup verify "+repo, cli.ExitUnhealthy, `has lost`)
 
-	n.want("tier drop s --yes", exitOK)
-	n.want("export "+file+withTier, exitOK)
-	n.want("backup create "+repo, exitOK)
-	local("backup verify "+repo, exitOK, ``)
+	n.want("tier drop s --yes", cli.ExitOK)
+	n.want("export "+file+withTier, cli.ExitOK)
+	n.want("backup create "+repo, cli.ExitOK)
+	local("backup verify "+repo, cli.ExitOK, ``)
 }
 
 func TestTierDrop(t *testing.T) {
@@ -183,7 +185,7 @@ func TestTierDrop(t *testing.T) {
 	segment := n.segment()
 	object := filepath.Base(filepath.Dir(segment)) + "/" + filepath.Base(segment)
 	do := func(words ...string) error {
-		return (&operator{addr: n.addr, user: "default"}).with(t.Context(), func(c *admin.Conn) error {
+		return (&cli.Operator{Addr: n.addr, User: "default"}).With(t.Context(), func(c *admin.Conn) error {
 			_, err := c.Do(words...)
 			return err
 		})
@@ -194,7 +196,7 @@ func TestTierDrop(t *testing.T) {
 			t.Fatalf("got %v, want %q", err, why)
 		}
 	}
-	n.want("tier drop s --yes", exitError, `no lost segment of s`)
+	n.want("tier drop s --yes", cli.ExitError, `no lost segment of s`)
 	refused("1-0", "can be read")
 	refused("40-0", "has no entries")
 	refused("x", "syntax")
@@ -202,36 +204,36 @@ func TestTierDrop(t *testing.T) {
 	content, err := os.ReadFile(segment)
 	must(t, err)
 	must(t, os.WriteFile(segment, append([]byte("age-encryption.org/v1\n"), content...), 0o600))
-	n.want("tier drop s --yes", exitError, `may be sound`)
+	n.want("tier drop s --yes", cli.ExitError, `may be sound`)
 	refused("1-0", "may be sound")
-	n.want("tier drop s --force --dry-run", exitOK, `FORCE`)
+	n.want("tier drop s --force --dry-run", cli.ExitOK, `FORCE`)
 
 	content[1] ^= 0xff
 	must(t, os.WriteFile(segment, content, 0o600))
 	if err := do("XRANGE", "s", "-", "+"); !admin.Refused(err, "TIERLOST") {
 		t.Fatalf("a read of a damaged block: %v", err)
 	}
-	n.want("tier verify --deep", exitDiffers, ` 1-0 +[34]-0 +s +- `)
-	n.want("tier drop s --deep", exitUsage, `up to [34] entries of s`, `--yes`, `cache: .* stream export, and restart no node`, `A mirror`)
-	n.want("tier drop s --deep --dry-run", exitOK, `cache: .* stream export, and restart no node`, `A mirror`)
-	n.want("tier drop s --deep --yes", exitOK, `reply +[34]\n`)
+	n.want("tier verify --deep", cli.ExitDiffers, ` 1-0 +[34]-0 +s +- `)
+	n.want("tier drop s --deep", cli.ExitUsage, `up to [34] entries of s`, `--yes`, `cache: .* stream export, and restart no node`, `A mirror`)
+	n.want("tier drop s --deep --dry-run", cli.ExitOK, `cache: .* stream export, and restart no node`, `A mirror`)
+	n.want("tier drop s --deep --yes", cli.ExitOK, `reply +[34]\n`)
 	must(t, do("XRANGE", "s", "-", "+"))
-	n.want("tier verify --deep", exitOK, `checked +1 segment`)
-	n.want("tier status", exitOK)
+	n.want("tier verify --deep", cli.ExitOK, `checked +1 segment`)
+	n.want("tier status", cli.ExitOK)
 
 	must(t, os.Rename(n.bucket, n.bucket+".away"))
-	n.want("tier drop s --yes", exitRefused, `is not mounted`)
+	n.want("tier drop s --yes", cli.ExitRefused, `is not mounted`)
 	must(t, os.Rename(n.bucket+".away", n.bucket))
 	must(t, os.Remove(segment))
 	must(t, do("ACL", "SETUSER", "tenant", "on", ">secret", "+@all", "~other"))
-	asTenant := " --user tenant --password-file " + privateFile(t, "secret")
-	n.want("tier verify -o json"+asTenant, exitDiffers, `"stream": "",\s+"key": ""`)
-	n.want("tier drop s --yes"+asTenant, exitError, `a user who may read its stream`)
-	n.want("tier drop other --yes", exitError, `no lost segment of other`)
-	(&tieredNode{t: t, addr: "redis://" + n.addr + "/3"}).want("tier drop s --yes", exitError, `no lost segment of`)
-	n.want("tier drop s --yes", exitOK)
+	asTenant := " --user tenant --password-file " + clitest.PrivateFile(t, "secret")
+	n.want("tier verify -o json"+asTenant, cli.ExitDiffers, `"stream": "",\s+"key": ""`)
+	n.want("tier drop s --yes"+asTenant, cli.ExitError, `a user who may read its stream`)
+	n.want("tier drop other --yes", cli.ExitError, `no lost segment of other`)
+	(&tieredNode{t: t, addr: "redis://" + n.addr + "/3"}).want("tier drop s --yes", cli.ExitError, `no lost segment of`)
+	n.want("tier drop s --yes", cli.ExitOK)
 	must(t, do("XRANGE", "s", "-", "+"))
-	n.want("tier verify --deep", exitOK, `checked +0 segments`)
+	n.want("tier verify --deep", cli.ExitOK, `checked +0 segments`)
 }
 
 func TestTierReleaseAndAdopt(t *testing.T) {
@@ -241,15 +243,15 @@ func TestTierReleaseAndAdopt(t *testing.T) {
 	b, err := tier.Open(n.bucket, "")
 	must(t, err)
 	must(t, b.PutHold(t.Context(), tier.Hold{Name: "mine", Note: "for a test", FromMS: 1}))
-	n.want("cluster set tier-grace 1s", exitOK)
-	n.want("stream delete s --yes", exitOK)
+	n.want("cluster set tier-grace 1s", cli.ExitOK)
+	n.want("stream delete s --yes", cli.ExitOK)
 	n.await("tier status", `garbage .* in 1 object\n`)
-	n.want("tier status", exitOK, `mine +from 1970.* for a test`)
-	n.want("tier release other --yes", exitError, `there is no hold other`)
-	n.want("tier release mine", exitUsage, `--yes`)
-	n.want("tier release mine --dry-run", exitOK, `lose cold entries`)
-	n.want("tier status", exitOK, `garbage .* in 1 object\n`, `mine`)
-	n.want("tier release mine --yes", exitOK)
+	n.want("tier status", cli.ExitOK, `mine +from 1970.* for a test`)
+	n.want("tier release other --yes", cli.ExitError, `there is no hold other`)
+	n.want("tier release mine", cli.ExitUsage, `--yes`)
+	n.want("tier release mine --dry-run", cli.ExitOK, `lose cold entries`)
+	n.want("tier status", cli.ExitOK, `garbage .* in 1 object\n`, `mine`)
+	n.want("tier release mine --yes", cli.ExitOK)
 	n.await("tier status", `garbage .* in 0 objects\n`)
 	if _, err := os.Stat(segment); err == nil {
 		t.Error("the segment outlives its hold")
@@ -258,12 +260,12 @@ func TestTierReleaseAndAdopt(t *testing.T) {
 	own, other := filepath.Base(filepath.Dir(segment)), strings.Repeat("e", 40)
 	must(t, os.Mkdir(filepath.Join(n.bucket, other), 0o700))
 	must(t, os.WriteFile(filepath.Join(n.bucket, other, "object"), nil, 0o600))
-	n.want("tier verify", exitOK, other+` has 1 object, of which this one knows 0`, `unknown +0 objects`)
-	n.want("tier adopt eeee --yes", exitError, `is not a cluster ID`)
-	n.want("tier adopt --yes "+own, exitError, `is this cluster`)
-	n.want("tier adopt --yes "+other, exitOK)
-	n.want("tier status", exitOK, `adopted +`+other)
-	n.want("tier verify", exitOK, `unknown +1 object`)
+	n.want("tier verify", cli.ExitOK, other+` has 1 object, of which this one knows 0`, `unknown +0 objects`)
+	n.want("tier adopt eeee --yes", cli.ExitError, `is not a cluster ID`)
+	n.want("tier adopt --yes "+own, cli.ExitError, `is this cluster`)
+	n.want("tier adopt --yes "+other, cli.ExitOK)
+	n.want("tier status", cli.ExitOK, `adopted +`+other)
+	n.want("tier verify", cli.ExitOK, `unknown +1 object`)
 }
 
 // Only the commands that show cold entries need the bucket.
@@ -271,18 +273,18 @@ func TestCommandsWithoutBucket(t *testing.T) {
 	t.Parallel()
 	n := startTieredNode(t)
 	must(t, os.Rename(n.bucket, n.bucket+".away"))
-	n.want("tier verify", exitUnhealthy, `lost +0 segments`, `not all was checked: .* is not mounted`)
-	n.want("tier status", exitUnhealthy, `tier-unreachable: node \w+ cannot use the bucket`, `in 1 segment`)
-	n.want("status --ignore tier-lost", exitUnhealthy)
-	n.want("status --wait --ignore tier-lost,tier-unreachable", exitOK, `NOT healthy`, `critical tier-unreachable`)
-	n.want("status --ignore tier", exitUsage, `"tier" is not the code of a problem`)
-	n.want("stream info s", exitOK, `cold .* in 1 segment`)
-	n.want("stream list", exitOK, `LOCAL +COLD`)
-	n.want("retention show s", exitOK, `local size +1MiB`)
-	n.want("group create s g --from start", exitOK)
-	n.want("group reset s g --to end --dry-run", exitOK, `an unknown number of entries`)
-	n.want("group info s g", exitOK)
-	n.want("top --once", exitOK)
+	n.want("tier verify", cli.ExitUnhealthy, `lost +0 segments`, `not all was checked: .* is not mounted`)
+	n.want("tier status", cli.ExitUnhealthy, `tier-unreachable: node \w+ cannot use the bucket`, `in 1 segment`)
+	n.want("status --ignore tier-lost", cli.ExitUnhealthy)
+	n.want("status --wait --ignore tier-lost,tier-unreachable", cli.ExitOK, `NOT healthy`, `critical tier-unreachable`)
+	n.want("status --ignore tier", cli.ExitUsage, `"tier" is not the code of a problem`)
+	n.want("stream info s", cli.ExitOK, `cold .* in 1 segment`)
+	n.want("stream list", cli.ExitOK, `LOCAL +COLD`)
+	n.want("retention show s", cli.ExitOK, `local size +1MiB`)
+	n.want("group create s g --from start", cli.ExitOK)
+	n.want("group reset s g --to end --dry-run", cli.ExitOK, `an unknown number of entries`)
+	n.want("group info s g", cli.ExitOK)
+	n.want("top --once", cli.ExitOK)
 	repo := filepath.Join(t.TempDir(), "repo")
 	local := func(want int, args ...string) {
 		t.Helper()
@@ -290,44 +292,13 @@ func TestCommandsWithoutBucket(t *testing.T) {
 			t.Fatalf("%s: exit code %d, want %d: %s", args, code, want, stderr)
 		}
 	}
-	local(exitOK, "backup", "init", repo)
-	n.want("backup create "+repo, exitUnhealthy, `warning: .* is not mounted`, `has all local data`)
-	local(exitUnhealthy, "backup", "verify", repo, "--deep")
+	local(cli.ExitOK, "backup", "init", repo)
+	n.want("backup create "+repo, cli.ExitUnhealthy, `warning: .* is not mounted`, `has all local data`)
+	local(cli.ExitUnhealthy, "backup", "verify", repo, "--deep")
 	must(t, os.Rename(n.bucket+".away", n.bucket))
-	local(exitUnhealthy, "backup", "verify", repo, "--tier", n.bucket) // no hold protects it yet
-	n.want("backup create "+repo, exitOK)
-	local(exitOK, "backup", "verify", repo, "--tier", n.bucket)
-	n.want("tier verify", exitOK)
-	n.want("tier status", exitOK)
-}
-
-func TestTierSettings(t *testing.T) {
-	t.Setenv("HOME", "/the-home")
-	identity, err := age.GenerateX25519Identity()
-	must(t, err)
-	for form, saved := range savedForms("# public key: " + identity.Recipient().String() + "\n" + identity.String() + "\n") {
-		c, err := configOf("--config", privateFile(t, "data: /d\ntier: ~/cold\ntier-cache: 2gb\ntier-identity-file: "+privateFile(t, saved)))
-		if err != nil || c.Tier != "/the-home/cold" || c.TierCacheBytes != 2<<30 {
-			t.Fatalf("%q, %d, %v", c.Tier, c.TierCacheBytes, err)
-		}
-		if _, err := tier.Open(c.Tier, c.TierIdentityFile); err != nil {
-			t.Errorf("%s: %v", form, err)
-		}
-	}
-
-	const address = "s3://bucket/cold?region=r&anonymous=true&endpoint=http://" + deadAddr
-	t.Setenv("MILLRACE_TIER", address)
-	if c, err := configOf("--data", "/d"); err != nil || c.Tier != address {
-		t.Errorf("from the environment: %q, %v", c.Tier, err)
-	}
-	code, _, stderr := execute(t, "config", "check", "--data", "/d", "--tier-identity-file", privateFile(t, identity.Recipient().String()))
-	if code != exitUsage || !strings.Contains(stderr, "this is a public key") {
-		t.Errorf("config check with a public key: exit code %d, %s", code, stderr)
-	}
-	public := privateFile(t, identity.String())
-	must(t, os.Chmod(public, 0o644))
-	must(t, os.Chmod(filepath.Dir(public), 0o755))
-	if _, err := configOf("--data", "/d", "--tier-identity-file", public); !strings.Contains(fmt.Sprint(err), "chmod 600") {
-		t.Errorf("an identity that everybody may read: %v", err)
-	}
+	local(cli.ExitUnhealthy, "backup", "verify", repo, "--tier", n.bucket) // no hold protects it yet
+	n.want("backup create "+repo, cli.ExitOK)
+	local(cli.ExitOK, "backup", "verify", repo, "--tier", n.bucket)
+	n.want("tier verify", cli.ExitOK)
+	n.want("tier status", cli.ExitOK)
 }

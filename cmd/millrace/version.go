@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/millrace/internal/cli"
 	"millrace/internal/base/level"
 	"millrace/internal/base/version"
 	"millrace/internal/lang/cron"
@@ -41,10 +42,10 @@ func versionCommand() *cobra.Command {
 				return enc.Encode(versionReport{v, levelRange(level.Served), cron.ShownRules()})
 			case "text":
 				_, err := fmt.Fprintf(out, "millrace %s\ncommit %s %s\n%s %s\ntime zone rules %s\n",
-					v.Version, v.Revision(), orDash(v.CommitTime), v.Go, v.Platform, cron.ShownRules())
+					v.Version, v.Revision(), cli.OrDash(v.CommitTime), v.Go, v.Platform, cron.ShownRules())
 				return err
 			}
-			return usageError("--output: %q is not text or json", output)
+			return cli.UsageError("--output: %q is not text or json", output)
 		},
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "text", "text or json")

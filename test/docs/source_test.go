@@ -187,10 +187,10 @@ func sortedByKey(found []finding) []finding {
 // exitCodes returns the numbers with which the program can end.
 func (s *source) exitCodes() []finding {
 	codes := []int64{s.constant("node.ExitMisfit")}
-	for _, dir := range []string{"cmd/millrace", "raftlog/disk"} {
+	for _, dir := range []string{"cmd/millrace/internal/cli", "raftlog/disk"} {
 		scope := s.scope(dir)
 		for _, name := range scope.Names() {
-			if c, ok := scope.Lookup(name).(*types.Const); ok && (strings.HasPrefix(name, "exit") || c.Type().String() == "raftlog/disk.Class") {
+			if c, ok := scope.Lookup(name).(*types.Const); ok && (strings.HasPrefix(name, "Exit") || c.Type().String() == "raftlog/disk.Class") {
 				codes = append(codes, s.constant(dir+"."+name))
 			}
 		}

@@ -24,7 +24,7 @@ type rule struct {
 	why    string
 }
 
-var rules = slices.Concat(floorRules(), layerRules(), stateRules(), packageRules)
+var rules = slices.Concat(floorRules(), layerRules(), stateRules(), verbRules(), packageRules)
 
 // floors says which top folders the packages of each top folder may import, beside internal and resp.
 // The table in docs/guide.md has the same rows.
@@ -373,4 +373,17 @@ func matches(patterns []string, imp string) bool {
 		}
 	}
 	return false
+}
+
+// verbRules keeps the packages with the verbs of the command line apart.
+func verbRules() (list []rule) {
+	const below = "millrace/cmd/millrace/internal/"
+	var verbs []string
+	for _, name := range []string{"server", "observe", "data", "cluster", "transfer", "repair"} {
+		verbs = append(verbs, below+name)
+	}
+	for _, pkg := range verbs {
+		list = append(list, rule{pkg: pkg, forbid: verbs, why: "what the verbs of two subjects share belongs in cli or settings"})
+	}
+	return list
 }

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package main
-
-// relaxMonitor does nothing, because other systems have no timer slack for a single thread.
-func relaxMonitor() error { return nil }
