@@ -44,7 +44,7 @@ type Source struct {
 	Damaged func(files []error)
 }
 
-// client sends the subcommands of MILLRACE BACKUP for one backup; node/backup.go draws their replies. All of them
+// client sends the subcommands of MILLRACE BACKUP for one backup; node/internal/backups draws their replies. All of them
 // may be repeated. Its methods are safe for concurrent use.
 type client struct {
 	nodes []Dialer

@@ -132,7 +132,7 @@ func (b *Service) askView(ctx context.Context, node string, request ...string) r
 	if reply := b.Gatherer.AskPartEncoded(ctx, node, request); reply != nil {
 		return resp.Raw(reply)
 	}
-	return gather.ErrNoAnswer(node)
+	return gather.NoAnswer(node)
 }
 
 // lease returns KEEP or CLOSE.

@@ -109,7 +109,7 @@ func (f *Watch) Part(ctx context.Context, words []string) resp.Value {
 		if f.Running(to) {
 			f.members.Peers.Connect(to)
 		}
-		return gather.ErrNoAnswer(to)
+		return gather.NoAnswer(to)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout/2)
 	defer cancel()

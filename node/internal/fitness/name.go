@@ -38,7 +38,7 @@ func HasName(addr string) bool {
 	return err == nil && host != "localhost" && net.ParseIP(host) == nil
 }
 
-// Run clears members.Roster.OldAddress, which Open has set.
+// Run clears members.Roster.OldAddress, which the node has set at its start.
 func (c NameCheck) Run(ctx context.Context) error {
 	ms := c.Members
 	defer ms.OldAddress.Store(false)

@@ -60,7 +60,7 @@ type Guard struct {
 	cfg     Settings // set by Load
 
 	mu     sync.Mutex             // held while record is replaced
-	record atomic.Pointer[Record] // never nil after load
+	record atomic.Pointer[Record] // never nil after Load
 }
 
 // New returns a guard that knows of no founding until Load.
@@ -169,7 +169,7 @@ func isCommand(argv [][]byte, name string) bool {
 	return len(argv) > 0 && bytes.EqualFold(argv[0], []byte(name))
 }
 
-// MILLRACE CLUSTER CONFIRM
+// Confirm runs MILLRACE CLUSTER CONFIRM, with which a person ends all doubt about the founding.
 func (f *Guard) Confirm(ctx context.Context, _ []string) resp.Value {
 	if f.members.Dir.ClusterID() == "" {
 		return subcommand.Reply(nil, members.ErrNoCluster)

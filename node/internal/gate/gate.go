@@ -34,8 +34,8 @@ type Gate struct {
 	deadAfter time.Duration
 
 	mu        sync.Mutex
-	newest    *placement.Map       // guarded by mu, like all below; see learn
-	ledAt     time.Time            // when led has last found a leader, or the start
+	newest    *placement.Map       // guarded by mu, like all below; see Learn
+	ledAt     time.Time            // when Led has last found a leader, or the start
 	vouched   map[string]string    // by node ID, a gossip address that a meeting has confirmed
 	sightings membership.Sightings // the processes that this node has refused
 	refusal   *membership.Meeting  // the last one in which a node that this one believes has refused it
@@ -61,14 +61,14 @@ func (g *Gate) Learn(m *placement.Map) {
 	g.newest = m
 }
 
-// known returns the latest map that learn has got.
+// known returns the latest map that Learn has got.
 func (g *Gate) known() *placement.Map {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.newest
 }
 
-// Led reports whether this node follows a leader of the meta group, or leads it. node.metaGroup.run asks every few seconds.
+// Led reports whether this node follows a leader of the meta group, or leads it. The node asks every few seconds.
 func (g *Gate) Led() bool {
 	if s := g.replicas.Get(placement.MetaShard); s == nil || s.Probe().Leader == "" {
 		return false

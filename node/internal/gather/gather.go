@@ -174,16 +174,18 @@ func (g *Gatherer) Arrays(ctx context.Context, nodes []*placement.Node, name str
 	return resp.Array(slices.DeleteFunc(parts, func(v resp.Value) bool { return v.Kind != resp.KindArray })...)
 }
 
+// AskOne returns the part of one node, or NoAnswer if none comes within Timeout.
 func (g *Gatherer) AskOne(ctx context.Context, node string, request ...string) resp.Value {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	if v := g.AskPart(ctx, node, request); !v.IsNull() {
 		return v
 	}
-	return ErrNoAnswer(node)
+	return NoAnswer(node)
 }
 
-func ErrNoAnswer(node string) resp.Value {
+// NoAnswer returns the reply for a request that a node has not answered.
+func NoAnswer(node string) resp.Value {
 	return resp.Err(fmt.Sprintf("TRYAGAIN node %.8q does not answer", node))
 }
 

@@ -43,6 +43,7 @@ func (r *Reaches) Problems(ctx context.Context) admin.Problems {
 	return SharedDatabases(all)
 }
 
+// SharedDatabases returns a problem for each database that r shows to be reached in both ways.
 func SharedDatabases(r database.Reach) (problems admin.Problems) {
 	for _, db := range r.Shared().Numbers() {
 		problems.Add(admin.DatabaseShared, admin.OfCluster,

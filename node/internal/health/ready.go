@@ -144,7 +144,7 @@ func (h *Checker) unledShard() (id uint32, ok bool) {
 	return 0, false
 }
 
-// MILLRACE READY: true, or the reason why not.
+// ShowReady runs MILLRACE READY. It answers true, or the reason why not.
 func (h *Checker) ShowReady(_ context.Context, _ []string) resp.Value {
 	return subcommand.Reply(true, h.Ready())
 }

@@ -106,7 +106,7 @@ func (h *Checker) StatusInTime(ctx context.Context) admin.Status {
 	return h.Status(ctx)
 }
 
-// MILLRACE STATUS: the JSON of the page /status.
+// ShowStatus runs MILLRACE STATUS. It answers the JSON of the page /status.
 func (h *Checker) ShowStatus(ctx context.Context, _ []string) resp.Value {
 	return subcommand.Reply(h.StatusInTime(ctx), nil)
 }

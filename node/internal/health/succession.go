@@ -79,10 +79,10 @@ func irreplaceable(m *placement.Map, shards []admin.ShardStatus, old string) str
 type Succession struct {
 	Health *Checker
 	Audit  *ownaudit.Log
-	All    bool // Config.AutoReplace
+	All    bool // the setting auto-replace
 }
 
-// mayReplace reports whether this node may replace old without a person. Without Config.AutoReplace, it only clears up after a
+// mayReplace reports whether this node may replace old without a person. Without auto-replace, it only clears up after a
 // start on an empty directory that was taken back.
 func (s Succession) mayReplace(m *placement.Map, old *placement.Node) bool {
 	if old.State == placement.Leaving || old.State == placement.Removed {

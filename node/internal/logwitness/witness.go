@@ -30,7 +30,7 @@ const (
 
 // Party connects the node's witness.Witness with its directory, its replicas and its peers. It implements witness.Party.
 type Party struct {
-	*witness.Witness // nil until start; peers are served only afterwards
+	*witness.Witness // nil until Start; peers are served only afterwards
 	Members          *members.Roster
 	Replicas         *replicas.Set
 	isNew            bool     // the node had no cluster at its start

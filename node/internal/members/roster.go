@@ -22,8 +22,8 @@ import (
 	"millrace/node/placement"
 )
 
-// Roster knows the nodes of the cluster, from the map and from gossip, and tells them about this one. Open sets
-// peers, addrs and gossip. After that, any goroutine may use it.
+// Roster knows the nodes of the cluster, from the map and from gossip, and tells them about this one. The node sets
+// Peers, Addrs and Gossip while it opens. After that, any goroutine may use it.
 type Roster struct {
 	ID      string // this node's ID
 	Log     *slog.Logger
@@ -41,9 +41,9 @@ type Roster struct {
 	OldAddress  atomic.Bool              // this node's name is not known to lead to it yet; see fitness.NameCheck
 	Lowest      atomic.Value             // string: the node that should create a cluster, as seen from here; see placement.Greeting
 	WaitsFor    atomic.Pointer[string]   // why this node is in no cluster yet; nil at first
-	SecretsMark atomic.Uint64            // node.markOf the cluster secrets in use
+	SecretsMark atomic.Uint64            // a hash of the cluster secrets in use
 	Draining    atomic.Bool              // whether this node is stopping
-	announcing  sync.Mutex               // held by announce
+	announcing  sync.Mutex               // held by Announce
 	routed      atomic.Pointer[topology] // the last result of topology, which each command asks for
 }
 

@@ -90,7 +90,7 @@ func (l *Listings) overduePart(context.Context, []string) resp.Value {
 // OwnProblems adds the shards of this node whose figures are too old.
 func (l *Listings) OwnProblems(to *admin.Problems) { addOverdue(l.Members.ID, l.Census.Overdue(), to) }
 
-// OtherProblems is ownProblems for the other nodes. A node that does not answer has problems of other kinds.
+// OtherProblems is OwnProblems for the other nodes. A node that does not answer has problems of other kinds.
 func (l *Listings) OtherProblems(ctx context.Context) (problems admin.Problems) {
 	ctx, cancel := context.WithTimeout(ctx, leadercall.ProbeTimeout)
 	defer cancel()

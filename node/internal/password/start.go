@@ -35,7 +35,7 @@ const (
 // StartSetting gives the setting requirepass of this node to the cluster, when Decide says so or the operator
 // has made resetFile. A new password changes no rights, because files are also replaced by routine. Only resetFile does.
 //
-// The goroutine of run owns it.
+// The goroutine of Run owns it.
 type StartSetting struct {
 	log     *slog.Logger
 	audit   *ownaudit.Log

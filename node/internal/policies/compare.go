@@ -35,7 +35,7 @@ type policyReport struct {
 func NewPeers(setting string, isGiven bool, ms *members.Roster, g *gather.Gatherer) *Peers {
 	p := &Peers{members: ms, gatherer: g}
 	if isGiven {
-		given, _ := Resolve(setting) // Open has checked it
+		given, _ := Resolve(setting) // the node has checked its settings
 		p.sum = fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(rulesIn(given), ";"))))
 	}
 	return p
@@ -43,6 +43,7 @@ func NewPeers(setting string, isGiven bool, ms *members.Roster, g *gather.Gather
 
 func (p *Peers) own() policyReport { return policyReport{p.sum, p.waits.Load()} }
 
+// Part answers the request for this node's report.
 func (p *Peers) Part(context.Context, []string) resp.Value { return subcommand.Reply(p.own(), nil) }
 
 // reports returns the reports of all nodes by their IDs. It is empty for a node that is silent.

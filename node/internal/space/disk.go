@@ -59,7 +59,7 @@ type Disk struct {
 	Dir string
 	// Brake is keeper.Keeper.Brake, or nil on a node without a bucket. It is set before the node takes calls.
 	Brake func(shard uint32, name []byte, slackBytes uint64) keeper.Brake
-	// Flusher is that of the state, and BallastBytes is Config.BallastBytes. Both are set before the node takes calls.
+	// Flusher is that of the state, and BallastBytes is the setting ballast. Both are set before the node takes calls.
 	Flusher      Flusher
 	BallastBytes int64
 	// LogsHeld returns the sum of shard.Shard.HeldBytes. It is set like them; nil stands for 0.

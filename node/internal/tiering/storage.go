@@ -24,7 +24,7 @@ type Storage struct {
 	Reader *tier.Reader   // fetches and caches cold blocks for all replicas
 	Keeper *keeper.Keeper // uploads and deletes for the shards that this node leads
 
-	Claimant *owner.Claimant // decides whether this node may delete; set by openClaimant
+	Claimant *owner.Claimant // decides whether this node may delete; set by OpenClaimant
 
 	env       Env
 	mayUpload atomic.Bool // set by Operator.CompareSettings
