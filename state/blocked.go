@@ -56,14 +56,14 @@ func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 	if b.Pops() {
 		return pop.Ready(tx.base(), b.pop)
 	}
-	return b.read.Ready(&tx.Tx)
+	return b.read.Ready(&tx.TopTx)
 }
 
 // Read runs a command that does not write and was found Ready after it had waited.
 func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
 	tx := b.state.reading(v, nowMS)
 	tx.Lookups = b.state.lookups
-	return b.read.Read(&tx.Tx)
+	return b.read.Read(&tx.TopTx)
 }
 
 // Ignores reports whether a pop that has waited goes on waiting after this reply. As in Redis, it is not ended when its key

@@ -18,7 +18,7 @@ import (
 
 // call is the transaction of one call. It is also the machine through which a command runs others.
 type call struct {
-	streams.Tx
+	streams.TopTx
 
 	state      *State        // nil in a read
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
@@ -239,7 +239,7 @@ func (tx *call) runBare(c *keyspace.Command, argv [][]byte) (resp.Value, error) 
 }
 
 // LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.
-func (s *State) LastCall() *streams.Tx {
+func (s *State) LastCall() *streams.TopTx {
 	s.tx.UseCaches(&s.streams)
-	return &s.tx.Tx
+	return &s.tx.TopTx
 }

@@ -151,7 +151,7 @@ func (c *shardCheck) addKey(name, value []byte) error {
 	}
 	c.partitioned = c.partitioned || k.Partitioned
 	c.highest = max(c.highest, k.Number, k.Modified)
-	c.keys[k.Number] = &valueCheck{k, k.Value.NewChecker()}
+	c.keys[k.Number] = &valueCheck{k, types.Content(k).NewChecker()}
 	c.index.names[string(name)] = true
 	c.names++
 	return nil

@@ -27,7 +27,7 @@
 // and keyspace/datatype.go states what each function must do.
 //
 //  1. Give the type a number in keyspace/datatype.go.
-//  2. In a new package, write a struct that embeds keyspace.Key and implements keyspace.Value. It is the metadata of a key.
+//  2. In a new package, write a struct that embeds keyspace.Key and implements keyspace.Value and keyspace.Content. It is a key's metadata.
 //     The other records of a value go under Key.Prefix, with a kind byte that no other type uses; all digits are free. If a value
 //     has one record for each item, RecordWalk.Span, Collector and Tx.Sample do most of the work, as in collection/type.go.
 //  3. Write the commands, and list them in an exported keyspace.DataType. Give them the newest feature Level, and the next

@@ -39,11 +39,11 @@ func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition boo
 	out := &rdb.Key{Name: name, ExpireAtMS: k.ExpireAtMS}
 	var walkErr error
 	var parts *streams.Partitioning
-	if h, isStream := k.Value.(*streams.Head); isStream && byPartition {
-		parts, err = h.ExportPartitions(tx.base(), out, &walkErr)
+	if byPartition {
+		parts, err = tx.ExportPartitions(k, out, &walkErr)
 	}
 	if parts == nil && err == nil {
-		err = k.Value.Export(tx.base(), out, &walkErr)
+		err = types.Content(k).Export(tx.base(), out, &walkErr)
 	}
 	if err == nil {
 		err = visit(out, parts)

@@ -69,7 +69,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 
 // SampleSize estimates the bytes of the records of k from so many samples of each kind, as MEMORY USAGE does. k was read from v.
 func SampleSize(v kv.Reader, k *keyspace.Key, samples int64) (uint64, error) {
-	return k.Value.Size(New(0, kv.Slots-1).reading(v, 0).base(), samples)
+	return types.Content(k).Size(New(0, kv.Slots-1).reading(v, 0).base(), samples)
 }
 
 // read runs a reading command, and sets tx.redirected if its reply is a redirect.

@@ -45,7 +45,7 @@ import (
 //
 // core_keys.go draws the keys of a stream's records, and core_type.go lists the commands.
 
-// Tx adds the state of streams to the transaction of the key space. It is also that transaction's Observer (core_observer.go).
+// Tx adds the state of streams to the transaction of the key space.
 type Tx struct {
 	keyspace.Tx
 
@@ -95,7 +95,7 @@ func (tx *Tx) Reset(s *State, n *Notes) {
 	}
 	unsettled, loosened, searches, ruled := tx.unsettled, tx.loosened, tx.searches, tx.ruled
 	*tx = Tx{}
-	tx.KeyBuf, tx.ValueBuf, tx.closedIter, tx.Observer = keyBuf, valueBuf, closedIter, tx
+	tx.KeyBuf, tx.ValueBuf, tx.closedIter = keyBuf, valueBuf, closedIter
 	if s != nil {
 		tx.UseCaches(s)
 		tx.unsettled, tx.loosened, tx.searches, tx.ruled = unsettled[:0], loosened[:0], searches[:0], ruled[:0]
@@ -108,21 +108,14 @@ func (tx *Tx) Reset(s *State, n *Notes) {
 // UseCaches lets a read see the keys and groups that s has in memory. Only the owner of s may call it.
 func (tx *Tx) UseCaches(s *State) { tx.state, tx.Store = s, s.Store }
 
-// txOf returns the Tx that embeds tx.
-func txOf(tx *keyspace.Tx) *Tx { return tx.Observer.(*Tx) }
+// txOf returns the Tx that embeds tx. The Observer of tx embeds that Tx in turn, and so has its method self.
+func txOf(tx *keyspace.Tx) *Tx { return tx.Observer.(interface{ self() *Tx }).self() }
+
+func (tx *Tx) self() *Tx { return tx }
 
 // withTx turns a function of this package into the Run of a command.
 func withTx(run func(*Tx, [][]byte) (resp.Value, error)) func(*keyspace.Tx, [][]byte) (resp.Value, error) {
 	return func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return run(txOf(tx), argv) }
-}
-
-// EndCall does the work that the commands of a write have left for its end: it applies policies to the streams that
-// they have changed, and lets child partitions go on.
-func (tx *Tx) EndCall() error {
-	if err := tx.applyPolicies(); err != nil {
-		return err
-	}
-	return tx.watchCuts()
 }
 
 // Close closes the iterators of a write, and stores the changes that only tx has.

@@ -51,13 +51,16 @@ const (
 	shortDue = 4
 )
 
+// dueWork bounds the work of a _DUE, and of the commands that do such work for another shard.
+var dueWork = keyspace.Work{Fixed: 12 * (dueUnits + dueOfStream)}
+
 // _DUE [NOSPACE] [SHORT]: does work of streams whose time has come. With NOSPACE, work that adds entries waits. With SHORT, it does less.
 var dueCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_due", Arity: -1, Flags: command.Write | command.Internal, Group: "stream",
 		Summary: "Does the work of streams that is due, such as the removal of old entries.",
 	},
-	Work: keyspace.Work{Fixed: 12 * (dueUnits + dueOfStream)},
+	Work: dueWork,
 	Run:  withTx(runDue),
 }
 

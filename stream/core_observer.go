@@ -9,7 +9,7 @@ import (
 // The methods of this file make Tx a keyspace.Observer. They get keys of all types.
 
 // KeyAdded gives a stream its hint for the keeper of the bucket, and the policy for its name.
-func (tx *Tx) KeyAdded(k *keyspace.Key) error {
+func (tx *TopTx) KeyAdded(k *keyspace.Key) error {
 	if h, ok := k.Value.(*Head); ok {
 		return keyspace.FirstError(tx.putHint(h), tx.inherit(h))
 	}
@@ -17,7 +17,7 @@ func (tx *Tx) KeyAdded(k *keyspace.Key) error {
 }
 
 // KeyRests lets the copy in a mirror outlive its deadline, because the source may have put that off. It goes when the original has gone.
-func (tx *Tx) KeyRests(k *keyspace.Key) bool {
+func (tx *TopTx) KeyRests(k *keyspace.Key) bool {
 	h := headOf(k)
 	if !h.carried {
 		return false
@@ -27,14 +27,14 @@ func (tx *Tx) KeyRests(k *keyspace.Key) bool {
 }
 
 // KeyChanged notes that a policy or a child partition may have work.
-func (tx *Tx) KeyChanged(k *keyspace.Key) {
+func (tx *TopTx) KeyChanged(k *keyspace.Key) {
 	if h, ok := k.Value.(*Head); ok {
 		tx.noteChange(h)
 	}
 }
 
 // KeyDropping deletes the system keys that have the name of a stream.
-func (tx *Tx) KeyDropping(k *keyspace.Key) error {
+func (tx *TopTx) KeyDropping(k *keyspace.Key) error {
 	h, ok := k.Value.(*Head)
 	if !ok {
 		return nil
@@ -44,7 +44,7 @@ func (tx *Tx) KeyDropping(k *keyspace.Key) error {
 }
 
 // KeyRemoving gives up the objects of a stream in the bucket, and its entries that are not written yet.
-func (tx *Tx) KeyRemoving(k *keyspace.Key) error {
+func (tx *TopTx) KeyRemoving(k *keyspace.Key) error {
 	h, ok := k.Value.(*Head)
 	if !ok {
 		return nil
@@ -56,7 +56,7 @@ func (tx *Tx) KeyRemoving(k *keyspace.Key) error {
 }
 
 // RemovingAll is KeyRemoving for all streams of the shard.
-func (tx *Tx) RemovingAll() error {
+func (tx *TopTx) RemovingAll() error {
 	for _, h := range tx.state.open.heads {
 		h.open = nil
 	}
@@ -64,7 +64,7 @@ func (tx *Tx) RemovingAll() error {
 }
 
 // RefuseRename refuses a name that contradicts the settings of a stream.
-func (tx *Tx) RefuseRename(k *keyspace.Key, name []byte) (*resp.Value, error) {
+func (tx *TopTx) RefuseRename(k *keyspace.Key, name []byte) (*resp.Value, error) {
 	if refusal, err := tx.refuseName(headOf(k), name); err != nil || refusal != nil {
 		return refusal, err
 	}
@@ -72,7 +72,7 @@ func (tx *Tx) RefuseRename(k *keyspace.Key, name []byte) (*resp.Value, error) {
 }
 
 // KeyRenamed puts a stream back on the agenda. Cleanups follow the name whatever it holds now.
-func (tx *Tx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
+func (tx *TopTx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
 	if h, ok := k.Value.(*Head); ok {
 		err = keyspace.FirstError(tx.resume(h, h.renamed.dutiesMS), tx.setReclaim(h, h.renamed.reclaimMS))
 		tx.walkAgain()
@@ -81,7 +81,7 @@ func (tx *Tx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
 }
 
 // CopySize leaves out trimmed entries, and refuses a stream with cold ones.
-func (tx *Tx) CopySize(k *keyspace.Key) (uint64, *resp.Value) {
+func (tx *TopTx) CopySize(k *keyspace.Key) (uint64, *resp.Value) {
 	h := headOf(k)
 	if h.hasCold() {
 		return 0, notWithCold("COPY")
@@ -90,12 +90,12 @@ func (tx *Tx) CopySize(k *keyspace.Key) (uint64, *resp.Value) {
 }
 
 // RefuseCopy refuses a name that contradicts the settings of a stream.
-func (tx *Tx) RefuseCopy(k *keyspace.Key, name []byte) (*resp.Value, error) {
+func (tx *TopTx) RefuseCopy(k *keyspace.Key, name []byte) (*resp.Value, error) {
 	return tx.refuseName(headOf(k), name)
 }
 
 // KeyCloned clears the fields that the copy of a stream does not inherit.
-func (*Tx) KeyCloned(made *keyspace.Key) {
+func (*TopTx) KeyCloned(made *keyspace.Key) {
 	if h, ok := made.Value.(*Head); ok {
 		h.trimmed = trimmedHead{}          // because eachRecord leaves them out
 		h.AgendaMS, h.garbage.dueMS = 0, 0 // because the copy is not on the agenda yet
@@ -104,7 +104,7 @@ func (*Tx) KeyCloned(made *keyspace.Key) {
 }
 
 // KeyCopied puts the copy of a stream on the agenda, and gives its groups what they need under the new name.
-func (tx *Tx) KeyCopied(k, madeKey *keyspace.Key) error {
+func (tx *TopTx) KeyCopied(k, madeKey *keyspace.Key) error {
 	h, ok := k.Value.(*Head)
 	if !ok {
 		return nil

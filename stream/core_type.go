@@ -19,6 +19,7 @@ var Type = keyspace.DataType{
 	}),
 	Knows:       knownHead,
 	Decode:      decodeHead,
+	Content:     func(k *keyspace.Key) keyspace.Content { return content{headOf(k)} },
 	PrintKey:    printValueKey,
 	PrintRecord: printValueRecord,
 	CheckRecord: checkValueRecord,
@@ -55,8 +56,6 @@ var commands = []*keyspace.Command{
 	&censusStreams, &censusGroups, &censusParts,
 }
 
-// The methods below make Head a keyspace.Value, with AppendMeta and PrintMeta.
-
 // RecordCount estimates the number of records. It takes all runs of pending entries for full ones.
 func (h *Head) RecordCount() uint64 {
 	return 1 + h.Length + h.ends.count + h.sched.count + h.sched.repeating + h.compaction.keys + h.trimmed.count + 3*(h.Pending/maxRun) + 2*h.IDMP.IIDs
@@ -70,23 +69,26 @@ func (h *Head) EachRecord(tx *keyspace.Tx, f func(key, value []byte) (bool, erro
 // FewRecords returns the keys of all records but the head, or keyspace.ErrManyRecords.
 func (h *Head) FewRecords(tx *keyspace.Tx) ([][]byte, error) { return txOf(tx).fewRecords(h) }
 
-// Size returns the bytes of the records in the shard. With samples above zero it estimates them.
-func (h *Head) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
-	if samples > 0 {
-		return txOf(tx).sampleRecords(h, samples)
-	}
-	return txOf(tx).measureRecords(h)
-}
-
 // Encoding returns the answer of OBJECT ENCODING.
 func (*Head) Encoding(*keyspace.Tx) (string, error) { return "stream", nil }
 
+// content implements keyspace.Content for a stream.
+type content struct{ h *Head }
+
+// Size returns the bytes of the records in the shard. With samples above zero it estimates them.
+func (c content) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
+	if samples > 0 {
+		return txOf(tx).sampleRecords(c.h, samples)
+	}
+	return txOf(tx).measureRecords(c.h)
+}
+
 // Dump returns the payload of DUMP. It refuses a stream with cold entries.
-func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
-	if h.hasCold() {
+func (c content) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
+	if c.h.hasCold() {
 		return nil, notWithCold("DUMP"), nil
 	}
-	s, err := txOf(tx).dumpStream(h)
+	s, err := txOf(tx).dumpStream(c.h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,16 +96,9 @@ func (h *Head) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 }
 
 // Export fills in out. The entries are read only when the caller ranges over out.Chunks.
-func (h *Head) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
-	s, holders, err := txOf(tx).exportStream(h)
-	out.Stream = s
-	out.Chunks = func(yield func(*rdb.Chunk) bool) {
-		if *walkErr == nil {
-			*walkErr = exportChunks(h.Name, holders, s, yield)
-		}
-	}
-	return err
+func (c content) Export(tx *keyspace.Tx, out *rdb.Key, walkErr *error) error {
+	return txOf(tx).export(c.h, out, walkErr)
 }
 
 // NewChecker returns the consistency check of the stream.
-func (h *Head) NewChecker() keyspace.Checker { return newValueCheck(h) }
+func (c content) NewChecker() keyspace.Checker { return newValueCheck(c.h) }

@@ -112,3 +112,15 @@ func exportChunks(name []byte, holders []holder, s *rdb.Stream, yield func(*rdb.
 	}
 	return nil
 }
+
+// export fills in out with the stream h. The entries are read only when the caller ranges over out.Chunks.
+func (tx *Tx) export(h *Head, out *rdb.Key, walkErr *error) error {
+	s, holders, err := tx.exportStream(h)
+	out.Stream = s
+	out.Chunks = func(yield func(*rdb.Chunk) bool) {
+		if *walkErr == nil {
+			*walkErr = exportChunks(h.Name, holders, s, yield)
+		}
+	}
+	return err
+}

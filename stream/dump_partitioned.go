@@ -19,13 +19,12 @@ import (
 // has done in each partition. So the group stands before its oldest unacknowledged entry and has no pending entries: it
 // loses nothing, and gets later entries again that it has acknowledged.
 
-// ExportPartitions is Export for the root of a partitioned stream that has all its partitions. out gets the options and groups of
+// exportPartitions is Export for the root of a partitioned stream that has all its partitions. out gets the options and groups of
 // the root, the sums of the counters, and no entries. For any other stream it returns nil, and leaves out alone.
-func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error) (*Partitioning, error) {
+func (tx *Tx) exportPartitions(h *Head, out *rdb.Key, walkErr *error) (*Partitioning, error) {
 	if !h.isRoot() {
 		return nil, nil
 	}
-	tx := txOf(base)
 	l, err := tx.layout(h)
 	if err != nil {
 		return nil, err
@@ -60,7 +59,6 @@ func (h *Head) ExportPartitions(base *keyspace.Tx, out *rdb.Key, walkErr *error)
 
 func (from holder) exportPartition(walkErr *error) (Partition, error) {
 	tx, h := from.tx, from.h
-	tx.Observer = tx // for txOf
 	part := Partition{Key: &rdb.Key{Name: h.Name}}
 	for _, cut := range h.part.family.cuts {
 		part.Cuts = append(part.Cuts, rdb.ID(cut))
@@ -71,7 +69,7 @@ func (from holder) exportPartition(walkErr *error) (Partition, error) {
 			part.Waiting = append(part.Waiting, string(g.name))
 		}
 	}
-	return part, keyspace.FirstError(err, h.Export(&tx.Tx, part.Key, walkErr))
+	return part, keyspace.FirstError(err, tx.export(h, part.Key, walkErr))
 }
 
 // exportPartitioned returns all of the merged stream of root but its entries, and the partitions that have these.

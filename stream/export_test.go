@@ -8,7 +8,7 @@ import (
 
 // GroupsCached returns the number of groups and consumers that the shard keeps decoded for a stream,
 // and the bound of this number at the start of a batch.
-func GroupsCached(tx *Tx, name string) (cached, bound int) {
+func GroupsCached(tx *TopTx, name string) (cached, bound int) {
 	if h := tx.cachedHead(name); h != nil {
 		cached = h.groupsCached
 	}
@@ -17,7 +17,7 @@ func GroupsCached(tx *Tx, name string) (cached, bound int) {
 
 // Decoded returns the number of groups and consumers that the shard keeps decoded for all streams, and the bound
 // of this number at the start of a batch.
-func Decoded(tx *Tx) (decoded, bound int) {
+func Decoded(tx *TopTx) (decoded, bound int) {
 	kept := make(map[*group]bool)
 	for h := range tx.state.heads {
 		for _, g := range h.groups {
@@ -34,7 +34,7 @@ func Decoded(tx *Tx) (decoded, bound int) {
 }
 
 // ForgetHeld makes trims with ACKED look at all entries of a stream again.
-func ForgetHeld(tx *Tx, name string) {
+func ForgetHeld(tx *TopTx, name string) {
 	if h := tx.cachedHead(name); h != nil {
 		h.held = heldHead{}
 		tx.dirty(h)
@@ -42,7 +42,7 @@ func ForgetHeld(tx *Tx, name string) {
 }
 
 // LeaveConsumer deletes a consumer as if it had so many pending entries that they become leftovers.
-func LeaveConsumer(tx *Tx, name, group, consumer string) error {
+func LeaveConsumer(tx *TopTx, name, group, consumer string) error {
 	h, g, _, err := tx.streamGroup([]byte(name), []byte(group))
 	if err != nil {
 		return err
@@ -59,10 +59,10 @@ func LeaveConsumer(tx *Tx, name, group, consumer string) error {
 }
 
 // ForgetRuns makes the next use of pending entries write and drop all runs in memory.
-func ForgetRuns(tx *Tx) { tx.state.runMemory = maxRunMemory }
+func ForgetRuns(tx *TopTx) { tx.state.runMemory = maxRunMemory }
 
 // WithRecent returns the number of streams with copies of their last entries.
-func WithRecent(tx *Tx) (n int) {
+func WithRecent(tx *TopTx) (n int) {
 	for h := range tx.state.heads {
 		if len(h.recent.ids) > 0 {
 			n++
@@ -72,7 +72,7 @@ func WithRecent(tx *Tx) (n int) {
 }
 
 // NamesCached returns the bytes of the names of all heads, groups and consumers that the shard keeps decoded.
-func NamesCached(tx *Tx) (n int) {
+func NamesCached(tx *TopTx) (n int) {
 	heads := make(map[*Head]bool)
 	for h := range tx.state.heads {
 		heads[h] = true
@@ -93,7 +93,7 @@ func NamesCached(tx *Tx) (n int) {
 }
 
 // WalkAndDelete returns the entries of a stream that a walk sees, which deletes the entry id at its first step.
-func WalkAndDelete(tx *Tx, name string, id ID) (seen []ID, err error) {
+func WalkAndDelete(tx *TopTx, name string, id ID) (seen []ID, err error) {
 	h, err := tx.head([]byte(name))
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func WalkAndDelete(tx *Tx, name string, id ID) (seen []ID, err error) {
 }
 
 // PretendParked makes a decoded ordered group count n more parked entries than it has.
-func PretendParked(tx *Tx, name, group string, n uint64) {
+func PretendParked(tx *TopTx, name, group string, n uint64) {
 	tx.cachedHead(name).groups[group].order.parked += n
 }
 
@@ -122,7 +122,7 @@ func (tx *Tx) cachedHead(name string) *Head {
 }
 
 // LongFrontBytes returns the memory of the chunks and IDs that trims have read ahead, in the heads with more than any may hold.
-func LongFrontBytes(tx *Tx) (n int) {
+func LongFrontBytes(tx *TopTx) (n int) {
 	for h := range tx.state.heads {
 		if cap(h.following) > shortFront || cap(h.ahead) > 2*shortFront {
 			n += cap(h.following)*int(unsafe.Sizeof(chunk{})) + cap(h.ahead)*idBytes

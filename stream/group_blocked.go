@@ -60,17 +60,17 @@ func (b *Blocked) Takes() (group string, most int, ok bool) {
 }
 
 // Ready reports whether the command would answer data or an error if it ran now.
-func (b *Blocked) Ready(tx *Tx) (ready bool, err error) {
+func (b *Blocked) Ready(tx *TopTx) (ready bool, err error) {
 	tx.DB = b.in.DB
 	switch {
 	case b.in.Cmd == nil || b.refusal != nil:
 		return true, nil // so that it is answered with the refusal
 	case b.Args.Filter != nil:
-		ready, err = b.readyFiltered(tx)
+		ready, err = b.readyFiltered(&tx.Tx)
 	case b.in.Cmd == &xread:
-		ready, err = readyXRead(tx, &b.Args)
+		ready, err = readyXRead(&tx.Tx, &b.Args)
 	default:
-		ready, err = readyXReadGroup(tx, &b.Args)
+		ready, err = readyXReadGroup(&tx.Tx, &b.Args)
 	}
 	if err != nil || ready || !b.in.Enveloped && !tx.MetPartitioned {
 		return ready, err
@@ -81,13 +81,13 @@ func (b *Blocked) Ready(tx *Tx) (ready bool, err error) {
 
 // Read runs an XREAD that was found Ready after it had waited. A key of another type does not end it, because Redis
 // checks types only when a call is made.
-func (b *Blocked) Read(tx *Tx) (resp.Value, error) {
+func (b *Blocked) Read(tx *TopTx) (resp.Value, error) {
 	if b.in.Cmd != &xread || b.refusal != nil {
 		return resp.Value{}, errors.New("stream: a blocked command that cannot be read was served")
 	}
 	tx.DB, tx.waited, tx.Within = b.in.DB, true, waitedBytes
 	out, _, err := tx.ReadChecked(&b.in, func() (resp.Value, error) {
-		a, err := b.rest(tx)
+		a, err := b.rest(&tx.Tx)
 		if err != nil {
 			return resp.Value{}, err
 		}

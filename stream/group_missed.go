@@ -47,7 +47,7 @@ func (r removals) print() string {
 	if r == (removals{}) {
 		return ""
 	}
-	return fmt.Sprintf(" removed=%+v", r)
+	return fmt.Sprintf(" removed={trimmed:%d deleted:%d}", r.trimmed, r.deleted)
 }
 
 // countsRemovals reports whether an entry that leaves h counts in Head.removed.

@@ -10,7 +10,7 @@ import (
 )
 
 // inCall returns the transaction of a call at nowMS, without a budget.
-func inCall(s *state.State, b kv.Batch, nowMS int64) *streams.Tx {
+func inCall(s *state.State, b kv.Batch, nowMS int64) *streams.TopTx {
 	if _, _, err := s.Apply(b, nowMS, [][][]byte{{[]byte("_dbsize")}}); err != nil {
 		panic(err)
 	}

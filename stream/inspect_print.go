@@ -240,16 +240,16 @@ func (h *Head) PrintMeta() string {
 		rest += fmt.Sprintf(" agendaMS=%d", h.AgendaMS)
 	}
 	if h.ends.count > 0 {
-		rest += fmt.Sprintf(" ends=%+v", h.ends)
+		rest += h.ends.print()
 	}
 	if len(h.tend.from) > 0 {
 		rest += fmt.Sprintf(" tend=%q,%d", h.tend.from, h.tend.nextMS)
 	}
 	if h.sched.last > 0 {
-		rest += fmt.Sprintf(" sched=%+v", h.sched)
+		rest += h.sched.print()
 	}
 	if h.compaction != (compaction{}) {
-		rest += fmt.Sprintf(" compaction=%+v", h.compaction)
+		rest += h.compaction.print()
 	}
 	rest += h.policy.print() + h.part.print() + h.tier.print() + h.removed.print() + h.rests.print() + h.spared.print()
 	m := &h.IDMP

@@ -6,7 +6,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/detail"
-	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 )
@@ -52,7 +51,7 @@ type SchedListArgs struct {
 
 // ParseSchedList reads the words of XSCHED LIST, by the rules of feature level 3.
 func ParseSchedList(argv [][]byte) (SchedListArgs, *resp.Value) {
-	a, refusal := (&Tx{Tx: keyspace.Tx{Level: level.Three}}).parseSchedList(argv[3:])
+	a, refusal := parseSchedList(level.Three, argv[3:])
 	if refusal != nil {
 		return SchedListArgs{}, new(detail.Shown(refusal))
 	}

@@ -11,7 +11,7 @@ const (
 )
 
 // CreatePartitioned creates the root and all partitions of l in one shard, and sets l.Number.
-func CreatePartitioned(tx *Tx, l *partition.Layout) error {
+func CreatePartitioned(tx *TopTx, l *partition.Layout) error {
 	root, err := tx.createRoot(l)
 	for p := 0; p < l.Len() && err == nil; p++ {
 		_, err = tx.createPartition(l, p, phaseReady)
@@ -23,7 +23,7 @@ func CreatePartitioned(tx *Tx, l *partition.Layout) error {
 }
 
 // SetPart gives the root or partition at name a layout and a phase.
-func SetPart(tx *Tx, name []byte, l *partition.Layout, phase partPhase) error {
+func SetPart(tx *TopTx, name []byte, l *partition.Layout, phase partPhase) error {
 	h, err := tx.head(name)
 	if err != nil {
 		return err

@@ -120,15 +120,18 @@ func (tx *Tx) partitionOfStream(name, word []byte) (*Head, error) {
 	return h, nil
 }
 
+// xtakeArity is the number of the arguments of _XTAKE, with its name.
+const xtakeArity = 4
+
 // _XTAKE partition number records: adds the first of some scheduled entries, as far as the partition takes them now, and answers how many.
 // It answers -1 if it has added only earlier entries of its own.
 var xtake = keyspace.Command{
 	Command: command.Command{
-		Name: "_xtake", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
+		Name: "_xtake", Arity: xtakeArity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Adds delayed entries that have fallen due in another partition.",
 	},
-	Work: dueCmd.Work,
+	Work: dueWork,
 	Run:  withTx(runXTake),
 }
 
@@ -170,7 +173,7 @@ func WithoutHanded(argv [][]byte) (_ [][]byte, ok bool) {
 		return argv, false
 	}
 	d, err := intent.DecodeDelivery(argv[intent.HeadWords-1])
-	if err != nil || len(d.Cmds) != 1 || len(d.Cmds[0]) != xtake.Arity || string(d.Cmds[0][0]) != "_XTAKE" {
+	if err != nil || len(d.Cmds) != 1 || len(d.Cmds[0]) != xtakeArity || string(d.Cmds[0][0]) != "_XTAKE" {
 		return argv, false
 	}
 	d.Cmds[0][3], argv = nil, slices.Clone(argv)
@@ -204,7 +207,7 @@ var xhanded = keyspace.Command{
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Deletes the delayed entries that other partitions have added.",
 	},
-	Work: dueCmd.Work,
+	Work: dueWork,
 	Run:  withTx(runXHanded),
 }
 

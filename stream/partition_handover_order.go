@@ -129,7 +129,7 @@ var xearliest = keyspace.Command{
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Finds the first delayed entry that a partition will hand over.",
 	},
-	Work: dueCmd.Work,
+	Work: dueWork,
 	Run:  withTx(runXEarliest),
 }
 
@@ -157,7 +157,7 @@ var xcleared = keyspace.Command{
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Notes up to which time a partition may add its delayed entries.",
 	},
-	Work: dueCmd.Work,
+	Work: dueWork,
 	Run:  withTx(runXCleared),
 }
 

@@ -339,7 +339,7 @@ func ledgerCommand(name string, arity int, summary string, run func(*Tx, [][]byt
 			Name: name, Arity: arity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.GroupLedger,
 			Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"}, Summary: summary,
 		},
-		Work: dueCmd.Work,
+		Work: dueWork,
 		Run: withTx(func(tx *Tx, argv [][]byte) (resp.Value, error) {
 			if tx.Level < level.GroupLedger { // the sender has heard of the upgrade first
 				return putOff(argv[1]), nil

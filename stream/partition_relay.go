@@ -364,7 +364,7 @@ var xtold = keyspace.Command{
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Notes that the children of a partition have its news.",
 	},
-	Work: dueCmd.Work,
+	Work: dueWork,
 	Run:  withTx(runXTold),
 }
 

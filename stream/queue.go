@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
@@ -284,10 +283,27 @@ func (p *retryPolicy) print() string {
 	if p == nil {
 		return ""
 	}
-	noLimits, noUsage := fmt.Sprintf(" limits:%+v", groupLimits{}), fmt.Sprintf(" usage:%+v", limitUsage{})
-	unset := []string{fmt.Sprintf(" timeouts:%+v", timeouts{}), "", fmt.Sprintf(" allowances:%+v", allowances{}), "", fmt.Sprintf(" ledger:%+v", ledger{}), "", " recountMS:0", ""}
-	unset = append(unset, fmt.Sprintf(" filtered:%+v", filterHistory{}), "", fmt.Sprintf(" refilter:%+v", refilterWalk{}), "")
-	return " retry=" + strings.NewReplacer(append(unset, " resumedMS:0", "", " freshFirst:false", "", " lastFirst:false", "", noLimits, "", noUsage, "", " ", ",")...).Replace(fmt.Sprintf("%+v", *p))
+	text := fmt.Sprintf("groupRules:%s,redeliveries:%d,deadLetters:%d,deadRun:%d,stuckUntilMS:%d,stuckMS:%d,from:%s,finalFrom:%s,walking:%t,walk:%s",
+		p.groupRules.print(), p.redeliveries, p.deadLetters, p.deadRun, p.stuckUntilMS, p.stuckMS, p.from.print(), p.finalFrom.print(), p.walking, printHalves(p.walk, ","))
+	if usage := p.usage.print(); usage != "" {
+		text += ",usage:{" + usage + "}"
+	}
+	if p.resumedMS != 0 {
+		text += fmt.Sprintf(",resumedMS:%d", p.resumedMS)
+	}
+	if p.freshFirst {
+		text += ",freshFirst:true"
+	}
+	if p.lastFirst {
+		text += ",lastFirst:true"
+	}
+	if f := p.filtered; f != (filterHistory{}) {
+		text += fmt.Sprintf(",filtered:{failures:%d,failedMS:%d,workedMS:%d,streak:%d}", f.failures, f.failedMS, f.workedMS, f.streak)
+	}
+	if p.refilter != (refilterWalk{}) {
+		text += fmt.Sprintf(",refilter:{on:%t,from:%s}", p.refilter.on, printHalves(p.refilter.from, ","))
+	}
+	return " retry={" + text + "}"
 }
 
 // on reports whether the policy delivers entries again. p may be nil.

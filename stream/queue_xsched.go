@@ -320,7 +320,7 @@ type schedListArgs struct {
 }
 
 // parseSchedList reads the options of XSCHED LIST. ONLY and FULL exist from level 3 on.
-func (tx *Tx) parseSchedList(words [][]byte) (a schedListArgs, refusal *resp.Value) {
+func parseSchedList(active uint8, words [][]byte) (a schedListArgs, refusal *resp.Value) {
 	a.count = defaultSchedCount
 	for len(words) > 0 {
 		var ok bool
@@ -334,9 +334,9 @@ func (tx *Tx) parseSchedList(words [][]byte) (a schedListArgs, refusal *resp.Val
 			if a.after, ok = ParseTicket(words[1]); !ok {
 				return a, detail.Got(errTicket, words[1])
 			}
-		case len(words) > 1 && command.IsWord(words[0], "ONLY") && tx.Level >= level.Three:
+		case len(words) > 1 && command.IsWord(words[0], "ONLY") && active >= level.Three:
 			a.only = append([]byte{}, words[1]...)
-		case command.IsWord(words[0], "FULL") && tx.Level >= level.Three:
+		case command.IsWord(words[0], "FULL") && active >= level.Three:
 			a.full, used = true, 1
 		case command.IsWord(words[0], "COUNT"), command.IsWord(words[0], "AFTER"), command.IsWord(words[0], "ONLY"):
 			return a, detail.NoValue(command.ErrSyntax, words[0])
@@ -349,7 +349,7 @@ func (tx *Tx) parseSchedList(words [][]byte) (a schedListArgs, refusal *resp.Val
 }
 
 func runXSchedList(tx *Tx, argv [][]byte) (resp.Value, error) {
-	a, refusal := tx.parseSchedList(argv[3:])
+	a, refusal := parseSchedList(tx.Level, argv[3:])
 	if refusal != nil {
 		return *refusal, nil
 	}

@@ -53,7 +53,7 @@ func (p *policy) printLocal() string {
 	if !p.hasLocal() {
 		return ""
 	}
-	return fmt.Sprintf(" localBytes=%d localAgeMS=%d localAges=%v expiring=%t", p.localBytes, p.localAgeMS, p.local.ages, p.local.expiring)
+	return fmt.Sprintf(" localBytes=%d localAgeMS=%d localAges=%s expiring=%t", p.localBytes, p.localAgeMS, p.local.ages.print(), p.local.expiring)
 }
 
 // hasLocal reports whether a local limit is set, if only to OFF.

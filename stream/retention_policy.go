@@ -218,8 +218,8 @@ func (p *policy) print() string {
 	if p == nil {
 		return ""
 	}
-	return fmt.Sprintf(" policy=[maxLen=%d maxBytes=%d maxAgeMS=%d fullBytes=%d refs=%d trimmed=%d,%d bytes=%d upTo=%v ages=%v%s]",
-		p.maxLen, p.maxBytes, p.maxAgeMS, p.fullBytes, p.refs, p.trimmed, p.trimmedPending, p.sizes.bytes, p.sizes.upTo, p.ages, p.printLocal())
+	return fmt.Sprintf(" policy=[maxLen=%d maxBytes=%d maxAgeMS=%d fullBytes=%d refs=%d trimmed=%d,%d bytes=%d upTo=%v ages=%s%s]",
+		p.maxLen, p.maxBytes, p.maxAgeMS, p.fullBytes, p.refs, p.trimmed, p.trimmedPending, p.sizes.bytes, p.sizes.upTo, p.ages.print(), p.printLocal())
 }
 
 // policyOption is an option of XCFGSET with a number.

@@ -44,6 +44,9 @@ type DataType struct {
 	// its field Value. ok is false if the bytes are damaged. The result must not share memory with meta.
 	Decode func(version byte, meta []byte) (k *Key, ok bool)
 
+	// Content returns the content of a key of this type. A small type returns its Value.
+	Content func(k *Key) Content
+
 	// PrintKey describes the key of a record for the dump tool.
 	PrintKey RecordPrinter
 	// PrintRecord describes the value of a record, or returns an error if it is damaged. rest is its key after the kind.
@@ -78,6 +81,9 @@ type Restorer struct {
 
 // Types is a table of data types.
 type Types []*DataType
+
+// Content returns the content of k, whose type must be in ts.
+func (ts Types) Content(k *Key) Content { return ts.Of(k.Type).Content(k) }
 
 // Of returns the type with a number, or nil.
 func (ts Types) Of(n Type) *DataType {
@@ -116,11 +122,16 @@ type Value interface {
 	// It returns [ErrManyRecords] if a range tombstone is cheaper; see remove.go and [Collector].
 	FewRecords(tx *Tx) ([][]byte, error)
 
+	// Encoding returns the answer of OBJECT ENCODING.
+	Encoding(tx *Tx) (string, error)
+}
+
+// Content is a value as a whole: its size, its form in the RDB format, and its consistency. That needs all that a data type
+// knows, so a large type implements it above the package that stores its [Value].
+type Content interface {
 	// Size returns the bytes of all records, for MEMORY USAGE. It may estimate them from so many samples of each kind; zero
 	// asks for the exact sum. See [Tx.Measure].
 	Size(tx *Tx, samples int64) (uint64, error)
-	// Encoding returns the answer of OBJECT ENCODING.
-	Encoding(tx *Tx) (string, error)
 
 	// Dump returns the payload of DUMP, or a refusal. The error wraps rdb.ErrTooLarge if the value exceeds [Tx.DumpBudget].
 	// A type that the RDB format lacks returns a refusal.

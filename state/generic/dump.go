@@ -34,7 +34,7 @@ func runDump(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || k == nil {
 		return resp.Null(), err
 	}
-	payload, refusal, err := k.Value.Dump(tx)
+	payload, refusal, err := tx.Types.Content(k).Dump(tx)
 	switch {
 	case errors.Is(err, rdb.ErrTooLarge):
 		return keyspace.Refused(tx.DumpTooLarge())

@@ -154,7 +154,7 @@ func runMemoryUsage(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	if k.ExpireAtMS != 0 {
 		size += uint64(len(keyspace.TimeKey(tx.FirstSlot, kv.SystemExpiry, k.ExpireAtMS, k.Name)))
 	}
-	n, err := k.Value.Size(tx, samples)
+	n, err := tx.Types.Content(k).Size(tx, samples)
 	if errors.Is(err, keyspace.ErrManyRecords) || errors.Is(err, keyspace.ErrReplySize) {
 		return errMemoryRecords, nil
 	}

@@ -50,7 +50,7 @@ const (
 	compactBytes   = 64
 )
 
-// meta is the metadata of a hash, a set or a sorted set, and implements keyspace.Value. Key.Length counts the elements.
+// meta is the metadata of a hash, a set or a sorted set, and implements keyspace.Value and keyspace.Content. Key.Length counts the elements.
 //
 //	+---------------+----------+-----------------------------------------------------+
 //	| added uvarint | large u8 | of a set: integers uvarint                          |

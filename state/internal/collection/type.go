@@ -52,6 +52,7 @@ func dataType(t keyspace.DataType, holds func(v *rdb.Value) bool) keyspace.DataT
 	t.Kinds += string(chunkKind(t.Number)) // not metered: no read crosses the chunks of a removed name
 	t.Knows = func(version byte) bool { return keyspace.MetaVersion <= version && version <= countedMetaVersion }
 	t.Decode = func(version byte, b []byte) (*keyspace.Key, bool) { return decodeMeta(t.Number, version, b) }
+	t.Content = func(k *keyspace.Key) keyspace.Content { return k.Value.(*meta) }
 	for _, c := range t.Commands {
 		if c.CheckAt != nil {
 			c.Check = func(argv [][]byte) *resp.Value { return c.CheckAt(level.LargeMembers, argv) }

@@ -15,7 +15,7 @@
 //
 // A data type needs the parts below. Read them in this order:
 //
-//   - type.go has [Type], and the methods of keyspace.Value through which DEL, COPY, DUMP and the consistency check reach a list.
+//   - type.go has [Type], and the methods through which DEL, COPY, DUMP and the consistency check reach a list.
 //   - format.go draws the stored bytes, and has their encoders, decoders and printers. format_test.go pins the bytes.
 //   - access.go reads and writes elements, and cost.go has the prices and bounds of that work.
 //   - read.go, ends.go and edit.go have the commands. LLEN is the shortest.

@@ -48,7 +48,7 @@ func (end End) from(position, n int64) int64 {
 	return position + n
 }
 
-// meta is the metadata of a list, and implements keyspace.Value. Key.Length counts the elements. Each array is indexed by an End.
+// meta is the metadata of a list, and implements keyspace.Value and keyspace.Content. Key.Length counts the elements. Each array is indexed by an End.
 //
 //	+----------------------------------------------------+
 //	| ends, outer, gapped: left and right, each a varint |

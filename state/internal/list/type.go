@@ -22,6 +22,7 @@ var Type = keyspace.DataType{
 	Kinds:       string(kindElement),
 	Knows:       func(version byte) bool { return version == keyspace.MetaVersion || version == tableMetaVersion },
 	Decode:      decodeMeta,
+	Content:     func(k *keyspace.Key) keyspace.Content { return k.Value.(*meta) },
 	PrintKey:    printKey,
 	PrintRecord: printElement,
 	CheckRecord: checkElement,

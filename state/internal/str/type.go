@@ -20,6 +20,7 @@ var Type = keyspace.DataType{
 	},
 	Kinds:       string(kindValue),
 	Decode:      func(_ byte, b []byte) (*keyspace.Key, bool) { return newKey(), len(b) == 0 },
+	Content:     func(k *keyspace.Key) keyspace.Content { return k.Value.(*meta) },
 	PrintKey:    func(_ byte, at string, rest []byte) (string, bool) { return "value " + at, len(rest) == 0 },
 	PrintRecord: func(_ byte, _, value []byte) (string, error) { return fmt.Sprintf("%q", value), nil },
 	CheckRecord: func(byte, []byte, []byte) error { return nil },
@@ -39,7 +40,7 @@ var Type = keyspace.DataType{
 	},
 }
 
-// meta is the metadata of a string, which has only the common fields. It implements keyspace.Value.
+// meta is the metadata of a string, which has only the common fields. It implements keyspace.Value and keyspace.Content.
 type meta struct{ keyspace.Key }
 
 func newKey() *keyspace.Key {
