@@ -192,10 +192,11 @@ func (tx *Tx) appendOwn(h *Head, name []byte, words [][]byte, endMS int64) error
 	if h != nil {
 		last = h.Last
 	}
+	var into *Head
 	if h.isPartition() {
-		a.into = h
+		into = h
 	}
-	id, _ := a.nextID(last, tx.PeakMS()) // no refusal, because the caller has looked at h.Last
+	id, _ := a.nextID(into, last, tx.PeakMS()) // no refusal, because the caller has looked at h.Last
 	tx.noteStray(h, id, words)
 	_, err := tx.add(h, name, &a, id)
 	return keyspace.FirstError(err, tx.Step(2+len(words)/64+int(a.size()>>10)))

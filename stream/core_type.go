@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"slices"
+
 	"millrace/internal/keyspace"
 	"millrace/resp"
 	"millrace/stream/rdb"
@@ -35,26 +37,10 @@ var Type = keyspace.DataType{
 	},
 }
 
-var commands = []*keyspace.Command{
-	// entries and retention
-	&xadd, &xcfgset, &xdel, &xdelex, &xfence, &xidmprecord, &xinfo, &xlen, &xrange, &xread, &xreadOn, &xrevrange, &xsetid, &xtrim,
-	&dueCmd, &lastID, &lateCmd,
-	// groups and queues
-	&xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &xgroup, &xgroupCheck, &xhistory, &xnack, &xpending, &xreadgroup, &xreplay,
-	&xrecall, &xreviewed, &xweigh, &xsched, &outdatedCmd, &rezoneCmd, &cleanupCmd,
-	// partitions
-	&xadopt, &xapply, &xcapped, &xchange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions, &xready, &xretake,
-	&xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold,
-	// the limits of a partitioned stream's groups
-	&xallow, &xallowed, &xsettled, &xwant,
-	// cold entries
-	&tierBegin, &tierCommit, &tierDrop, &tierForget, &tierGarbage, &tierLoad, &tierRead, &tierSegments, &tierSweep, &tierUsed, &tierWork,
-	// mirrors
-	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
-	&stateCmd, &setStateCmd, &mirrorDue,
-	// census
-	&censusStreams, &censusGroups, &censusParts,
-}
+var commands = slices.Concat(
+	retentionCommandList, entriesCommandList, groupsCommandList, dumpCommandList, tierCommandList, partitionsCommandList, inspectCommandList, feedCommandList,
+	[]*keyspace.Command{&dueCmd},
+)
 
 // RecordCount estimates the number of records. It takes all runs of pending entries for full ones.
 func (h *Head) RecordCount() uint64 {

@@ -141,7 +141,7 @@ func (p *StatePage) WellFormed() bool {
 }
 
 func wellFormedGroup(g *rdb.Group) bool {
-	policy, _, ok := restoredPolicy(g)
+	policy, _, ok := readDumpedPolicy(g)
 	if !ok || g.EntriesRead < unknownRead {
 		return false
 	}

@@ -107,7 +107,7 @@ var turnNames = [...]string{
 
 // RetryOf returns the policy of g. It has no options if g has none.
 func RetryOf(g *rdb.Group) Retry {
-	p, turns, _ := restoredPolicy(g) // Export or SetRetry has written it
+	p, turns, _ := readDumpedPolicy(g) // Export or SetRetry has written it
 	r := Retry{Options: p.options(), Redeliveries: p.redeliveries, DeadLetters: p.deadLetters, DeadRun: p.deadRun, Turns: map[rdb.ID]Turn{}}
 	for id, t := range turns {
 		if t.state != turnNone && int(t.state) < len(turnNames) {
@@ -118,7 +118,7 @@ func RetryOf(g *rdb.Group) Retry {
 }
 
 // options returns the options of XGROUP CFGSET that give a group the rules of p.
-func (p *retryPolicy) options() Options {
+func (p *groupRules) options() Options {
 	o := Options{}
 	var pauses []string
 	for _, ms := range p.backoffMS {

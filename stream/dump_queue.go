@@ -53,15 +53,32 @@ func (p *retryPolicy) dumped(turns []turn, index map[uint64]int) []byte {
 	return b
 }
 
-// restoredPolicy reads the policy of a group in a payload, and the turns of its entries without an owner. It reports whether
-// commands could have led to them. Without a policy, the result is empty.
+// dumpedPolicy is the part of a group's retry policy that a payload holds.
+type dumpedPolicy struct {
+	groupRules
+	redeliveries, deadLetters, deadRun uint64
+}
+
+// restoredPolicy is readDumpedPolicy for a group that is to be stored.
 func restoredPolicy(g *rdb.Group) (p *retryPolicy, turns map[ID]turn, ok bool) {
 	if g.Policy == nil {
 		return &retryPolicy{}, nil, true
 	}
+	dumped, turns, ok := readDumpedPolicy(g)
+	p = newRetryPolicy(dumped.groupRules)
+	p.redeliveries, p.deadLetters, p.deadRun = dumped.redeliveries, dumped.deadLetters, dumped.deadRun
+	return p, turns, ok
+}
+
+// readDumpedPolicy reads the policy of a group in a payload, and the turns of its entries without an owner. It reports whether
+// commands could have led to them. Without a policy, the result is empty.
+func readDumpedPolicy(g *rdb.Group) (p dumpedPolicy, turns map[ID]turn, ok bool) {
+	if g.Policy == nil {
+		return p, nil, true
+	}
 	r := keyspace.NewReader(g.Policy)
 	r.Require(r.U8() == dumpedPolicyVersion)
-	p = newRetryPolicy(readGroupRules(&r))
+	p.groupRules = readGroupRules(&r)
 	p.redeliveries, p.deadLetters, p.deadRun = r.Uvarint(), r.Uvarint(), r.Uvarint()
 	turns = map[ID]turn{}
 	for _, e := range g.Pending {

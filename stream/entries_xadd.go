@@ -71,7 +71,6 @@ type addArgs struct {
 	timedIID   bool     // whether the delay is a part of that iid; see entries_idmp_auto.go
 	words      [][]byte // fields and values in turn
 	delay      delayArg
-	into       *Head // the partition that gets the entry; nil: it is an ordinary stream
 	end        keyspace.DeadlineArg
 	endMS      int64 // the deadline of the entry, once place was called; zero: none
 }
@@ -201,15 +200,15 @@ func checkXAdd(argv [][]byte) *resp.Value {
 }
 
 // nextID returns the ID for a new entry of a stream with the greatest ID last. For example,
-// after 5-7 at time 5, "*" and "5-*" both give 5-8.
-func (a *addArgs) nextID(last ID, nowMS int64) (ID, *resp.Value) {
+// after 5-7 at time 5, "*" and "5-*" both give 5-8. into is the partition that gets the entry, and nil for an ordinary stream.
+func (a *addArgs) nextID(into *Head, last ID, nowMS int64) (ID, *resp.Value) {
 	if last == MaxID {
 		return ID{}, &errAddExhausted
 	}
 	id := a.id
 	switch {
-	case a.into != nil:
-		return a.into.nextPartitionID(nowMS), nil
+	case into != nil:
+		return into.nextPartitionID(nowMS), nil
 	case a.auto:
 		id, _ = last.Next(uint64(max(nowMS, 0))) // no error, because last is not MaxID
 		return id, nil
@@ -239,11 +238,12 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil && a.noMkStream {
 		return resp.Null(), nil
 	}
+	var into *Head
 	if h.isPartition() && !tx.mirroring {
 		if refusal := a.unfitForPartitions(); refusal != nil {
 			return *refusal, nil
 		}
-		a.into = h
+		into = h
 	}
 	var last ID
 	if h != nil {
@@ -263,7 +263,7 @@ func runXAdd(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if a.delay.dueMS(tx.NowMS) > tx.NowMS {
 		return tx.delay(h, argv[1], &a)
 	}
-	id, refusal := a.place(tx, last)
+	id, refusal := a.place(tx, into, last)
 	if refusal != nil {
 		return *refusal, nil
 	}
@@ -304,9 +304,9 @@ func (tx *Tx) refuseEntry(h *Head, a *addArgs) (*resp.Value, error) {
 	return tx.fullFor(h, a)
 }
 
-// place returns the ID under which the entry is added to a stream with this last ID, or the refusal.
-func (a *addArgs) place(tx *Tx, last ID) (ID, *resp.Value) {
-	id, refusal := a.nextID(last, tx.PeakMS())
+// place returns the ID under which the entry is added to a stream with this last ID, or the refusal. into is as in nextID.
+func (a *addArgs) place(tx *Tx, into *Head, last ID) (ID, *resp.Value) {
+	id, refusal := a.nextID(into, last, tx.PeakMS())
 	if refusal == nil && a.size() > listpackMaxBytes {
 		refusal = &errAddTooLarge
 	}

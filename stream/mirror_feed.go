@@ -372,7 +372,7 @@ func runCounts(tx *Tx, argv [][]byte) (resp.Value, error) {
 	out.Before, err = tx.lastUpTo(h, ids[0])
 	for i := 1; i < len(ids) && err == nil; i++ {
 		var n uint64
-		if n, err = c.countRange(h, ids[i-1], ids[i]); c.work >= feedCountWork {
+		if n, err = tx.countRange(h, ids[i-1], ids[i], &c.work); c.work >= feedCountWork {
 			break
 		}
 		out.Counts = append(out.Counts, n)
@@ -389,31 +389,32 @@ func (tx *Tx) lastUpTo(h *Head, id ID) (last ID, err error) {
 	return last, err
 }
 
-// countRange returns the number of entries of h behind one ID and up to another. It stops short at feedCountWork.
-func (c *censusWalk) countRange(h *Head, after, to ID) (n uint64, err error) {
+// countRange returns the number of entries of h behind one ID and up to another. It adds the records that it reads to
+// work, and stops short when that reaches feedCountWork.
+func (tx *Tx) countRange(h *Head, after, to ID, work *int) (n uint64, err error) {
 	if to = minID(to, h.LastEntry); h.Length == 0 || !after.Less(to) || to.Less(h.First) {
 		return 0, nil
 	}
 	from, _ := after.Succ() // to is greater
 	from = maxID(from, h.First)
-	last, err := c.tx.chunkOf(h, to)
+	last, err := tx.chunkOf(h, to)
 	walk := func(from, to ID) error {
-		return c.tx.walkEntries(h, from, to, false, func(_ ID, raw []byte) (bool, error) {
+		return tx.walkEntries(h, from, to, false, func(_ ID, raw []byte) (bool, error) {
 			n++
-			c.work += 1 + len(raw)/keyspace.ReadUnit
-			return c.work < feedCountWork, nil
+			*work += 1 + len(raw)/keyspace.ReadUnit
+			return *work < feedCountWork, nil
 		})
 	}
 	if err == nil && from.Less(last.First) {
 		whole := last.First // the entries from here up to the last chunk are counted by their chunks
-		lo, hi := c.tx.bounds(h, kindChunk, from, last.First)
-		err = c.tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
+		lo, hi := tx.bounds(h, kindChunk, from, last.First)
+		err = tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
 			next, err := decodeChunk(idOfKey(key), value)
 			if next.First != last.First {
 				n, whole = n+next.Live, minID(whole, next.First)
 			}
-			c.work++
-			return c.work < feedCountWork, err
+			*work++
+			return *work < feedCountWork, err
 		})
 		end, _ := whole.Pred() // whole is not before from
 		err, from = keyspace.FirstError(err, walk(from, end)), last.First

@@ -64,7 +64,7 @@ func (p *Partitioning) Definition(root *rdb.Stream, token string, pieces []uint6
 		t.options.idmpSeconds, t.options.idmpSize = m.Seconds, m.MaxSize
 	}
 	for i, g := range root.Groups {
-		policy, _, _ := restoredPolicy(&root.Groups[i]) // SetRetry has written it
+		policy, _, _ := readDumpedPolicy(&root.Groups[i]) // SetRetry has written it
 		t.groups = append(t.groups, groupTemplate{name: g.Name, delivered: ID(g.Delivered), ordered: g.Order != nil, rules: policy.groupRules})
 	}
 	watermark := ID(p.Watermark)

@@ -289,7 +289,7 @@ func (o *output) place(tx *Tx) (refusal *resp.Value) {
 	if s.full != nil {
 		return s.full
 	}
-	if o.id, refusal = o.entry.place(tx, s.last); refusal != nil {
+	if o.id, refusal = o.entry.place(tx, nil, s.last); refusal != nil {
 		return refusal
 	}
 	s.last, s.fence = o.id, max(s.fence, o.entry.cond.fence)

@@ -92,9 +92,9 @@ func (tx *Tx) entriesSince(h *Head, p trimProgress) (uint64, error) {
 	if h.coldFrom(following(p.last)) {
 		return added, nil
 	}
-	c := censusWalk{tx: tx}
-	n, err := c.countRange(h, p.last, MaxID)
-	if c.work >= feedCountWork {
+	work := 0
+	n, err := tx.countRange(h, p.last, MaxID, &work)
+	if work >= feedCountWork {
 		n = max(n, added)
 	}
 	return n, err
