@@ -32,16 +32,16 @@ func runTierCommit(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil || h.tier.upload.object != s.Object {
 		return resp.Int(0), err
 	}
-	u, commit := h.tier.upload, tx.commitUpload
+	u, commit := h.tier.upload, (*Tx).commitUpload
 	if u.rewrite {
-		commit = tx.commitRewrite
+		commit = (*Tx).commitRewrite
 	}
 	reply := errUploadDiffers
 	if len(s.Rows) == 0 || !ID(s.Rows[0].First).Less(u.from) && !u.to.Less(lastOf(&s)) {
 		if err := tx.forgetSpared(h); err != nil {
 			return resp.Value{}, err
 		}
-		if reply, err = commit(h, &s); err != nil {
+		if reply, err = commit(tx, h, &s); err != nil {
 			return reply, err
 		}
 	}

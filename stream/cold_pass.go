@@ -96,7 +96,8 @@ func (l localBounds) print() string {
 
 // eachLocalTurn is eachTurn without the runs that have only cold entries. It takes one from skips for each of these.
 // The caller keeps next in g.local.
-func (tx *Tx) eachLocalTurn(h *Head, g *group, from, below claimPlace, skips *int, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+func (tx *Tx) eachLocalTurn(h *Head, g *group, within turnRange, skips *int, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	from, below := within.from, within.below
 	if err := tx.writeRuns(h, g); err != nil {
 		return from, err
 	}
@@ -104,7 +105,7 @@ func (tx *Tx) eachLocalTurn(h *Head, g *group, from, below claimPlace, skips *in
 	if err != nil {
 		return from, err
 	}
-	next, err = tx.eachTurnBut(h, g, from, below, skippedRuns{before: g.runs[i].start, left: skips}, f)
+	next, err = tx.eachTurnBut(h, g, turnRange{from, below}, skippedRuns{before: g.runs[i].start, left: skips}, f)
 	tx.changedGroup(h, g)
 	return next, err
 }
@@ -121,7 +122,7 @@ func maxPlace(a, b claimPlace) claimPlace {
 func (tx *Tx) buryLocal(h *Head, g *group, most int) (more bool, err error) {
 	before, buried, skips := tx.Spent, 0, min(max(most, 1), maxPassed)
 	below := spentBelow(tx.NowMS)
-	g.local.spent, err = tx.eachLocalTurn(h, g, maxPlace(g.local.spent, g.retry.finalFrom), below, &skips, func(id ID, e pendingEntry) (bool, error) {
+	g.local.spent, err = tx.eachLocalTurn(h, g, turnRange{maxPlace(g.local.spent, g.retry.finalFrom), below}, &skips, func(id ID, e pendingEntry) (bool, error) {
 		switch {
 		case h.isCold(id):
 			return true, nil

@@ -235,11 +235,11 @@ func runTierRead(tx *Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), err
 	}
 	u := &h.tier.upload
-	read := tx.uploadPage
+	read := (*Tx).uploadPage
 	if u.rewrite {
-		read = tx.rewritePage
+		read = (*Tx).rewritePage
 	}
-	page, err := read(h, maxID(from, u.from), u.to)
+	page, err := read(tx, h, maxID(from, u.from), u.to)
 	return page.Reply(), err
 }
 

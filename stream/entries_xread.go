@@ -82,9 +82,9 @@ var lastID = keyspace.Command{
 
 var errReadGreater = resp.Err("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 
-// maxReadBytes bounds the memory of a reply of XREAD. The reply ends at the entry that
+// MaxReadBytes bounds the memory of a reply of XREAD. The reply ends at the entry that
 // reaches it, and the caller continues after that entry. With the largest entry, it is below a client's output limit.
-const maxReadBytes = 32 << 20
+const MaxReadBytes = 32 << 20
 
 // earlyReadBytes takes its place in a record below level.RepliesFit.
 const earlyReadBytes = 64 << 20
@@ -94,7 +94,7 @@ func (tx *Tx) readRoom() int {
 	if tx.Batch != nil && tx.Level < level.RepliesFit {
 		return tx.Room(earlyReadBytes)
 	}
-	return tx.ShareOfRoom(maxReadBytes)
+	return tx.ShareOfRoom(MaxReadBytes)
 }
 
 // readSize returns the lower of MAXSIZE and _ROOM, or zero if a has neither.

@@ -112,7 +112,7 @@ func runXAutoClaim(tx *Tx, argv [][]byte) (resp.Value, error) {
 	}
 	var next ID
 	var claimed, deleted []resp.Value
-	memory, most := 0, tx.Room(maxReadGroupBytes)
+	memory, most := 0, tx.Room(MaxReadGroupBytes)
 	entries, hidden := tx.entryCursor(h), maxAutoHidden
 	err = tx.eachStored(h, g, a.start, MaxID, func(id ID, p pendingEntry) (bool, error) {
 		if g.hides(p) && hidden > 0 {

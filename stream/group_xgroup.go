@@ -351,7 +351,7 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	case len(argv) > xgroupSetIDMax:
 		return *badSubcommand(argv), nil
 	}
-	delivered, settleParked := h.Last, tx.dropParked
+	delivered, settleParked := h.Last, (*Tx).dropParked
 	if string(argv[4]) != "$" {
 		id, ok := parseRangeID(argv[4], 0)
 		if !ok {
@@ -359,7 +359,7 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 		}
 		delivered = id
 		if tx.keepsParked(g, id) {
-			settleParked = tx.rewindParked
+			settleParked = (*Tx).rewindParked
 		}
 	}
 	tx.skipTo(h, g, delivered)
@@ -369,7 +369,7 @@ func runXGroupSetID(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if g.retry != nil || g.ordered() {
 		tx.TouchKey(&h.Key)
 	}
-	return resp.OK, keyspace.FirstError(tx.countBehind(h, g), settleParked(h, g))
+	return resp.OK, keyspace.FirstError(tx.countBehind(h, g), settleParked(tx, h, g))
 }
 
 // XGROUP DESTROY key group: deletes the group with its consumers and its pending entries, and

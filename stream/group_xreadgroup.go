@@ -54,7 +54,7 @@ var xreadgroup = keyspace.Command{
 // The bounds of one XREADGROUP. Its streams share them (entries_reply_shares.go), and the next call gets the rest.
 const (
 	maxReadGroupEntries = 10_000
-	maxReadGroupBytes   = 1 << 20  // in a record, because nothing else runs in the shard meanwhile
+	MaxReadGroupBytes   = 1 << 20  // in a record, because nothing else runs in the shard meanwhile
 	maxHistoryBytes     = 16 << 20 // on a view; see group_xhistory.go
 
 	// smallMemory is how many bytes of memory a reply may take beyond that. 10,000 small entries take 5 MiB more
@@ -201,7 +201,7 @@ func runXReadGroup(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	limit := groupLimit(&a, tx.Room(maxReadGroupBytes))
+	limit := groupLimit(&a, tx.Room(MaxReadGroupBytes))
 	memory := limit.memory
 	ends := dueOfStream // units for entries that are due, in all streams
 	err = iso.each(order, reads, &limit, func(i int) error {

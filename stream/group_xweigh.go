@@ -21,9 +21,6 @@ var xweigh = keyspace.Command{
 	Run: withTx(runXWeigh),
 }
 
-// MaxReadGroupBytes is the size at which the reply of XREADGROUP ends. Its last entry goes beyond it.
-const MaxReadGroupBytes = maxReadGroupBytes
-
 // maxWeighedChunks bounds the records that one _XWEIGH reads.
 const maxWeighedChunks = 4096
 
@@ -50,7 +47,7 @@ func runXWeigh(tx *Tx, argv [][]byte) (resp.Value, error) {
 	if w.largest == 0 {
 		return resp.Int(0), nil
 	}
-	return resp.Int(maxReadGroupBytes + int64(w.largest)), nil
+	return resp.Int(MaxReadGroupBytes + int64(w.largest)), nil
 }
 
 // deliversInOrder reports whether the read r can only get the entries right behind the position of its group.
@@ -85,7 +82,7 @@ func (tx *Tx) weigh(r *groupRead, count uint64, w *weighing) error {
 		return nil
 	}
 	var entries, bytes uint64
-	hasRoom := func() bool { return entries < count && bytes < maxReadGroupBytes && w.chunksLeft > 0 }
+	hasRoom := func() bool { return entries < count && bytes < MaxReadGroupBytes && w.chunksLeft > 0 }
 	lo, hi := tx.bounds(h, kindChunk, following(first.Last), h.Tail.First)
 	err = tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
 		c, err := decodeChunk(idOfKey(key), value)

@@ -244,7 +244,7 @@ const (
 // The bounds of one _XRETAKE, and of the entries that one _XSURVEY reads. The entry that reaches RetakeBytes is the last.
 const (
 	RetakeIDs   = 1000
-	RetakeBytes = maxReadGroupBytes
+	RetakeBytes = MaxReadGroupBytes
 )
 
 // coldPerByte is how many bytes of cold blocks count as one byte of a reply in a survey. So one _XRETAKE needs about 4 MiB of

@@ -20,8 +20,6 @@ const (
 	FilterUnits = maxClaimSkips
 	// MaxRangeBytes is the size above which the reply of XRANGE or XINFO STREAM FULL is refused.
 	MaxRangeBytes = keyspace.MaxReplyMemory
-	// MaxReadBytes is the size at which the reply of XREAD ends.
-	MaxReadBytes = maxReadBytes
 )
 
 // _XPAGE query key [key …]: answers a [Page] for each of the partitions, as a [PageQuery] describes it.

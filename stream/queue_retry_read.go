@@ -82,7 +82,7 @@ func (tx *Tx) deliverRetries(r *groupRead, c *consumer, extra int, take *readTak
 	next, err := tx.eachReady(r.h, r.g, deliver)
 	if err == nil && passes == maxPassed {
 		from := maxPlace(r.g.local.retry, r.g.retry.from)
-		r.g.local.retry, err = tx.eachLocalTurn(r.h, r.g, from, claimPlace{due: readyBelow(tx.NowMS)}, &take.limit.skips, deliver)
+		r.g.local.retry, err = tx.eachLocalTurn(r.h, r.g, turnRange{from, claimPlace{due: readyBelow(tx.NowMS)}}, &take.limit.skips, deliver)
 	}
 	if err = keyspace.FirstError(err, entries.close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.g.name, r.h.Name, err)
@@ -115,7 +115,7 @@ func (tx *Tx) eachReady(h *Head, g *group, f func(id ID, p pendingEntry) (bool, 
 // returns false or an error. It returns a place before which there is no such entry, as long as f leaves only entries of which it
 // returned false.
 func (tx *Tx) eachTurn(h *Head, g *group, from, below claimPlace, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
-	return tx.eachTurnBut(h, g, from, below, skippedRuns{}, f)
+	return tx.eachTurnBut(h, g, turnRange{from, below}, skippedRuns{}, f)
 }
 
 // skippedRuns names the runs that a walk leaves out without reading them.
@@ -124,8 +124,12 @@ type skippedRuns struct {
 	left   *int // how many more it may leave out; it ends at the next one
 }
 
+// turnRange is the turns from one place on, and below another.
+type turnRange struct{ from, below claimPlace }
+
 // eachTurnBut is eachTurn without some runs.
-func (tx *Tx) eachTurnBut(h *Head, g *group, from, below claimPlace, skip skippedRuns, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+func (tx *Tx) eachTurnBut(h *Head, g *group, within turnRange, skip skippedRuns, f func(id ID, p pendingEntry) (bool, error)) (next claimPlace, err error) {
+	from, below := within.from, within.below
 	if !from.less(below) {
 		return from, nil
 	}

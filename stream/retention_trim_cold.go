@@ -83,8 +83,8 @@ func (tx *Tx) eachColdChunk(h *Head, f func(c chunk) (bool, error)) (passed bool
 
 // eachColdChunkFrom is eachColdChunk for the chunks that end at an ID or later.
 func (tx *Tx) eachColdChunkFrom(h *Head, from ID, f func(c chunk) (bool, error)) (passed bool, err error) {
-	for find := tx.chunkFrom; ; find = tx.nextChunk {
-		c, ok, err := find(h, from)
+	for find := (*Tx).chunkFrom; ; find = (*Tx).nextChunk {
+		c, ok, err := find(tx, h, from)
 		if !ok || !h.isCold(c.First) {
 			return ok, err
 		}
