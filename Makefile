@@ -47,7 +47,7 @@ RUNNER = $(GO) run ./test/runner
 
 # These tests mostly wait, so eight packages run at once, the slowest first.
 test-quick: ## The tests that start no process, shortened; little more than a minute
-	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./stream ./state/... ./node ./node/internal/peer ./raftlog \
+	$(RUNNER) -without test/long.txt,test/slow.txt -- -short -vet=off -p 8 -parallel 8 ./router ./shard ./stream/test ./state/... ./node ./node/internal/peer ./raftlog \
 		$$($(GO) list ./... | grep -vE '^millrace/($(WITH_SERVERS))$$')
 
 # The packages whose tests start servers or other processes.
@@ -60,7 +60,7 @@ TESTS = -count=1 -vet=off -timeout 30m
 
 # Both lists begin with the slowest packages. go test runs a package once, even if a list has it twice.
 CLUSTER_PACKAGES = $(addprefix ./test/cluster/,faults placement imports streams features operation backups resources tiering ...)
-OTHER_PACKAGES   = ./stream ./state ./test/compat/... ./shard $$($(GO) list ./... | grep -vE '^millrace/test/cluster(/|$$)')
+OTHER_PACKAGES   = ./stream/test ./state ./test/compat/... ./shard $$($(GO) list ./... | grep -vE '^millrace/test/cluster(/|$$)')
 
 # Most tests wait for clusters, so several run at once. With more than four tests of test/cluster, two processors starve
 # the nodes. So its folders have a go test of their own, beside that of the others: two folders at once, and two tests in each.

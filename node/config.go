@@ -22,7 +22,7 @@ import (
 	"millrace/node/tier"
 	"millrace/router"
 	"millrace/router/sentinel"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // Version is the version of this build.
@@ -259,7 +259,7 @@ func (c Config) Validate() error {
 	if err := CheckStreamPolicies(c.StreamPolicies); err != nil {
 		return badSetting(policies.Name, "%v", err)
 	}
-	if c.Tier == "" && streams.PoliciesNeedTier(c.StreamPolicies) {
+	if c.Tier == "" && protocol.PoliciesNeedTier(c.StreamPolicies) {
 		return badSetting(policies.Name, "tiered storage is not configured: LOCAL-MAXBYTES and LOCAL-MAXAGE need the setting tier")
 	}
 	if err := c.checkMonitoring(); err != nil {

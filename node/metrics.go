@@ -25,7 +25,7 @@ import (
 	"millrace/raftlog/disk"
 	"millrace/router"
 	"millrace/shard"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // exporter turns the state of other parts into metrics. A scrape reads memory, and asks no other node.
@@ -192,19 +192,19 @@ func (x *exporter) peerMetrics(s metrics.Scrape) {
 
 // queueMetrics counts the things that streams do by themselves. Each replica counts them.
 func (x *exporter) queueMetrics(s metrics.Scrape) {
-	s.Counter("due_units_total", float64(x.replicas.Counts.Events[streams.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
-	s.Counter("trimmed_entries_total", float64(x.replicas.Counts.Events[streams.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
-	s.Counter("trimmed_pending_total", float64(x.replicas.Counts.Events[streams.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
-	s.Counter("redeliveries_total", float64(x.replicas.Counts.Events[streams.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
-	s.Counter("group_pauses_total", float64(x.replicas.Counts.Events[streams.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
-	s.Counter("promoted_entries_total", float64(x.replicas.Counts.Events[streams.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
-	s.Counter("compacted_entries_total", float64(x.replicas.Counts.Events[streams.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
-	s.Counter("filter_errors_total", float64(x.replicas.Counts.Events[streams.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
+	s.Counter("due_units_total", float64(x.replicas.Counts.Events[protocol.DueWork].Load()), "Units of work that streams did by themselves on this node's replicas.")
+	s.Counter("trimmed_entries_total", float64(x.replicas.Counts.Events[protocol.Trimmed].Load()), "Entries that policies deleted on this node's replicas.")
+	s.Counter("trimmed_pending_total", float64(x.replicas.Counts.Events[protocol.TrimmedPending].Load()), "Pending entries that policies deleted on this node's replicas.")
+	s.Counter("redeliveries_total", float64(x.replicas.Counts.Events[protocol.Redelivered].Load()), "Entries that retry policies delivered again on this node's replicas.")
+	s.Counter("group_pauses_total", float64(x.replicas.Counts.Events[protocol.GroupPaused].Load()), "Times that DEAD-PAUSE paused a group on this node's replicas.")
+	s.Counter("promoted_entries_total", float64(x.replicas.Counts.Events[protocol.Promoted].Load()), "Delayed and repeating entries that were added on this node's replicas.")
+	s.Counter("compacted_entries_total", float64(x.replicas.Counts.Events[protocol.Replaced].Load()), "Entries that newer ones replaced on this node's replicas.")
+	s.Counter("filter_errors_total", float64(x.replicas.Counts.Events[protocol.FilterFailed].Load()), "Entries for which the filter of a group had no result on this node's replicas.")
 	s.Counter("scripts_over_budget_total", float64(x.replicas.Counts.Jobs.Load(keyspace.OverBudget)), "Calls with a script that were undone on this node's replicas, because they had spent their budget.")
 	s.Counter("pops_repeated_total", float64(x.replicas.Counts.Jobs.Load(keyspace.PopRepeated)), "Blocking pops that were repeated after a doubt and got their element again, on this node's replicas.")
 	s.Counter("pops_returned_total", float64(x.replicas.Counts.Jobs.Load(keyspace.PopReturned)), "Popped elements that were put back on this node's replicas, because their replies were not confirmed.")
 	s.Counter("pops_dropped_total", float64(x.replicas.Counts.Jobs.Load(keyspace.PopDropped)), "Such elements that were lost, because their keys held another type or were mirrored by then.")
-	for reason, e := range map[string]streams.Event{"timeout": streams.DeadTimedOut, "failed": streams.DeadFailed, "rejected": streams.DeadRejected, "filter": streams.DeadUnfiltered, "trimmed": streams.DeadTrimmed} {
+	for reason, e := range map[string]protocol.Event{"timeout": protocol.DeadTimedOut, "failed": protocol.DeadFailed, "rejected": protocol.DeadRejected, "filter": protocol.DeadUnfiltered, "trimmed": protocol.DeadTrimmed} {
 		s.With("reason", reason).Counter("dead_letters_total", float64(x.replicas.Counts.Events[e].Load()), "Entries that became dead letters on this node's replicas.")
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/node/internal/leadercall"
 	"millrace/node/offline"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // The last leader has left a mirror that is a minute behind, and the source hangs up.
@@ -58,7 +58,7 @@ func TestStalledMirrorIsNotHealthy(t *testing.T) {
 
 func TestRestoreRaisesFences(t *testing.T) {
 	lost := runNode(t, testConfig(t.TempDir()))
-	m, dir, floor := lost.members.Table().Map(), t.TempDir(), streams.FenceFloor(time.Now().UnixMilli())
+	m, dir, floor := lost.members.Table().Map(), t.TempDir(), protocol.FenceFloor(time.Now().UnixMilli())
 	if err := lost.end(t); err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 	"millrace/router/internal/redact"
 	"millrace/router/internal/slowlog"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // configLines are CONFIG and its subcommands.
@@ -130,7 +130,7 @@ func runConfigSet(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	pairs := argv[2:]
-	conditional := len(pairs) == 4 && command.IsWord(pairs[0], streams.PoliciesSetting) && command.IsWord(pairs[2], ifPolicies)
+	conditional := len(pairs) == 4 && command.IsWord(pairs[0], protocol.PoliciesSetting) && command.IsWord(pairs[2], ifPolicies)
 	if conditional {
 		pairs = pairs[:2]
 	}
@@ -182,12 +182,12 @@ func (r *Router) checkChanges(pairs [][]byte) (changes []change, cmds [][][]byte
 			argv := op.Setting(name, value)
 			cmd, _ := state.Lookup(argv)
 			if e := cmd.Check(argv); e != nil {
-				if name == streams.PoliciesSetting { // a number in the wrong unit may be out of range too
-					e = cmp.Or(streams.RefuseUnitsOfPolicies(value, nil), e)
+				if name == protocol.PoliciesSetting { // a number in the wrong unit may be out of range too
+					e = cmp.Or(protocol.RefuseUnitsOfPolicies(value, nil), e)
 				}
 				return nil, nil, string(e.Str)
 			}
-			if name == "stream-policies" && !r.tiered && streams.PoliciesNeedTier(string(value)) {
+			if name == "stream-policies" && !r.tiered && protocol.PoliciesNeedTier(string(value)) {
 				return nil, nil, textNoTier
 			}
 			cmds = append(cmds, cmd.Resolved(argv))

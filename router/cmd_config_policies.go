@@ -10,7 +10,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // CONFIG SET stream-policies text if-stream-policies old
@@ -36,7 +36,7 @@ func (c *conn) replacePolicies(q *request, old, text []byte) {
 		c.refuse(q, fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", ifPolicies, level.Four, r.level()))
 		return
 	}
-	if refusal := streams.RefuseUnitsOfPolicies(text, old); refusal != nil {
+	if refusal := protocol.RefuseUnitsOfPolicies(text, old); refusal != nil {
 		c.answer(q, *refusal)
 		return
 	}
@@ -68,7 +68,7 @@ func (c *conn) replacePolicies(q *request, old, text []byte) {
 // wrong unit. Otherwise it returns nil.
 func suspectPolicies(cmds [][][]byte) []byte {
 	for _, argv := range cmds {
-		if string(argv[1]) == streams.PoliciesSetting && streams.RefuseUnitsOfPolicies(argv[2], nil) != nil {
+		if string(argv[1]) == protocol.PoliciesSetting && protocol.RefuseUnitsOfPolicies(argv[2], nil) != nil {
 			return argv[2]
 		}
 	}
@@ -82,7 +82,7 @@ func (q *request) refuseNewUnits(text []byte) error {
 	if err != nil {
 		return err
 	}
-	if refusal := streams.RefuseUnitsOfPolicies(text, stored[0]); refusal != nil {
+	if refusal := protocol.RefuseUnitsOfPolicies(text, stored[0]); refusal != nil {
 		return fanout.Refusal(refusal.Str)
 	}
 	return nil
@@ -130,7 +130,7 @@ func (q *request) readPolicies(calls ...fanout.Call) ([][]byte, error) {
 			return nil, err
 		}
 		for n := 1; n < len(settings.Elems); n += 2 {
-			if string(settings.Elems[n-1].Str) == streams.PoliciesSetting {
+			if string(settings.Elems[n-1].Str) == protocol.PoliciesSetting {
 				texts[i] = settings.Elems[n].Str
 			}
 		}

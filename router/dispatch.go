@@ -14,7 +14,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const (
@@ -59,7 +59,7 @@ func (c *conn) dispatch(argv [][]byte) *request {
 	case c.session.onlyListens() && !allowedWhileListening[cmd.Name]:
 		c.reject(q, textOnlyListens(cmd))
 	case c.scope.standalone() && c.refusedAsStandalone(q):
-	case cmd.Name == "xcfgset" && !c.r.tiered && streams.OptionsNeedTier(argv[2:]):
+	case cmd.Name == "xcfgset" && !c.r.tiered && protocol.OptionsNeedTier(argv[2:]):
 		c.reject(q, []byte(textNoTier))
 	case c.session.tx != nil && selectsAnother(cmd, argv, q.db): // the commands behind it must not run here
 		c.reject(q, []byte(textSelectInMulti))

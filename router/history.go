@@ -8,7 +8,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // reviewTries is how often a history is read before it is left to one record.
@@ -20,11 +20,11 @@ func (x *xread) reviews() bool {
 	if !x.Grouped || !slices.ContainsFunc(x.IDs, func(id []byte) bool { return !isNew(id) }) {
 		return false
 	}
-	return !slices.ContainsFunc(x.IDs, func(id []byte) bool { return streams.ReadIDRefusal(id, true) != nil })
+	return !slices.ContainsFunc(x.IDs, func(id []byte) bool { return protocol.ReadIDRefusal(id, true) != nil })
 }
 
 // isNew reports whether an ID of XREADGROUP asks for new entries.
-func isNew(id []byte) bool { return streams.ReadIDRefusal(id, true) == nil && streams.ReadsNew(id) }
+func isNew(id []byte) bool { return protocol.ReadIDRefusal(id, true) == nil && protocol.ReadsNew(id) }
 
 // review runs an XREADGROUP that asks for the history of a consumer, in the writer, one stream after another.
 func (x *xread) review() ([]byte, error) {
@@ -96,6 +96,6 @@ func (x *xread) readSealed(p int, end int64) ([]byte, error) {
 // hasEntries reports whether an encoded reply of XREADGROUP has an entry.
 func hasEntries(reply []byte) bool {
 	v, _, err := resp.ParseValue(reply)
-	entries, _ := streams.ReadTaken(v)
+	entries, _ := protocol.ReadTaken(v)
 	return err != nil || entries > 0
 }

@@ -7,7 +7,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/ownerror"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // refuseUnits refuses a transaction over several shards if one of its XADDs has a number in the wrong unit. The shard of that
@@ -22,7 +22,7 @@ func (r *Router) refuseUnits(p *execPlan) error {
 		if c.cmd.Name != "xadd" {
 			continue
 		}
-		if refusal := streams.RefuseUnitsOfAdd(c.argv, nowMS); refusal != nil {
+		if refusal := protocol.RefuseUnitsOfAdd(c.argv, nowMS); refusal != nil {
 			return fanout.Refusal(textExecRefused + strings.TrimPrefix(string(refusal.Str), "ERR "))
 		}
 	}

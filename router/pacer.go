@@ -9,7 +9,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/base/sizes"
 	"millrace/internal/protocol/command"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A pacer makes a command of a pipeline wait for the answers to those before it, where sending it at once would do harm. The
@@ -18,10 +18,10 @@ type pacer struct {
 	pipe *pipeline
 
 	// All of these are about the commands since the last wait.
-	trimming   bool              // one is an XTRIM, which may go on in steps; see trim.go
-	trimmedKey []byte            // of the last XTRIM, unless an XADD has followed
-	reach      streams.TrimReach // of the XTRIMs
-	replyBytes int               // that those may answer which end their own replies; see reply_room.go
+	trimming   bool               // one is an XTRIM, which may go on in steps; see trim.go
+	trimmedKey []byte             // of the last XTRIM, unless an XADD has followed
+	reach      protocol.TrimReach // of the XTRIMs
+	replyBytes int                // that those may answer which end their own replies; see reply_room.go
 }
 
 // pace returns when a command may be dispatched. The gate must not be held.
@@ -44,7 +44,7 @@ func (p *pacer) minds(name []byte) bool {
 func (p *pacer) admit(cmd *command.Command, argv [][]byte, featureLevel uint8) {
 	if p.trimming && p.seesTrim(cmd, argv) {
 		p.pipe.awaitAnswersTo(isXTrim)
-		p.trimming, p.reach = false, streams.TrimReach{}
+		p.trimming, p.reach = false, protocol.TrimReach{}
 	}
 	if expected := p.expectedReply(cmd, argv); expected > 0 {
 		if p.replyBytes += expected; p.replyBytes > p.pipe.replyRoom() {
@@ -57,7 +57,7 @@ func (p *pacer) admit(cmd *command.Command, argv [][]byte, featureLevel uint8) {
 		p.trimming = true
 		p.trimmedKey = append(p.trimmedKey[:0], argv[1]...)
 		if featureLevel < level.TrimsFinish {
-			p.reach.Include(streams.NewTrimSteps(argv, featureLevel))
+			p.reach.Include(protocol.NewTrimSteps(argv, featureLevel))
 		}
 	case "xadd":
 		p.trimmedKey = p.trimmedKey[:0]
@@ -85,7 +85,7 @@ func (p *pacer) expectedReply(cmd *command.Command, argv [][]byte) int {
 	if !endsOwnReply(cmd) {
 		return 0
 	}
-	const mostEntries = streams.MaxReadGroupBytes / sizes.Large
+	const mostEntries = protocol.MaxReadGroupBytes / sizes.Large
 	entries := int64(mostEntries)
 	switch cmd.Name {
 	case "xread", "xreadgroup":

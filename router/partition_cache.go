@@ -13,7 +13,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 // maxLayouts bounds the layouts that a node caches. Beyond it, a new one replaces another of its bucket, and
@@ -25,8 +25,8 @@ type belief struct {
 	layout *partition.Layout
 	// forgotten is set for a partition once it has said that it has no idempotent IDs from before the last SCALE or the CONVERT.
 	forgotten []atomic.Bool
-	trimmed   atomic.Pointer[spreadTrim]   // the last one, or nil
-	doomed    atomic.Pointer[[]streams.ID] // by partition; see belief.doomedBefore
+	trimmed   atomic.Pointer[spreadTrim]    // the last one, or nil
+	doomed    atomic.Pointer[[]streamid.ID] // by partition; see belief.doomedBefore
 }
 
 func newBelief(l *partition.Layout) *belief {

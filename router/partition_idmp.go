@@ -12,7 +12,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // SCALE and CONVERT move keys to new partitions, but their idempotent IDs stay behind. So an XADD with IDMP goes to a
@@ -26,7 +26,7 @@ func isXAdd(argv [][]byte) bool { return command.IsWord(argv[0], "XADD") }
 
 // partitionOfAdd returns the partition of an XADD, and whether it has an idempotent ID.
 func partitionOfAdd(l *partition.Layout, argv [][]byte) (p int, idempotent bool) {
-	entry, idempotent := streams.EntryOf(argv)
+	entry, idempotent := protocol.EntryOf(argv)
 	return l.OfKey(partition.Key(entry, l.Field)), idempotent
 }
 
@@ -36,7 +36,7 @@ func rootOfAdd(argv [][]byte) []byte {
 		return nil
 	}
 	if root, _, ok := partition.ParseName(argv[1]); ok {
-		if _, idempotent := streams.EntryOf(argv); idempotent {
+		if _, idempotent := protocol.EntryOf(argv); idempotent {
 			return root
 		}
 	}

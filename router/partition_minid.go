@@ -10,7 +10,8 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
 	"millrace/router/internal/merged"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A MINID must spare the entries that only the order of the partitions has held back (partition_minid.go in package streams). So the
@@ -21,8 +22,8 @@ import (
 //	a transaction     reads in the round that checks its shards
 
 // sparingMinID returns the MINID of a command to the stream l. ok is false unless the positions of the groups may lower it.
-func (r *Router) sparingMinID(l *partition.Layout, argv [][]byte) (id streams.ID, ok bool) {
-	id, _, ok = streams.UncheckedMinID(argv)
+func (r *Router) sparingMinID(l *partition.Layout, argv [][]byte) (id streamid.ID, ok bool) {
+	id, _, ok = protocol.UncheckedMinID(argv)
 	if !ok {
 		return id, false
 	}
@@ -31,15 +32,15 @@ func (r *Router) sparingMinID(l *partition.Layout, argv [][]byte) (id streams.ID
 }
 
 // doomedBefore returns the ID before which the node's last trim has given up all entries of partition p.
-func (b *belief) doomedBefore(p int) streams.ID {
+func (b *belief) doomedBefore(p int) streamid.ID {
 	if doomed := b.doomed.Load(); doomed != nil {
 		return (*doomed)[p]
 	}
-	return streams.ID{}
+	return streamid.ID{}
 }
 
-func (b *belief) noteDoomed(positions *streams.Positions, minID streams.ID) {
-	doomed := make([]streams.ID, b.layout.Holders())
+func (b *belief) noteDoomed(positions *protocol.Positions, minID streamid.ID) {
+	doomed := make([]streamid.ID, b.layout.Holders())
 	for p := range doomed {
 		doomed[p] = positions.Doomed(p, minID)
 	}
@@ -47,7 +48,7 @@ func (b *belief) noteDoomed(positions *streams.Positions, minID streams.ID) {
 }
 
 // runSparing runs the parts that are left of an XADD or XTRIM with a MINID.
-func (d *division) runSparing(q *request, b *belief, minID streams.ID, parts []merged.Part) ([]byte, error) {
+func (d *division) runSparing(q *request, b *belief, minID streamid.ID, parts []merged.Part) ([]byte, error) {
 	cluster, isAdd := requestCluster{q, forever}, q.cmd.Name == "xadd"
 	query, err := merged.NewPositionQuery(cluster, b.layout)
 	if err != nil {
@@ -146,7 +147,7 @@ func (all sparingTrims) spare(results []call.Result) error {
 		}
 		results = results[len(s.query.Calls):]
 		for _, c := range s.cmds {
-			minID, _, _ := streams.UncheckedMinID(c.argv)
+			minID, _, _ := protocol.UncheckedMinID(c.argv)
 			merged.Spare(c.parts, positions, minID)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
 	"millrace/router/internal/merged"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // runPartitioned routes a command whose key is believed to be a partitioned stream, and reports whether it did. The
@@ -78,7 +78,7 @@ type spreadTrim struct {
 // spreadsTrim reports whether an XADD has a MINID that must go to all partitions now. Programs send MINID ~ with each entry,
 // and it may leave some old entries, so it goes to all of them only once in approxTrimSlack.
 func (b *belief) spreadsTrim(argv [][]byte, r *Router) bool {
-	trim := streams.MinIDTrimOf(argv)
+	trim := protocol.MinIDTrimOf(argv)
 	if trim == nil || !bytes.Equal(argv[1], b.layout.Name) {
 		return false
 	}

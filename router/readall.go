@@ -10,7 +10,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // An XREAD or XREADGROUP that needs more than one round of calls is a serial request. The methods
@@ -106,7 +106,7 @@ func (x *xread) checkGroups(end int64) (lastMayBeDue bool, err error) {
 		}
 	}
 	for i, refusal := range refusals {
-		if refusal = cmp.Or(refusal, streams.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
+		if refusal = cmp.Or(refusal, protocol.ReadIDRefusal(x.IDs[i], true)); refusal != nil {
 			return false, fanout.Refusal(refusal.Str)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // Some commands end their replies by themselves, and their callers ask again for the rest. If such a reply were refused, its
@@ -30,7 +30,7 @@ func endsOwnReply(cmd *command.Command) bool {
 func (p *pipeline) replyRoom() int {
 	a := p.mem.budget.account
 	free := int(a.Limit() - a.Used())
-	return min(p.outputHard(), max(free, 2*streams.MaxReadGroupBytes)) / 2
+	return min(p.outputHard(), max(free, 2*protocol.MaxReadGroupBytes)) / 2
 }
 
 // deliveryRoom returns the bytes of answers with delivered entries that one request may collect. Another answer can come on top,

@@ -9,7 +9,7 @@ import (
 	"millrace/internal/base/account"
 	"millrace/internal/base/level"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // smallRig returns a rig whose clients may hold 4 MiB, with the group g on a stream in each shard.
@@ -101,7 +101,7 @@ func TestDeliveriesOfManyShardsFit(t *testing.T) {
 			addSized(c, keys, 1, 900<<10)
 			for got := int64(0); got < 8; {
 				c.send("XREADGROUP GROUP g c STREAMS " + strings.Join(keys, " ") + strings.Repeat(" >", 8))
-				n, _ := streams.ReadTaken(c.reply())
+				n, _ := protocol.ReadTaken(c.reply())
 				if got += n; n == 0 || pendingIn(c, keys) != got {
 					t.Fatalf("%d entries have come, %d with the last reply, and %d are pending", got, n, pendingIn(c, keys))
 				}
@@ -117,7 +117,7 @@ func testSmallDeliveriesComeTogether(t *testing.T) {
 	_, c, keys := smallRig(t, 8, level.RepliesFit)
 	addSized(c, keys, 2, 10)
 	c.send("XREADGROUP GROUP g c STREAMS " + strings.Join(keys, " ") + strings.Repeat(" >", 8))
-	if n, _ := streams.ReadTaken(c.reply()); n != 16 {
+	if n, _ := protocol.ReadTaken(c.reply()); n != 16 {
 		t.Errorf("the reply has %d entries", n)
 	}
 }
@@ -134,7 +134,7 @@ func testPipelineOfDeliveries(t *testing.T) {
 	g.underWay(1)
 	g.cl.hold(0, false)
 	for range 12 {
-		if n, _ := streams.ReadTaken(c.reply()); n != 1 {
+		if n, _ := protocol.ReadTaken(c.reply()); n != 1 {
 			t.Fatalf("a reply has %d entries", n)
 		}
 	}
@@ -198,7 +198,7 @@ func testXReadWhileMemoryIsScarce(t *testing.T) {
 		var others account.Share
 		others.Set(g.r.budget.account, 3<<20)
 		g.cl.hold(0, false)
-		if n, _ := streams.ReadTaken(c.reply()); n != 6 {
+		if n, _ := protocol.ReadTaken(c.reply()); n != 6 {
 			t.Errorf("%s: the reply has %d entries", hello, n)
 		}
 		others.Set(g.r.budget.account, 0)

@@ -11,7 +11,7 @@ import (
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A stepFunc takes the results of one step, and returns the calls of the next one, or none at the end. It reports
@@ -126,7 +126,7 @@ func (q *request) idsInSteps(shard uint32, argv [][]byte, ids command.IDs) ([]by
 // hasTooManyIDs reports whether a reply refuses a command that may succeed with fewer IDs.
 func hasTooManyIDs(reply []byte) bool {
 	isTooLarge := bytes.HasPrefix(reply, []byte("-ERR")) && bytes.HasSuffix(reply, []byte(state.TextFewerIDs+"\r\n"))
-	return isTooLarge || bytes.HasPrefix(reply, []byte("-"+streams.TextTooCold))
+	return isTooLarge || bytes.HasPrefix(reply, []byte("-"+protocol.TextTooCold))
 }
 
 // hasClaimedEnough reports whether q is an XCLAIM that takes no further step after answers of so many bytes.

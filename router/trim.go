@@ -7,7 +7,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
 	"millrace/router/internal/merged"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A large XTRIM takes several steps (retention_trim_steps.go in package streams). But programs send XTRIM behind each XADD,
@@ -16,11 +16,11 @@ import (
 // the commands that could see the difference.
 
 // trimSteps returns the steps of q if it is an XTRIM that may need several.
-func (q *request) trimSteps(argv [][]byte) (steps streams.TrimSteps, ok bool) {
+func (q *request) trimSteps(argv [][]byte) (steps protocol.TrimSteps, ok bool) {
 	if !isXTrim(q.cmd) {
 		return steps, false
 	}
-	steps = streams.NewTrimSteps(argv, q.c.r.activeLevel())
+	steps = protocol.NewTrimSteps(argv, q.c.r.activeLevel())
 	return steps, steps.MayBeSeveral()
 }
 
@@ -37,7 +37,7 @@ type trim struct {
 	q     *request
 	shard uint32
 	argv  [][]byte
-	steps streams.TrimSteps
+	steps protocol.TrimSteps
 
 	sum  int64    // of the steps so far
 	next [][]byte // the command of the next step; nil: all are done
@@ -76,7 +76,7 @@ func (q *request) resumesTrim(first *job) bool {
 		return false
 	}
 	t := trim{q: q, shard: first.Shard}
-	t.steps, t.argv = streams.TrimStepsOf(openEnvelopes(first.Cmds[0]).argv)
+	t.steps, t.argv = protocol.TrimStepsOf(openEnvelopes(first.Cmds[0]).argv)
 	if !t.steps.MayBeSeveral() || t.take(first) != nil || t.next == nil {
 		return false
 	}
@@ -111,7 +111,7 @@ func (t *trim) run() ([]byte, error) {
 // A partTrim is the steps of an XTRIM on one partition.
 type partTrim struct {
 	argv  [][]byte // of its part, without the further words of a step
-	steps streams.TrimSteps
+	steps protocol.TrimSteps
 }
 
 // trimParts makes the parts of an XTRIM first steps, and returns their steps by partition. It returns nil unless q may need several.

@@ -11,7 +11,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // xread is one XREAD or XREADGROUP of a client, split over shards.
@@ -65,7 +65,7 @@ func runXRead(c *conn, q *request, argv [][]byte) {
 	case x.Blocks:
 		x.block(nil)
 	case len(x.parts) == 1:
-		if !x.Grouped && x.room < streams.MaxReadBytes {
+		if !x.Grouped && x.room < protocol.MaxReadBytes {
 			argv = x.sub(0, false)
 		}
 		c.single(q, x.parts[0].shard, kindOf(cmd), argv)
@@ -103,7 +103,7 @@ func (x *xread) badID() (at int, refusal error) {
 		return 0, nil
 	}
 	for i, id := range x.IDs {
-		if refusal := streams.ReadIDRefusal(id, false); refusal != nil {
+		if refusal := protocol.ReadIDRefusal(id, false); refusal != nil {
 			return i, fanout.Refusal(refusal.Str)
 		}
 	}
@@ -130,7 +130,7 @@ func (x *xread) place() error {
 		x.parts[p].at = append(x.parts[p].at, i)
 		// In Redis an explicit ID switches CLAIM off for the streams that follow. They may be
 		// on any shard.
-		noClaim = noClaim || x.Claims && !streams.ReadsNew(x.IDs[i])
+		noClaim = noClaim || x.Claims && !protocol.ReadsNew(x.IDs[i])
 	}
 	if len(part) == 1 && !reviews {
 		// One shard runs the whole call, with repeated keys.
@@ -162,7 +162,7 @@ func (x *xread) sub(p int, block bool) [][]byte {
 	isOnView := !x.Grouped && !block || x.name == op.NameXHistory
 	room := int64(max(x.room, 1))
 	switch {
-	case !isOnView || room >= streams.MaxReadBytes:
+	case !isOnView || room >= protocol.MaxReadBytes:
 	case len(x.parts[p].at) == 1:
 		r.MaxSize = min(cmp.Or(r.MaxSize, room), room)
 	case x.r.activeLevel() >= level.RepliesFit:

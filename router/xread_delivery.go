@@ -14,7 +14,7 @@ import (
 	"millrace/router/fanout"
 	"millrace/router/internal/consumers"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A delivery gets new entries of a partitioned stream for a consumer:
@@ -36,7 +36,7 @@ type delivery struct {
 	missed error          // the error of a shard that may have entries, but did not answer
 	cold   error          // the error of a shard whose only entries for the call are cold, and out of reach
 
-	outlook streams.Outlook // of all partitions at the last look
+	outlook protocol.Outlook // of all partitions at the last look
 	settle  settling
 }
 
@@ -54,7 +54,7 @@ const maxSettling = 2 * time.Second
 // asks the shards at different moments, so only the second quiet one in a row counts.
 func (d *delivery) looksAgain() bool {
 	s := &d.settle
-	if d.Blocks || d.missed != nil || d.outlook&streams.Withheld == 0 {
+	if d.Blocks || d.missed != nil || d.outlook&protocol.Withheld == 0 {
 		return false
 	}
 	if d.hurries {
@@ -64,11 +64,11 @@ func (d *delivery) looksAgain() bool {
 	if s.until == 0 {
 		s.until = d.r.now() + int64(maxSettling)
 	}
-	moving := d.outlook&streams.Moving != 0
+	moving := d.outlook&protocol.Moving != 0
 	if s.quiet && !moving || d.r.now() >= s.until {
 		return false
 	}
-	if !moving && d.outlook&streams.Limited != 0 {
+	if !moving && d.outlook&protocol.Limited != 0 {
 		v, err := fanout.Ask(requestCluster{d.q, s.until}, d.layout.Name, call.Read, op.XSettled(d.layout.Name, d.Group))
 		if d.missed = errorOf(call.Read, err); err != nil {
 			return false
@@ -447,7 +447,7 @@ func (d *delivery) readyOf(g fanout.Group, j *job) (ready fanout.Group, err erro
 		if v.Int > 0 {
 			ready.Partitions = append(ready.Partitions, g.Partitions[i])
 		} else {
-			d.outlook |= streams.Outlook(-v.Int)
+			d.outlook |= protocol.Outlook(-v.Int)
 		}
 	}
 	return ready, err

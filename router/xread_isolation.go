@@ -11,7 +11,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A last delivery is the only entry that its consumer holds (queue_retry_isolation.go in package streams). If a read has pieces on
@@ -31,7 +31,7 @@ const maxWatchPoll = 100 * time.Millisecond
 // isUnchecked reports whether err is a shard's refusal of an unchecked piece.
 func isUnchecked(err error) bool {
 	refusal, ok := errors.AsType[fanout.Refusal](err)
-	return ok && refusal.Error() == streams.TextUnchecked
+	return ok && refusal.Error() == protocol.TextUnchecked
 }
 
 // divide notes that x goes to its shards in pieces.
@@ -94,10 +94,10 @@ func (m *mixedRead) readIsolated() ([]byte, error) {
 		return m.null(), nil
 	}
 	steps := []func() ([]byte, error){m.readOrdinaryEntries}
-	if s.all.Has(streams.LastDue) && s.all.GetsLast() && s.complete {
+	if s.all.Has(protocol.LastDue) && s.all.GetsLast() && s.complete {
 		at := m.r.groups.turns.Among(2, m.Consumer, m.Group, m.Keys[0]) // they take turns, so that neither starves the other
 		switch {
-		case s.all.Has(streams.Yields):
+		case s.all.Has(protocol.Yields):
 			at = len(steps)
 		case s.all.PrefersLast():
 			at = 0
@@ -187,7 +187,7 @@ func (m *mixedRead) wordsFor(p readPiece, name string, share command.Share) [][]
 
 // standings is the answers to step 1.
 type standings struct {
-	all                streams.Standing
+	all                protocol.Standing
 	complete           bool        // every piece has answered
 	due                []readPiece // the streams and partitions that have a last delivery
 	watched, unwatched []readPiece // the pieces in which some stream has a mark, and those in which some stream has none
@@ -200,7 +200,7 @@ func (m *mixedRead) checkConsumer() (standings, error) {
 	if err != nil {
 		return s, err
 	}
-	*m.mustCheck = s.all.Has(streams.LastDue | streams.RunsLast)
+	*m.mustCheck = s.all.Has(protocol.LastDue | protocol.RunsLast)
 	switch {
 	case !m.needsCheck() && len(s.watched) > 0:
 		_, err = m.askPieces(s.watched, call.Write, m.name, command.ShareUnwatch)
@@ -235,12 +235,12 @@ func (m *mixedRead) survey() (s standings, _ error) {
 		}
 		marks := 0
 		for k, v := range answers {
-			one := streams.Standing(v.Int)
+			one := protocol.Standing(v.Int)
 			s.all |= one
-			if one.Has(streams.LastDue) {
+			if one.Has(protocol.LastDue) {
 				s.due = append(s.due, readPiece{p.shard, p.key, p.at[k : k+1]})
 			}
-			if one.Has(streams.Watched) {
+			if one.Has(protocol.Watched) {
 				marks++
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // The last delivery of an entry comes alone in its reply (queue_retry_last.go in package streams). A shard sees to that within
@@ -39,12 +39,12 @@ func (x *xread) withholdLast(outlooks [][]resp.Value) (mayBeDue bool) {
 		return false
 	}
 	for p, answers := range outlooks {
-		x.parts[p].first = has(answers, streams.LastIsOwed) && !x.Joined && !x.reviews()
-		mayBeDue = mayBeDue || x.parts[p].first || has(answers, streams.LastMayBeDue)
+		x.parts[p].first = has(answers, protocol.LastIsOwed) && !x.Joined && !x.reviews()
+		mayBeDue = mayBeDue || x.parts[p].first || has(answers, protocol.LastMayBeDue)
 	}
 	withholds := !mayBeDue && !x.reviews()
 	for p, answers := range outlooks {
-		x.parts[p].joined = withholds && has(answers, streams.NoLastDue)
+		x.parts[p].joined = withholds && has(answers, protocol.NoLastDue)
 	}
 	return mayBeDue
 }
@@ -68,7 +68,7 @@ func (d *delivery) findOwed(r round, at int) {
 	for at >= 0 {
 		g := d.shards[at]
 		answers, _ := r[at].array(len(g.Partitions))
-		i := slices.IndexFunc(answers, func(v resp.Value) bool { return v.Int == streams.ReadyWithOwedLast })
+		i := slices.IndexFunc(answers, func(v resp.Value) bool { return v.Int == protocol.ReadyWithOwedLast })
 		if i >= 0 {
 			d.owed = &span{d.key, d.key + 1}
 			d.pass.ready = shardOfKey{key: d.key, shard: g.Shard, partitions: g.Partitions[i : i+1]}
@@ -123,7 +123,7 @@ func (x *xread) mustStayAlone(e *loneEntry, end int64) bool {
 	holder := e.key
 	argv := op.XAlone(e.key, x.Group, e.id)
 	if l := e.layout; l != nil {
-		id, _ := streams.ParseEntryID(e.id)
+		id, _ := protocol.ParseEntryID(e.id)
 		p := l.OfID(id.MS, id.Seq)
 		holder = l.NameOf(p)
 		argv = l.For(p, argv, 1)

@@ -13,7 +13,7 @@ import (
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
 	"millrace/router/internal/merged"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A mixedRead is an XREAD or XREADGROUP of which some names may be partitioned streams. It runs in the writer, and
@@ -161,7 +161,7 @@ func (m *mixedRead) checkGroup(s span, alone bool) error {
 		}
 		return err
 	}
-	refusal := streams.ReadIDRefusal(m.IDs[s.first], true)
+	refusal := protocol.ReadIDRefusal(m.IDs[s.first], true)
 	if !alone || refusal != nil {
 		d, err := m.newDelivery(s.first, m.Read)
 		if err == nil {

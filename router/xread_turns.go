@@ -9,7 +9,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // maxInTurn bounds the answers that a readTurns collects, as a shard bounds those of one call.
@@ -101,7 +101,7 @@ func (t *readTurns) add(reply []byte, l *partition.Layout) error {
 	if err != nil {
 		return fanout.ErrShape
 	}
-	entries, size := streams.ReadTaken(v)
+	entries, size := protocol.ReadTaken(v)
 	if awaitsFirst && entries == 1 && t.x.mayDeliverLast() {
 		t.lone = t.x.loneEntryOf(v, l)
 	}

@@ -10,7 +10,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // An XREADGROUP over several shards reads from all of them at once, if their answers are sure to fit into memory together. An
@@ -76,9 +76,9 @@ func firstWave(parts, weights []int, room int) []int {
 // are assumed to have no large entries, because to assume the worst would slow all consumers down.
 func (x *xread) weights(end int64) ([]int, error) {
 	if x.r.activeLevel() < level.RepliesFit {
-		return slices.Repeat([]int{streams.MaxReadGroupBytes}, len(x.parts)), nil
+		return slices.Repeat([]int{protocol.MaxReadGroupBytes}, len(x.parts)), nil
 	}
-	worst := streams.MaxReadGroupBytes + x.r.activeSizes().CommandBytes
+	worst := protocol.MaxReadGroupBytes + x.r.activeSizes().CommandBytes
 	weights := slices.Repeat([]int{worst}, len(x.parts))
 	if worst*len(x.parts) <= x.q.c.pipe.deliveryRoom() || len(x.parts) == 1 {
 		return weights, nil

@@ -16,13 +16,14 @@ import (
 	"millrace/internal/format/cold"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/stream/streamid"
 )
 
 // startColdCodecs makes package cold set up its compressor and decompressor. Each makes a channel at its first use and
 // keeps it, so that use must not be in the bubble of a test.
 func startColdCodecs() {
 	var b cold.Builder
-	b.Add(cold.ID{MS: 1}, make([]byte, 1<<10))
+	b.Add(streamid.ID{MS: 1}, make([]byte, 1<<10))
 	stored, row, err := new(cold.Sealer).Seal(b.Finish())
 	if err == nil {
 		_, err = cold.Ref{Row: row}.Decode(stored)
@@ -148,7 +149,7 @@ func (s *coldShard) upload() {
 		return u != nil
 	})
 	var blocks [][]byte
-	for page := (cold.Page{Next: u.From}); page.Next != (cold.ID{}) || blocks == nil; {
+	for page := (cold.Page{Next: u.From}); page.Next != (streamid.ID{}) || blocks == nil; {
 		var err error
 		page, err = cold.ParsePage(do(call.Read, cold.ReadCommand(name, segment.Object, page.Next)))
 		must(err)

@@ -37,7 +37,7 @@ var (
 )
 
 // Apply runs the commands of one call at nowMS: a single command, or all of an EXEC. It returns one reply for each command, or the
-// refusal of the whole call, which then has changed nothing. Such a refusal may be a redirect; see streams/partition_guard.go. After a
+// refusal of the whole call, which then has changed nothing. Such a refusal may be a redirect; see stream/internal/partitions/guard.go. After a
 // Guard command that answers null, the other commands of the call are not run, and their replies are null. The slice of replies is
 // valid until the next call. An error means that this replica cannot go on.
 func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
@@ -251,7 +251,7 @@ func (tx *call) refusalOfUndone(cmds [][][]byte) *resp.Value {
 		return tx.aborted
 	}
 	tx.overspent = tx.Metered() && !tx.state.scripts.Aborted()
-	switch refusal := tx.state.scripts.Refusal(tx.base(), len(cmds) > 1); {
+	switch refusal := tx.state.scripts.Refusal(tx.Keyspace(), len(cmds) > 1); {
 	case refusal != nil:
 		return refusal
 	case tx.Trial && len(cmds) > 1:
@@ -278,7 +278,7 @@ func (s *State) undoMiss(b kv.Batch, p keyspace.Savepoint, cmds [][][]byte) (rep
 	if refusal, err = s.tx.RefuseMiss(); err == nil {
 		err = s.undo(b, p)
 	}
-	if streams.IsTooCold(refusal) {
+	if stream.IsTooCold(refusal) {
 		if reply := s.intents.Rehearsed(); reply != nil { // the delivery will go in several steps
 			return []resp.Value{*reply}, nil, err
 		}

@@ -13,8 +13,8 @@ import (
 // Blocked is a blocking command that waits until it finds something. Its methods change no state and may run beside each other.
 type Blocked struct {
 	state *State
-	pop   *pop.Args       // nil unless the command is _POP
-	read  streams.Blocked // empty unless it is XREAD or XREADGROUP
+	pop   *pop.Args      // nil unless the command is _POP
+	read  stream.Blocked // empty unless it is XREAD or XREADGROUP
 }
 
 // Block reads the arguments of a blocking command, XREAD, XREADGROUP or _POP, with or without an envelope.
@@ -54,16 +54,16 @@ func (b *Blocked) Takes() (group string, most int, ok bool) {
 func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 	tx := b.state.reading(v, nowMS)
 	if b.Pops() {
-		return pop.Ready(tx.base(), b.pop)
+		return pop.Ready(tx.Keyspace(), b.pop)
 	}
-	return b.read.Ready(&tx.TopTx)
+	return b.read.Ready(&tx.Tx)
 }
 
 // Read runs a command that does not write and was found Ready after it had waited.
 func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
 	tx := b.state.reading(v, nowMS)
 	tx.Lookups = b.state.lookups
-	return b.read.Read(&tx.TopTx)
+	return b.read.Read(&tx.Tx)
 }
 
 // Ignores reports whether a pop that has waited goes on waiting after this reply. As in Redis, it is not ended when its key
@@ -72,14 +72,14 @@ func (b *Blocked) Ignores(reply resp.Value) bool {
 	return reply.IsErr() && bytes.Equal(reply.Str, keyspace.ErrWrongType.Str)
 }
 
-// Stock returns how many entries or elements of key wait for a group that Takes has named; see [streams.Tx.Stock].
+// Stock returns how many entries or elements of key wait for a group that Takes has named; see [stream.Tx.Stock].
 //
 // The owner of s calls it between two batches. It uses the keys and groups in memory.
 func (s *State) Stock(v kv.Reader, nowMS int64, key []byte, group string) (int, error) {
 	tx := s.reading(v, nowMS)
 	tx.UseCaches(&s.streams)
 	if pop.IsGroup(group) {
-		return pop.Available(tx.base(), key, group)
+		return pop.Available(tx.Keyspace(), key, group)
 	}
 	return tx.Stock(key, group)
 }

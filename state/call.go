@@ -18,7 +18,7 @@ import (
 
 // call is the transaction of one call. It is also the machine through which a command runs others.
 type call struct {
-	streams.TopTx
+	stream.Tx
 
 	state      *State        // nil in a read
 	redirected bool          // whether the check of the keys of the last command has answered a redirect
@@ -37,9 +37,6 @@ var (
 	_ script.Machine   = (*call)(nil)
 	_ txn.Machine      = (*call)(nil)
 )
-
-// base returns the part of tx that all commands see.
-func (tx *call) base() *keyspace.Tx { return &tx.Tx.Tx }
 
 // callOf returns the call that embeds tx.
 func callOf(tx *keyspace.Tx) *call { return tx.Machine.(*call) }
@@ -147,7 +144,7 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 	}
 	if s.streams.HasMirrors() {
 		if refusal := tx.RefuseMirrored(c, in.Args); refusal != nil {
-			v = streams.NameRoots(in, *refusal)
+			v = stream.NameRoots(in, *refusal)
 			tx.WithoutPrefix(&v)
 			return v, false, nil
 		}
@@ -183,7 +180,7 @@ func (tx *call) run(in *keyspace.Invocation) (v resp.Value, ran bool, err error)
 		tx.noteGrowth(in.Args, written)
 	}
 	if in.Enveloped {
-		v = streams.NameRoots(in, v)
+		v = stream.NameRoots(in, v)
 	}
 	if tx.WithoutPrefix(&v); v.IsErr() && c.Group == keyspace.ScriptGroup {
 		v = script.AsClientError(v)
@@ -231,7 +228,7 @@ func (tx *call) runChecked(in *keyspace.Invocation) (resp.Value, error) {
 
 // runBare runs the code of a command without any check. A refusal comes back in the words of the feature level.
 func (tx *call) runBare(c *keyspace.Command, argv [][]byte) (resp.Value, error) {
-	v, err := c.Run(tx.base(), argv)
+	v, err := c.Run(tx.Keyspace(), argv)
 	if v.IsErr() {
 		v = detail.ShownAt(tx.Level, &v)
 	}
@@ -239,7 +236,7 @@ func (tx *call) runBare(c *keyspace.Command, argv [][]byte) (resp.Value, error) 
 }
 
 // LastCall returns the transaction of the last call of Apply. Through it, the tests of the packages below look at their caches.
-func (s *State) LastCall() *streams.TopTx {
+func (s *State) LastCall() *stream.Tx {
 	s.tx.UseCaches(&s.streams)
-	return &s.tx.TopTx
+	return &s.tx.Tx
 }

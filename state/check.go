@@ -33,7 +33,7 @@ func Check(r kv.Reader, first, last uint16) error {
 		return err
 	}
 	c := shardCheck{
-		first: first, streams: streams.NewCheck(first), keys: make(map[uint64]*valueCheck),
+		first: first, streams: stream.NewCheck(first), keys: make(map[uint64]*valueCheck),
 		sections: make(map[uint16]*keyspace.Section), counted: make(map[uint16]*keyspace.Section),
 		deadlines: newTimesCheck("deadline", first), agenda: newTimesCheck("time on the agenda", first),
 	}
@@ -60,7 +60,7 @@ type shardCheck struct {
 	index     indexCheck
 	deadlines timesCheck
 	agenda    timesCheck
-	streams   *streams.Check
+	streams   *stream.Check
 	scripts   script.Check
 	leases    pop.Check
 	highest   uint64 // greatest number of a modification of any key
@@ -113,7 +113,7 @@ func (c *shardCheck) add(key, value []byte) error {
 func (c *shardCheck) addSystem(key, value []byte) (err error) {
 	slot := binary.BigEndian.Uint16(key)
 	switch ownerOf(key) {
-	case &streams.Records:
+	case &stream.Records:
 		if key[4] == kv.SystemCleanup {
 			c.count(slot).Cleanups++
 		}
@@ -139,7 +139,7 @@ func (c *shardCheck) addKey(name, value []byte) error {
 	case k.ExpireAtMS != 0:
 		c.deadlines.heads[string(k.Name)] = k.ExpireAtMS
 	}
-	if atMS := streams.AgendaMS(k); atMS != 0 {
+	if atMS := stream.AgendaMS(k); atMS != 0 {
 		c.agenda.heads[string(k.Name)] = atMS
 	}
 	c.count(kv.SectionSlot(c.first, kv.Slot(name))).Keys++

@@ -8,6 +8,7 @@ import (
 	"millrace/state/internal/str"
 	"millrace/state/pop"
 	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -24,13 +25,13 @@ func Export(r kv.Reader, first, last uint16, nowMS int64, wanted func(name []byt
 		if !wanted(name) {
 			return true, nil
 		}
-		return true, s.ExportKey(r, nowMS, name, false, func(k *rdb.Key, _ *streams.Partitioning) error { return visit(k) })
+		return true, s.ExportKey(r, nowMS, name, false, func(k *rdb.Key, _ *protocol.Partitioning) error { return visit(k) })
 	})
 }
 
 // ExportKey is Export for one name of the shard. With byPartition, a partitioned stream comes as its root and a Partitioning.
 // That is nil for all other keys.
-func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition bool, visit func(*rdb.Key, *streams.Partitioning) error) error {
+func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition bool, visit func(*rdb.Key, *protocol.Partitioning) error) error {
 	tx := s.reading(r, nowMS) // one for each key, because it keeps the keys that it has read
 	k, err := tx.Key(name)
 	if err != nil || k == nil || k.Hidden {
@@ -38,12 +39,12 @@ func (s *State) ExportKey(r kv.Reader, nowMS int64, name []byte, byPartition boo
 	}
 	out := &rdb.Key{Name: name, ExpireAtMS: k.ExpireAtMS}
 	var walkErr error
-	var parts *streams.Partitioning
+	var parts *protocol.Partitioning
 	if byPartition {
 		parts, err = tx.ExportPartitions(k, out, &walkErr)
 	}
 	if parts == nil && err == nil {
-		err = types.Content(k).Export(tx.base(), out, &walkErr)
+		err = types.Content(k).Export(tx.Keyspace(), out, &walkErr)
 	}
 	if err == nil {
 		err = visit(out, parts)
@@ -57,7 +58,7 @@ func (s *State) ReturnLeases(b kv.Batch, nowMS int64, first, last uint16, wanted
 	if err != nil {
 		return err
 	}
-	if err := pop.ReturnLeases(tx.base(), first, last, wanted); err != nil {
+	if err := pop.ReturnLeases(tx.Keyspace(), first, last, wanted); err != nil {
 		return fmt.Errorf("stream: return leased elements: %w", err)
 	}
 	return keyspace.FirstError(tx.EndCommand(), tx.Close(), s.streams.EndCall(b), s.Flush(b))
@@ -80,7 +81,7 @@ func (s *State) Load(b kv.Batch, nowMS int64, k *rdb.Key) error {
 		return err
 	}
 	if k.Stream == nil {
-		err = str.Put(tx.base(), k.Name, nil, k.String, k.ExpireAtMS)
+		err = str.Put(tx.Keyspace(), k.Name, nil, k.String, k.ExpireAtMS)
 	} else {
 		err = tx.Load(k)
 	}
@@ -90,12 +91,12 @@ func (s *State) Load(b kv.Batch, nowMS int64, k *rdb.Key) error {
 	return nil
 }
 
-// TakeOver changes the state of a shard that may lack its last records; see [streams.Tx.TakeOver]. active is the level of the cluster.
+// TakeOver changes the state of a shard that may lack its last records; see [stream.Tx.TakeOver]. active is the level of the cluster.
 func TakeOver(b kv.Batch, first, last uint16, nowMS int64, active uint8) error {
 	return New(first, last).reading(b, nowMS).TakeOver(b, active)
 }
 
-// PauseMirrors pauses the mirrors of the shard that begins at the slot first; see [streams.PauseMirrors].
+// PauseMirrors pauses the mirrors of the shard that begins at the slot first; see [stream.PauseMirrors].
 func PauseMirrors(b kv.Batch, first uint16) (paused []string, err error) {
-	return streams.PauseMirrors(b, first)
+	return stream.PauseMirrors(b, first)
 }

@@ -60,4 +60,4 @@ func ownerOf(key []byte) *keyspace.SystemRecords {
 }
 
 // IsPending reports whether key is the key of a run of pending entries.
-func (*State) IsPending(key []byte) bool { return streams.IsPending(key) }
+func (*State) IsPending(key []byte) bool { return stream.IsPending(key) }

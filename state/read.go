@@ -61,7 +61,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 			break
 		}
 	}
-	if len(cmds) == 1 && tx.Taken > streams.MaxListBuf { // the notes must not keep a large reply
+	if len(cmds) == 1 && tx.Taken > stream.MaxListBuf { // the notes must not keep a large reply
 		replies, tx.reply = []resp.Value{replies[0]}, [1]resp.Value{}
 	}
 	return replies, nil, max(tx.Taken, tx.Scratch), nil
@@ -69,7 +69,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 
 // SampleSize estimates the bytes of the records of k from so many samples of each kind, as MEMORY USAGE does. k was read from v.
 func SampleSize(v kv.Reader, k *keyspace.Key, samples int64) (uint64, error) {
-	return types.Content(k).Size(New(0, kv.Slots-1).reading(v, 0).base(), samples)
+	return types.Content(k).Size(New(0, kv.Slots-1).reading(v, 0).Keyspace(), samples)
 }
 
 // read runs a reading command, and sets tx.redirected if its reply is a redirect.
@@ -116,7 +116,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *call {
 type notes struct {
 	tx      call                     // the newest read; its memory is used again
 	seen    map[string]*keyspace.Key // the keys that reads have decoded
-	streams streams.Notes
+	streams stream.Notes
 }
 
 // maxNotes bounds the decoded keys of a view.

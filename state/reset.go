@@ -13,7 +13,7 @@ import (
 //	                        causes of intents and the garbage of tiered storage follow the cut time, which the shard raises.
 //	it goes on              The steady clock of RATE leaves the step out. So have ages and UNTIL until the reset (keyspace/steps.go).
 //	it counts from now      Leases (pop/lease_reset.go), and deliveries, pauses, repeating entries, idempotent IDs, ages and
-//	                        the agenda of streams (streams/core_reset.go). Short commands rewrite them after the reset.
+//	                        the agenda of streams (stream/reset.go). Short commands rewrite them after the reset.
 //	it stays                Deadlines of keys and entries, and the times of delayed entries. The state does not know whether
 //	                        a client has named them by a right clock, so it lets them come late and never early.
 

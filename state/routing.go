@@ -11,6 +11,7 @@ import (
 	"millrace/state/pop"
 	"millrace/state/script"
 	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // The router, the shard and the import ask these questions about commands. None of them looks at a state.
@@ -20,7 +21,7 @@ import (
 func MaySpanSlots(c *command.Command, argv [][]byte) bool {
 	switch c.Name {
 	case "xadd":
-		return streams.AddsUnconditionally(argv)
+		return protocol.AddsUnconditionally(argv)
 	case "xack", "xdel", "xackdel", "xtrim", "expire", "pexpire", "expireat", "pexpireat":
 		return true
 	}
@@ -30,7 +31,7 @@ func MaySpanSlots(c *command.Command, argv [][]byte) bool {
 // RootRedirects reports whether the root of a partitioned stream, at an index of argv, answers a command with a redirect.
 func RootRedirects(argv [][]byte, at int) bool {
 	in := invoke(argv)
-	return streams.RootRedirects(&in, at)
+	return stream.RootRedirects(&in, at)
 }
 
 // Key returns the first key of a command, or nil. It may run beside the owner of s.

@@ -14,7 +14,7 @@ import (
 	"millrace/resp"
 	"millrace/state/pop"
 	"millrace/state/script"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // _SETTING name value: sets one of Redis's stream-* parameters for this shard. The
@@ -32,8 +32,8 @@ var setting = keyspace.Command{
 			if refusal != nil {
 				return refusal
 			}
-			if string(argv[1]) == streams.PoliciesSetting {
-				return streams.CheckPolicies(argv[2])
+			if string(argv[1]) == protocol.PoliciesSetting {
+				return protocol.CheckPolicies(argv[2])
 			}
 			if string(argv[1]) == script.BudgetSetting {
 				_, refusal = script.ParseBudgetFactor(argv[2])
@@ -45,7 +45,7 @@ var setting = keyspace.Command{
 	},
 	Work: keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		if string(argv[1]) == streams.PoliciesSetting {
+		if string(argv[1]) == protocol.PoliciesSetting {
 			return callOf(tx).SetPolicies(argv[2])
 		}
 		if string(argv[1]) == script.BudgetSetting {
@@ -113,7 +113,7 @@ var settingsCmd = keyspace.Command{
 		}
 		out = append(out, resp.BulkString(script.BudgetSetting), resp.BulkString(strconv.Itoa(factor)))
 		text, err := callOf(tx).PoliciesText()
-		return resp.Map(append(out, resp.BulkString(streams.PoliciesSetting), resp.Bulk(text))...), err
+		return resp.Map(append(out, resp.BulkString(protocol.PoliciesSetting), resp.Bulk(text))...), err
 	},
 }
 
@@ -126,22 +126,22 @@ var settingTable = []struct {
 }{
 	{"stream-node-max-bytes", true, 0, math.MaxInt64, func(s *keyspace.Settings) *uint64 { return &s.ChunkMaxBytes }},
 	{"stream-node-max-entries", false, 0, math.MaxInt64, func(s *keyspace.Settings) *uint64 { return &s.ChunkMaxEntries }},
-	{"stream-idmp-duration", false, streams.MinIDMPSeconds, streams.MaxIDMPSeconds, func(s *keyspace.Settings) *uint64 { return &s.IdmpSeconds }},
-	{"stream-idmp-maxsize", false, streams.MinIDMPSize, streams.MaxIDMPSize, func(s *keyspace.Settings) *uint64 { return &s.IdmpMaxSize }},
+	{"stream-idmp-duration", false, protocol.MinIDMPSeconds, protocol.MaxIDMPSeconds, func(s *keyspace.Settings) *uint64 { return &s.IdmpSeconds }},
+	{"stream-idmp-maxsize", false, protocol.MinIDMPSize, protocol.MaxIDMPSize, func(s *keyspace.Settings) *uint64 { return &s.IdmpMaxSize }},
 	{pop.LeaseSetting, false, 0, pop.MaxLeaseSeconds, func(s *keyspace.Settings) *uint64 { return &s.PopLeaseSeconds }},
 }
 
-// resolveSetting makes the value plain; see streams/core_values.go. It leaves a value alone for which parseSetting has a refusal of Redis.
+// resolveSetting makes the value plain; see stream/protocol/values.go. It leaves a value alone for which parseSetting has a refusal of Redis.
 func resolveSetting(argv [][]byte) ([][]byte, *resp.Value) {
 	name, value := string(argv[1]), string(argv[2])
 	switch name {
-	case streams.PoliciesSetting:
+	case protocol.PoliciesSetting:
 		var err error
-		if value, err = streams.PlainPolicies(value); err != nil {
+		if value, err = protocol.PlainPolicies(value); err != nil {
 			return argv, keyspace.SettingRefusal(name, err.Error())
 		}
 	case "stream-node-max-bytes":
-		if plain, err := streams.PlainSize(value); err == nil {
+		if plain, err := protocol.PlainSize(value); err == nil {
 			value = plain
 		}
 	case "stream-idmp-duration", pop.LeaseSetting:
@@ -183,5 +183,5 @@ func SettingNames() []string {
 	for i, p := range settingTable {
 		names[i] = p.name
 	}
-	return append(names, script.BudgetSetting, streams.PoliciesSetting)
+	return append(names, script.BudgetSetting, protocol.PoliciesSetting)
 }

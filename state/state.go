@@ -14,6 +14,7 @@ import (
 	"millrace/internal/txn"
 	"millrace/state/script"
 	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // State is the state machine of one shard: the keys of a run of slots.
@@ -25,7 +26,7 @@ type State struct {
 	firstSlot, lastSlot uint16
 
 	store   *keyspace.Store
-	streams streams.State
+	streams stream.State
 	scripts script.State
 	intents txn.State
 	tx      call // the one being applied; reused
@@ -106,7 +107,7 @@ func (s *State) Published() (messages []byte) {
 	return messages
 }
 
-// Missed returns the blocks that the last call of Apply needs if its refusal was streams.ErrCold, and otherwise nil.
+// Missed returns the blocks that the last call of Apply needs if its refusal was that for cold entries, and otherwise nil.
 func (s *State) Missed() *cold.Miss { return s.streams.Missed() }
 
 // Wishes returns and forgets the cold blocks that commands will need soon. Only the goroutine that applies may call it.
@@ -144,7 +145,7 @@ func (s *State) HasReceipts(v kv.Reader) (bool, error) {
 func (s *State) OnUnattended(wake func()) { s.intents.Wake = wake }
 
 // CountEvents makes s count in e.
-func (s *State) CountEvents(e *streams.Events) { s.streams.Events = e }
+func (s *State) CountEvents(e *protocol.Events) { s.streams.Events = e }
 
 // CountJobEvents makes s count in j.
 func (s *State) CountJobEvents(j *keyspace.JobEvents) { s.store.JobEvents = j }

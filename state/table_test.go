@@ -12,7 +12,6 @@ import (
 	"millrace/state"
 	"millrace/state/generic"
 	"millrace/state/statetest"
-	"millrace/stream"
 )
 
 // allCommands returns every command and subcommand.
@@ -39,9 +38,6 @@ func TestTable(t *testing.T) {
 		}
 		if c.Is(command.Write) && c.Is(command.ReadOnly) && c.Name != "pfcount" { // it stores its count
 			t.Errorf("%s has the flags Write and ReadOnly", c.Name)
-		}
-		if c.Group == "stream" && c.Is(command.Blocking) != (streams.Blocks(c)) {
-			t.Errorf("%s is blocking and has no Blocked, or the reverse", c.Name)
 		}
 		if c.Is(command.Internal) != strings.HasPrefix(c.Name, "_") {
 			t.Errorf("%s is internal only by its flag or only by its name", c.Name)

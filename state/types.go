@@ -20,7 +20,7 @@ import (
 
 // types lists every data type, one line each.
 var types = keyspace.Types{
-	&streams.Type,
+	&stream.Type,
 	&str.Type,
 	&collection.Hash,
 	&collection.Set,
@@ -29,7 +29,7 @@ var types = keyspace.Types{
 }
 
 // systemRecords lists the packages that keep records outside of any key.
-var systemRecords = []*keyspace.SystemRecords{&streams.Records, &pop.Records, &script.Records, &txn.Records}
+var systemRecords = []*keyspace.SystemRecords{&stream.Records, &pop.Records, &script.Records, &txn.Records}
 
 // TypeName returns the answer of TYPE for a type's number, or "unknown".
 func TypeName(n keyspace.Type) string {
@@ -90,6 +90,6 @@ func RunKeyless(c *command.Command, argv [][]byte) (v resp.Value, ok bool) {
 	}
 	var tx call
 	tx.Reset(nil, nil)
-	v, err := table.Of(c).Run(tx.base(), argv)
+	v, err := table.Of(c).Run(tx.Keyspace(), argv)
 	return v, err == nil
 }

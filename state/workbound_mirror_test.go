@@ -9,7 +9,8 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/state"
 	"millrace/state/statetest"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // TestWorkOfMirroredState is TestWorkOfARecord for the commands that need the guard of a mirror. Each page is full.
@@ -42,18 +43,18 @@ func TestWorkOfMirroredState(t *testing.T) {
 		}
 		copied.Apply(guard(last), argv)
 	}
-	for _, span := range []streams.StateSpan{{Section: streams.SectionScheduled}, {Section: streams.SectionTokens}, {Section: streams.SectionHeld, Group: []byte("g")}} {
-		span.To = streams.MaxID
-		query, _ := json.Marshal(streams.StateQuery{Spans: []streams.StateSpan{span}})
-		var page streams.StatePage
+	for _, span := range []protocol.StateSpan{{Section: protocol.SectionScheduled}, {Section: protocol.SectionTokens}, {Section: protocol.SectionHeld, Group: []byte("g")}} {
+		span.To = streamid.Max
+		query, _ := json.Marshal(protocol.StateQuery{Spans: []protocol.StateSpan{span}})
+		var page protocol.StatePage
 		if err := json.Unmarshal(source.Read(statetest.Argv("_STATE", "s", string(query)))[0].Str, &page); err != nil || len(page.Rest) == 0 {
 			t.Fatalf("section %d does not fill a page: %v", span.Section, err)
 		}
-		words, err := streams.SetStateWords("s", &page)
+		words, err := protocol.SetStateWords("s", &page)
 		if err != nil {
 			t.Fatal(err)
 		}
 		measure("_setstate", statetest.Argv(words...))
 	}
-	measure("_mirrordue", statetest.Argv("_MIRRORDUE", "s", "0-1", streams.MaxID.String()))
+	measure("_mirrordue", statetest.Argv("_MIRRORDUE", "s", "0-1", streamid.Max.String()))
 }

@@ -17,7 +17,7 @@ import (
 	"millrace/router/fanout"
 	"millrace/state"
 	"millrace/state/statetest"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -157,7 +157,7 @@ func TestWorkOfARecord(t *testing.T) {
 					argv[last] = r.Do("DUMP again").Str
 				}
 				if i := slices.Index(strings.Fields(line), "{options}"); i >= 0 {
-					argv[i] = streams.DraftOptions(&rdb.Stream{Fence: 7, Compact: []byte("f")})
+					argv[i] = protocol.DraftOptions(&rdb.Stream{Fence: 7, Compact: []byte("f")})
 				}
 				ops, reply := r.WorksOn(argv)
 				if reply.IsNull() && c.Is(command.Internal) {

@@ -72,4 +72,4 @@
 //
 // Work that becomes due with time is a function in its family, and an item of the list in core_due.go. The commands that
 // create such work call Tx.wake.
-package streams
+package stream

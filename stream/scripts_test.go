@@ -1,4 +1,4 @@
-package streams_test
+package stream_test
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	statetest.CachedParts = streams.CachedGroups
+	statetest.CachedParts = stream.CachedGroups
 	m.Run()
 }
 

@@ -18,7 +18,7 @@ type TimeReset struct {
 	FromMS int64
 	Leases bool   // leases may still end by the time before the reset
 	Again  bool   // a stream has got a new name during the walk, so another walk follows
-	Cursor string // where the walk goes on; see streams/core_reset.go
+	Cursor string // where the walk goes on; see stream/reset.go
 }
 
 // Walks reports whether streams may still have times from before the last reset.

@@ -10,7 +10,7 @@ import (
 )
 
 // A TimeIndex lists names in the order of a time. A shard has three: the deadlines of keys (below), the
-// agenda, which says when streams have work to do (streams/core_due.go), and the ends of leases (package pop). Each name stands in a time index at most once.
+// agenda, which says when streams have work to do (stream/due.go), and the ends of leases (package pop). Each name stands in a time index at most once.
 //
 // A key for each name is in the section of the name; layout.go draws it. The records of the section and of the
 // shard hold the number of these keys and a time that none of them is before. That time moves to an earlier

@@ -8,7 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/tick"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A mirror reads cold entries as a client does, and each side tiers by its own rules. A command that needs a block
@@ -42,7 +42,7 @@ func (f Feed) patient() Feed {
 }
 
 // sharedOptions returns a copy of the options of XCFGSET without LOCAL-MAXBYTES and LOCAL-MAXAGE.
-func sharedOptions(all streams.FeedOptions) streams.FeedOptions {
+func sharedOptions(all protocol.FeedOptions) protocol.FeedOptions {
 	shared := maps.Clone(all)
 	maps.DeleteFunc(shared, func(name string, _ []byte) bool { return strings.HasPrefix(name, "local-") })
 	return shared

@@ -9,7 +9,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/kv"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const errNoBlock = admin.Refusal("TRYAGAIN a block is not at hand")
@@ -69,8 +69,8 @@ func TestColdTrim(t *testing.T) {
 }
 
 func TestLocalLimitsStayOnTheirSide(t *testing.T) {
-	here := streams.FeedOptions{"local-maxage": []byte("1000")}
-	there := streams.FeedOptions{"local-maxbytes": []byte("1048576"), "trim-maxlen": []byte("7")}
+	here := protocol.FeedOptions{"local-maxage": []byte("1000")}
+	there := protocol.FeedOptions{"local-maxbytes": []byte("1048576"), "trim-maxlen": []byte("7")}
 	if got := optionChanges(sharedOptions(here), sharedOptions(there), "DEFAULT"); len(got) != 2 || got[1] != "7" {
 		t.Errorf("the root gets %q", got)
 	}

@@ -13,7 +13,8 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // pagesInTurn bounds the pages of one stream in a round, so that a large stream does not hold the others up.
@@ -92,7 +93,7 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 }
 
 // guard returns the command that lets a call write to a stream, if that still has the last ID of its head. See _MIRRORED for origin.
-func guard(name string, h *streams.FeedHead, epoch, origin uint64) []string {
+func guard(name string, h *protocol.FeedHead, epoch, origin uint64) []string {
 	if h.IsPartition() {
 		return op.MirrorPart(name, epoch, h.Last.Append(nil), origin, h.Number).Strings()
 	}
@@ -141,7 +142,7 @@ func refusalIn(replies []resp.Value) error {
 	return nil
 }
 
-func appends(name string, entries []streams.FeedEntry, withDeadlines bool) (commands [][]string) {
+func appends(name string, entries []protocol.FeedEntry, withDeadlines bool) (commands [][]string) {
 	for _, e := range entries {
 		words := []string{"XADD", name}
 		if withDeadlines && e.EndMS != 0 {
@@ -183,7 +184,7 @@ func (c *copier) copyTail(ctx context.Context) error {
 }
 
 // copyUpTo appends the entries up to an ID. The same writes remove the delayed entries that these once were.
-func (c *copier) copyUpTo(ctx context.Context, to streams.ID) error {
+func (c *copier) copyUpTo(ctx context.Context, to streamid.ID) error {
 	if !c.here.Last.Less(to) {
 		return nil
 	}
@@ -196,7 +197,7 @@ func (c *copier) copyUpTo(ctx context.Context, to streams.ID) error {
 		page := reply.Entries
 		commands := appends(c.name, page, c.carries)
 		if c.carries {
-			commands = append(commands, []string{"_MIRRORDUE", c.name, page[0].ID.String(), cmp.Or(reply.Waiting, streams.MaxID).String()})
+			commands = append(commands, []string{"_MIRRORDUE", c.name, page[0].ID.String(), cmp.Or(reply.Waiting, streamid.Max).String()})
 		}
 		if err := c.write(ctx, c.there.Number, commands...); err != nil {
 			return err
@@ -217,7 +218,9 @@ func (c *copier) copyUpTo(ctx context.Context, to streams.ID) error {
 	return nil
 }
 
-func minID(a, b streams.ID) streams.ID { return slices.MinFunc([]streams.ID{a, b}, streams.ID.Compare) }
+func minID(a, b streamid.ID) streamid.ID {
+	return slices.MinFunc([]streamid.ID{a, b}, streamid.ID.Compare)
+}
 
 // trim deletes the entries before the first one of the source. A write has only one step of a large trim, so it is repeated.
 func (c *copier) trim(ctx context.Context) error {
@@ -229,7 +232,7 @@ func (c *copier) trim(ctx context.Context) error {
 		for {
 			before := c.here.Length
 			err := c.write(ctx, 0, []string{"XTRIM", c.name, "MINID", c.there.First.String()})
-			if err != nil || before < c.here.Length+streams.LeastTrimStep {
+			if err != nil || before < c.here.Length+protocol.LeastTrimStep {
 				return err
 			}
 		}

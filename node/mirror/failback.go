@@ -12,7 +12,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // FailBack moves the writes from a promoted cluster back to its former source:
@@ -51,7 +51,7 @@ func (s *Stakes) add(p pair) {
 	s.DelayedHere += p.here.Scheduled
 	s.DelayedThere += p.there.Scheduled
 	for _, g := range p.here.Groups {
-		kept := slices.ContainsFunc(p.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) })
+		kept := slices.ContainsFunc(p.there.Groups, func(o protocol.FeedGroup) bool { return sameGroup(g, o) })
 		if kept || p.here.IsPartition() || p.there.MoreGroups {
 			continue
 		}
@@ -62,9 +62,9 @@ func (s *Stakes) add(p pair) {
 }
 
 // stakesOf compares the streams of a mirror on both sides.
-func stakesOf(ctx context.Context, here, source Feed, m streams.Mirror) (Stakes, error) {
+func stakesOf(ctx context.Context, here, source Feed, m protocol.Mirror) (Stakes, error) {
 	s := Stakes{Prefix: m.Prefix}
-	for cursor := uint64(0); cursor < streams.SlotCursor(kv.Slots); {
+	for cursor := uint64(0); cursor < protocol.SlotCursor(kv.Slots); {
 		l, err := list(ctx, here, source, m, cursor)
 		if err != nil {
 			return s, err
@@ -86,15 +86,15 @@ func (f *FailBack) Run(ctx context.Context) error {
 	}
 	here.State, there.State = here.Ordered(), there.Ordered()
 	switch {
-	case there.State == streams.MirrorPromoted:
+	case there.State == protocol.MirrorPromoted:
 		return f.follow(ctx, there)
-	case there.State == streams.MirrorFollowing && here.State == streams.MirrorPromoted:
+	case there.State == protocol.MirrorFollowing && here.State == protocol.MirrorPromoted:
 		return nil
-	case there.State == streams.MirrorFollowing || here.State == "":
+	case there.State == protocol.MirrorFollowing || here.State == "":
 		return errors.New("the mirror of the other cluster is not promoted, so there is nothing to move back")
-	case here.State == streams.MirrorFollowing:
+	case here.State == protocol.MirrorFollowing:
 		return f.drain(ctx, there)
-	case here.State == streams.MirrorPaused:
+	case here.State == protocol.MirrorPaused:
 		return errors.New("the mirror of this cluster is paused: resume it first")
 	}
 	return f.takeOver()
@@ -138,7 +138,7 @@ func (f *FailBack) create(c *admin.Conn, from string, like admin.Mirror, words .
 
 // follow does step 1 and the rest.
 func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
-	if err := f.confirm(ctx, streams.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}, there.Cluster); err != nil {
+	if err := f.confirm(ctx, protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}, there.Cluster); err != nil {
 		return err
 	}
 	if err := f.create(f.Here, f.From, there); err != nil {
@@ -171,8 +171,8 @@ func (f *FailBack) takeOver() error {
 
 // refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. Without their state a mirror can neither
 // scale nor replace such a stream, so the failback would never end.
-func refuseDelayed(ctx context.Context, here, source Feed, m streams.Mirror) (err error) {
-	for page := (streams.FeedHeads{}); page.Next < streams.SlotCursor(kv.Slots); {
+func refuseDelayed(ctx context.Context, here, source Feed, m protocol.Mirror) (err error) {
+	for page := (protocol.FeedHeads{}); page.Next < protocol.SlotCursor(kv.Slots); {
 		if page, err = here.heads(ctx, m, page.Next); err != nil {
 			return err
 		}
@@ -219,7 +219,7 @@ func rootFits(ctx context.Context, here, source Feed, name []byte) (_ bool, err 
 }
 
 // confirm asks the operator, unless the delayed entries of this side forbid the failback. self is the ID of this side.
-func (f *FailBack) confirm(ctx context.Context, m streams.Mirror, self string) error {
+func (f *FailBack) confirm(ctx context.Context, m protocol.Mirror, self string) error {
 	var cluster string
 	if err := f.There.Operate(&cluster, "FEED", "ID"); err != nil {
 		return err
@@ -242,7 +242,7 @@ func (f *FailBack) catchUp(ctx context.Context) error {
 		m, err := f.Here.Mirror(f.Name)
 		switch {
 		case admin.Refused(err, "TRYAGAIN", "OVERLOADED"):
-		case err != nil || m.Ordered() != streams.MirrorFollowing:
+		case err != nil || m.Ordered() != protocol.MirrorFollowing:
 			return cmp.Or(err, errChanged)
 		case m.LagMS >= 0 && m.LagMS < waited.Milliseconds():
 			return nil

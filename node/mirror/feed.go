@@ -9,7 +9,8 @@ import (
 	"iter"
 	"slices"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the JSON in result.
@@ -20,8 +21,8 @@ var errChanged = errors.New("the stream or the mirror has changed meanwhile")
 
 // pages returns the entries of a stream between two IDs, in reverse order if from is the greater one. No page is empty, and a side
 // that lacks the stream has none.
-func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[[]streams.FeedEntry, error] {
-	return func(yield func([]streams.FeedEntry, error) bool) {
+func (f Feed) pages(ctx context.Context, h *protocol.FeedHead, from, to streamid.ID) iter.Seq2[[]protocol.FeedEntry, error] {
+	return func(yield func([]protocol.FeedEntry, error) bool) {
 		for page, err := range f.replies(ctx, h, from, to) {
 			if !yield(page.Entries, err) {
 				return
@@ -31,13 +32,13 @@ func (f Feed) pages(ctx context.Context, h *streams.FeedHead, from, to streams.I
 }
 
 // replies is pages with all that the cluster has answered.
-func (f Feed) replies(ctx context.Context, h *streams.FeedHead, from, to streams.ID) iter.Seq2[streams.FeedEntries, error] {
-	return func(yield func(streams.FeedEntries, error) bool) {
+func (f Feed) replies(ctx context.Context, h *protocol.FeedHead, from, to streamid.ID) iter.Seq2[protocol.FeedEntries, error] {
+	return func(yield func(protocol.FeedEntries, error) bool) {
 		for h.Number != 0 {
-			var page streams.FeedEntries
+			var page protocol.FeedEntries
 			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
 			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
-				yield(streams.FeedEntries{}, cmp.Or(err, errChanged))
+				yield(protocol.FeedEntries{}, cmp.Or(err, errChanged))
 				return
 			}
 			if len(page.Entries) == 0 || !yield(page, nil) || !page.More {
@@ -54,7 +55,7 @@ func (f Feed) replies(ctx context.Context, h *streams.FeedHead, from, to streams
 
 // pair is a stream on both sides. A side that lacks it has the Number 0.
 type pair struct {
-	here, there streams.FeedHead
+	here, there protocol.FeedHead
 	// forgotten says that the source has not yet given out the number of the original: its disks were set back to an earlier day.
 	forgotten bool
 	// carries says that both clusters can copy the state of streams; see state.go.
@@ -76,30 +77,30 @@ type listing struct {
 }
 
 // heads returns the streams of a mirror from a cursor on.
-func (f Feed) heads(ctx context.Context, m streams.Mirror, cursor uint64) (page streams.FeedHeads, err error) {
+func (f Feed) heads(ctx context.Context, m protocol.Mirror, cursor uint64) (page protocol.FeedHeads, err error) {
 	err = f(ctx, &page, "HEADS", fmt.Sprint(cursor), m.Prefix)
-	if err == nil && page.Version < streams.FeedVersion {
+	if err == nil && page.Version < protocol.FeedVersion {
 		return page, ErrOldSource
 	}
 	if page.Unfold(); err == nil && m.Tagged && page.Tagged != nil {
-		var more streams.FeedHeads
-		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), streams.TagPrefix(m.Prefix))
+		var more protocol.FeedHeads
+		err = f(ctx, &more, "HEADS", fmt.Sprint(cursor), protocol.TagPrefix(m.Prefix))
 		more.Unfold()
 		page.Stateful = page.Stateful && more.Stateful
 		page.Next, page.Tagged = min(page.Next, more.Next), nil
-		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h streams.FeedHead) bool { return h.Cursor >= page.Next })
+		page.Heads = slices.DeleteFunc(append(page.Heads, more.Heads...), func(h protocol.FeedHead) bool { return h.Cursor >= page.Next })
 	}
 	return page, err
 }
 
 // head returns one stream. Only a cluster at feature level 3 answers.
-func (f Feed) head(ctx context.Context, name []byte) (h streams.FeedHead, err error) {
+func (f Feed) head(ctx context.Context, name []byte) (h protocol.FeedHead, err error) {
 	err = f(ctx, &h, "HEAD", string(name))
 	return h, err
 }
 
 // list returns the streams from a cursor on. It reads the target first, so that a stream that only the target has is really gone at the source.
-func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uint64) (listing, error) {
+func list(ctx context.Context, target, source Feed, m protocol.Mirror, cursor uint64) (listing, error) {
 	here, err := target.heads(ctx, m, cursor)
 	if err != nil {
 		return listing{}, err
@@ -128,7 +129,7 @@ func list(ctx context.Context, target, source Feed, m streams.Mirror, cursor uin
 }
 
 // counts returns the numbers of entries between IDs; see _COUNTS.
-func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ...streams.ID) (counts streams.FeedCounts, err error) {
+func (f Feed) counts(ctx context.Context, name string, after streamid.ID, ends ...streamid.ID) (counts protocol.FeedCounts, err error) {
 	words := []string{"COUNTS", name, after.String()}
 	for _, id := range ends {
 		words = append(words, id.String())
@@ -138,8 +139,8 @@ func (f Feed) counts(ctx context.Context, name string, after streams.ID, ends ..
 }
 
 // lacks returns the entries of a page for which a stream has no equal one. With deadlines, it must also have those of the page.
-func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.FeedEntry, deadlines bool) ([]streams.FeedEntry, error) {
-	open := make(map[streams.ID]streams.FeedEntry)
+func (f Feed) lacks(ctx context.Context, h *protocol.FeedHead, page []protocol.FeedEntry, deadlines bool) ([]protocol.FeedEntry, error) {
+	open := make(map[streamid.ID]protocol.FeedEntry)
 	for _, e := range page {
 		open[e.ID] = e
 	}
@@ -155,34 +156,34 @@ func (f Feed) lacks(ctx context.Context, h *streams.FeedHead, page []streams.Fee
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return open[e.ID].Words == nil }), nil
+	return slices.DeleteFunc(slices.Clone(page), func(e protocol.FeedEntry) bool { return open[e.ID].Words == nil }), nil
 }
 
 // side is a stream in one cluster.
 type side struct {
 	Feed
-	head *streams.FeedHead
+	head *protocol.FeedHead
 }
 
 // firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
-func firstLacking(ctx context.Context, a, b side, to streams.ID, deadlines bool) (streams.ID, error) {
+func firstLacking(ctx context.Context, a, b side, to streamid.ID, deadlines bool) (streamid.ID, error) {
 	a.Feed, b.Feed = a.patient(), b.patient()
-	for page, err := range a.pages(ctx, a.head, streams.ID{}, to) {
+	for page, err := range a.pages(ctx, a.head, streamid.ID{}, to) {
 		if err == nil {
 			page, err = b.lacks(ctx, b.head, page, deadlines)
 		}
 		if err != nil {
-			return streams.ID{}, err
+			return streamid.ID{}, err
 		}
 		if len(page) > 0 {
 			return page[0].ID, nil
 		}
 	}
-	return streams.ID{}, nil
+	return streamid.ID{}, nil
 }
 
 // has reports whether the stream has an entry with an ID.
-func (s side) has(ctx context.Context, id streams.ID) (bool, error) {
+func (s side) has(ctx context.Context, id streamid.ID) (bool, error) {
 	for _, err := range s.patient().pages(ctx, s.head, id, id) {
 		return err == nil, err
 	}

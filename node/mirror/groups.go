@@ -10,7 +10,8 @@ import (
 	"slices"
 
 	"millrace/internal/base/level"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 const (
@@ -28,11 +29,11 @@ var errFair = errors.New("its fair groups are not copied, because they need feat
 
 // position is the place of a group, as XINFO GROUPS shows it.
 type position struct {
-	id   streams.ID
+	id   streamid.ID
 	read int64
 }
 
-func positionOf(g streams.FeedGroup) position {
+func positionOf(g protocol.FeedGroup) position {
 	if g.Read == nil {
 		return position{g.Delivered, unknownRead}
 	}
@@ -46,7 +47,7 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 	}
 	var commands [][]string
 	var lacking error
-	here := make(map[string]streams.FeedGroup)
+	here := make(map[string]protocol.FeedGroup)
 	for _, g := range c.here.Groups {
 		here[string(g.Name)] = g
 	}
@@ -91,7 +92,7 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 }
 
 // groupCommands returns the commands that move the group have to the position of g. Unless keeps is set they create it, with the options that it had.
-func (c *copier) groupCommands(ctx context.Context, g, have streams.FeedGroup, keeps, whole bool) ([][]string, error) {
+func (c *copier) groupCommands(ctx context.Context, g, have protocol.FeedGroup, keeps, whole bool) ([][]string, error) {
 	name, verb, from := string(g.Name), "SETID", positionOf(have)
 	if !keeps {
 		verb, from = "CREATE", position{read: unknownRead}
@@ -116,12 +117,12 @@ func (c *copier) groupCommands(ctx context.Context, g, have streams.FeedGroup, k
 }
 
 // sameGroup reports whether two groups agree in all that only XGROUP CREATE sets.
-func sameGroup(a, b streams.FeedGroup) bool {
+func sameGroup(a, b protocol.FeedGroup) bool {
 	return bytes.Equal(a.Name, b.Name) && bytes.Equal(a.Ordered, b.Ordered) && (a.Ordered == nil) == (b.Ordered == nil) && bytes.Equal(a.Fair, b.Fair)
 }
 
 // orderedWords returns the option of XGROUP CREATE that makes a group ordered or fair like g.
-func orderedWords(g streams.FeedGroup) []string {
+func orderedWords(g protocol.FeedGroup) []string {
 	switch {
 	case g.Fair != nil:
 		return []string{"FAIR", string(g.Fair)}
@@ -133,7 +134,7 @@ func orderedWords(g streams.FeedGroup) []string {
 
 // place returns the position for the copy of g. It is never beyond the entries that are here. For example, g has read 40 entries,
 // and the oldest pending one is the 31st. The copy then stands at the 30th, and has read 30.
-func (c *copier) place(ctx context.Context, g streams.FeedGroup, have position, whole bool) (position, error) {
+func (c *copier) place(ctx context.Context, g protocol.FeedGroup, have position, whole bool) (position, error) {
 	want := position{minID(g.Done, c.here.Last), unknownRead}
 	from, added := positionOf(g), int64(min(c.here.Added, math.MaxInt64))
 	from.read = min(from.read, added)

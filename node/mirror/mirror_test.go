@@ -12,7 +12,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/base/level"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // TestNamesChange checks after each round that the mirror still has all entries that live on at the source.
@@ -115,7 +115,7 @@ func TestSourceGoesBack(t *testing.T) {
 	l.from = earlier
 	l.catchUp()
 	l.wantEqual()
-	got := slices.Sorted(maps.Values(b.streams(streams.Unmirrored)))
+	got := slices.Sorted(maps.Values(b.streams(protocol.Unmirrored)))
 	if want := []string{"1-0,of,{e}later", "4-0,of,{e}s,5-0,of,{e}s"}; !slices.Equal(got, want) {
 		t.Errorf("set aside: %q, want %q", got, want)
 	}
@@ -146,7 +146,7 @@ func TestDeletedEntriesFollow(t *testing.T) {
 				}
 				l.catchUp()
 				l.wantEqual()
-				if aside := b.streams(streams.Unmirrored); len(aside) > 0 {
+				if aside := b.streams(protocol.Unmirrored); len(aside) > 0 {
 					t.Errorf("set aside: %.80q", aside)
 				}
 			})
@@ -354,7 +354,7 @@ func TestTaggedNames(t *testing.T) {
 }
 
 func TestLagOutlivesItsLeader(t *testing.T) {
-	part := Part{Mirror: streams.Mirror{Name: "m", State: streams.MirrorFollowing}}
+	part := Part{Mirror: protocol.Mirror{Name: "m", State: protocol.MirrorFollowing}}
 	b := newSite(t, level.Three)
 	newLink(nil, b, "")
 	old := &Puller{log: slog.New(slog.DiscardHandler), Target: Target{Level: func() uint8 { return level.Three }, Note: b.note}}

@@ -11,7 +11,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A mirror repeats a CONVERT at once, with the cut of the source. So its copy of the ordinary stream becomes the origin, and nothing is
@@ -21,7 +22,7 @@ import (
 var errConvertedLevel = errors.New("it cannot be copied, because a converted stream needs feature level 4 in this cluster")
 
 // isOrigin reports whether h describes the origin of a converted stream.
-func isOrigin(h *streams.FeedHead) bool {
+func isOrigin(h *protocol.FeedHead) bool {
 	_, p, _ := partition.ParseName(h.Name)
 	return h.IsPartition() && p == partition.OriginNumber
 }
@@ -40,11 +41,11 @@ func (c *copier) convertCopy(ctx context.Context) (done bool, err error) {
 		return false, errConvertedLevel
 	}
 	origin, err := c.source.head(ctx, c.there.Part.Layout.OriginName())
-	if err != nil || c.forgotten || c.here.Origin != (streams.Origin{Epoch: c.epoch, Number: origin.Number}) {
+	if err != nil || c.forgotten || c.here.Origin != (protocol.Origin{Epoch: c.epoch, Number: origin.Number}) {
 		return false, err
 	}
 	for _, g := range c.here.Groups { // one that the source has destroyed may forbid the CONVERT
-		if c.there.MoreGroups || slices.ContainsFunc(c.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) }) {
+		if c.there.MoreGroups || slices.ContainsFunc(c.there.Groups, func(o protocol.FeedGroup) bool { return sameGroup(g, o) }) {
 			continue
 		}
 		if err := c.write(ctx, 0, []string{"XGROUP", "DESTROY", c.name, string(g.Name)}); err != nil {
@@ -63,13 +64,13 @@ func (c *copier) convertCopy(ctx context.Context) (done bool, err error) {
 
 // prepareConvert takes from the ordinary stream here the state that would forbid a CONVERT. The source has done so too, so the state
 // of its origin serves. Each stream is converted by itself, and its root then links it with its dead letters again.
-func (c *copier) prepareConvert(ctx context.Context, origin *streams.FeedHead) error {
+func (c *copier) prepareConvert(ctx context.Context, origin *protocol.FeedHead) error {
 	if !c.carries || origin.State == nil {
 		return nil
 	}
 	ordinary := *c
 	ordinary.there, ordinary.progress = *origin, progress{}
-	page, err := c.source.state(ctx, origin, streams.StateQuery{NoGroups: c.there.MoreGroups})
+	page, err := c.source.state(ctx, origin, protocol.StateQuery{NoGroups: c.there.MoreGroups})
 	if err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (c *copier) prepareConvert(ctx context.Context, origin *streams.FeedHead) e
 		commands = append(commands, []string{"XSCHED", "CANCEL", c.name, name})
 	}
 	for _, g := range page.Base.Stream.Groups {
-		if slices.ContainsFunc(c.here.Groups, func(o streams.FeedGroup) bool { return bytes.Equal(o.Name, g.Name) }) {
+		if slices.ContainsFunc(c.here.Groups, func(o protocol.FeedGroup) bool { return bytes.Equal(o.Name, g.Name) }) {
 			commands = append(commands, []string{"XGROUP", "CFGSET", c.name, string(g.Name), "DEAD-LETTER", "OFF"})
 		}
 	}
@@ -124,8 +125,8 @@ func (c *copier) awaitsSender(err error) bool {
 	return found && c.covered([]byte(strings.TrimSuffix(sender, "'")))
 }
 
-func cutOf(l *partition.Layout) streams.ID {
-	return streams.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
+func cutOf(l *partition.Layout) streamid.ID {
+	return streamid.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
 }
 
 // retire removes the origin here, because that of the source has retired. It keeps an origin with its own delayed entries, which come after a
@@ -143,7 +144,7 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 	if h.Added > 0 {
 		err = origin.write(ctx, 0, []string{"XTRIM", origin.name, "MAXLEN", "0"}, []string{"XSETID", origin.name, h.Last.String(), "ENTRIESADDED", "0"})
 	}
-	var end streams.FeedEnd
+	var end protocol.FeedEnd
 	if err == nil {
 		err = c.source(ctx, &end, "CLOSE", c.name)
 	}
@@ -151,7 +152,7 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 		return true, err
 	}
 	// The partitions wait for its watermark to reach the cut, and readers stop there.
-	return true, origin.raiseWatermark(ctx, slices.MaxFunc([]streams.ID{cutOf(l), end.Readable}, streams.ID.Compare))
+	return true, origin.raiseWatermark(ctx, slices.MaxFunc([]streamid.ID{cutOf(l), end.Readable}, streamid.ID.Compare))
 }
 
 // skipEmptyOrigin lets the origin of the source count as retired if it has no entries, and the same one has retired here. It may stay

@@ -8,7 +8,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A mirror follows a CONVERT, a SCALE and the end of the origin. It begins before the CONVERT, or after it.
@@ -112,7 +112,7 @@ func TestOriginStaysForItsDelayedEntries(t *testing.T) {
 		b.idle()
 		b.grow("s", 4)
 		b.add("s", 5)
-		if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err != nil || b.layout("s").HasOrigin() {
+		if err := refuseDelayed(t.Context(), a.feed, b.feed, protocol.Mirror{}); err != nil || b.layout("s").HasOrigin() {
 			t.Fatalf("b has an origin, or the failback is refused: %v", err)
 		}
 		if early {

@@ -9,7 +9,8 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 const cancelDelayed = "list them with XSCHED LIST, and cancel them with XSCHED CANCEL (below feature level 4, drop the mirror first)"
@@ -33,7 +34,7 @@ func (c *copier) runPartitioned(ctx context.Context) error {
 		if done, err := c.convertCopy(ctx); done || err != nil {
 			return cmp.Or(err, errBehind)
 		}
-		c.there = streams.FeedHead{}
+		c.there = protocol.FeedHead{}
 		if err := c.giveUpDelayed(ctx); err != nil {
 			return err
 		}
@@ -104,15 +105,15 @@ func (c *copier) runPartition(ctx context.Context) error {
 }
 
 // nextCut returns the cut of the first SCALE that the source of a partition has made and its copy has not.
-func (p *pair) nextCut() (cut streams.ID, ok bool) {
+func (p *pair) nextCut() (cut streamid.ID, ok bool) {
 	if !p.here.IsPartition() || !p.there.IsPartition() || len(p.there.Part.Cuts) <= len(p.here.Part.Cuts) {
-		return streams.MaxID, false
+		return streamid.Max, false
 	}
 	return p.there.Part.Cuts[len(p.here.Part.Cuts)], true
 }
 
 // raiseWatermark tells the readers of a partition that all its entries up to id are here.
-func (c *copier) raiseWatermark(ctx context.Context, id streams.ID) error {
+func (c *copier) raiseWatermark(ctx context.Context, id streamid.ID) error {
 	if !c.here.Part.Closed.Less(id) || !c.here.Last.Less(id) {
 		return nil
 	}
@@ -121,7 +122,7 @@ func (c *copier) raiseWatermark(ctx context.Context, id streams.ID) error {
 
 // lowerWatermark returns the command that lowers the watermark of a partition to an ID up to which it lacks no entry of the source.
 // common is its last entry that the source has too.
-func (c *copier) lowerWatermark(ctx context.Context, common streams.ID) ([]string, error) {
+func (c *copier) lowerWatermark(ctx context.Context, common streamid.ID) ([]string, error) {
 	cut, _ := c.nextCut()
 	watermark := minID(minID(c.here.Part.Closed, c.there.Part.Closed), cut)
 	if from, _ := common.Succ(); common.Less(watermark) {

@@ -21,7 +21,8 @@ import (
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // cluster is a site with any number of shards, which can have partitioned streams.
@@ -58,12 +59,12 @@ func (c *cluster) feed(_ context.Context, result any, words ...string) error {
 	switch words[0] {
 	case "HEADS":
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
-		slot = streams.CursorSlot(cursor)
+		slot = protocol.CursorSlot(cursor)
 	case "CLOSE":
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		end, err := router.CloseStream(c, []byte(words[1]))
-		*result.(*streams.FeedEnd) = end
+		*result.(*protocol.FeedEnd) = end
 		return err
 	}
 	v := c.send(slot, call.Read, question(words, c.level))
@@ -119,12 +120,12 @@ func (c *cluster) grow(name string, n int) {
 }
 
 // add appends an entry for each of the keys from 0 to n-1, and returns their IDs.
-func (c *cluster) add(name string, n int) (ids []streams.ID) {
+func (c *cluster) add(name string, n int) (ids []streamid.ID) {
 	c.t.Helper()
 	l := c.layout(name)
 	for key := range n {
 		v := c.ok(c.RunWords(l.For(l.OfKey(fmt.Append(nil, key)), fanouttest.Words(fmt.Sprint("XADD _ * k ", key)), 1)))
-		id, _ := streams.ParseReadID(v.Str)
+		id, _ := protocol.ParseReadID(v.Str)
 		ids = append(ids, id)
 		c.Sleep(0)
 	}
@@ -155,9 +156,9 @@ func (c *cluster) settle() {
 }
 
 // consume reads and acknowledges all that a group delivers, and returns the IDs for each key.
-func (c *cluster) consume(name, group string) map[string][]streams.ID {
+func (c *cluster) consume(name, group string) map[string][]streamid.ID {
 	c.t.Helper()
-	got, l := make(map[string][]streams.ID), c.layout(name)
+	got, l := make(map[string][]streamid.ID), c.layout(name)
 	for more := true; more; {
 		more = false
 		c.settle()
@@ -165,7 +166,7 @@ func (c *cluster) consume(name, group string) map[string][]streams.ID {
 			v := c.ok(c.Run(fmt.Sprintf("XREADGROUP GROUP %s c COUNT 3 STREAMS %s >", group, l.NameOf(p))))
 			for i := 0; !v.IsNull() && i < len(v.Elems[1].Elems); i++ {
 				e := v.Elems[1].Elems[i].Elems
-				id, _ := streams.ParseReadID(e[0].Str)
+				id, _ := protocol.ParseReadID(e[0].Str)
 				got[string(e[1].Elems[1].Str)], more = append(got[string(e[1].Elems[1].Str)], id), true
 				c.Run(fmt.Sprintf("XACK %s %s %v", l.NameOf(p), group, id))
 			}
@@ -196,7 +197,7 @@ func (c *cluster) describe(name string) string {
 	return text + fmt.Sprint(c.readable(name))
 }
 
-func (c *cluster) readable(name string) streams.ID {
+func (c *cluster) readable(name string) streamid.ID {
 	end, _ := router.CloseStream(c, []byte(name))
 	return end.Readable
 }
@@ -248,7 +249,7 @@ func (f *follower) target() *Target {
 // round runs a round in one shard.
 func (f *follower) round(shard int) *round {
 	s := f.to.Shards[shard]
-	var all []streams.Mirror
+	var all []protocol.Mirror
 	if err := json.Unmarshal(f.to.send(s.First, call.Read, []string{"_MIRRORS"}).Str, &all); err != nil {
 		f.to.t.Fatal(err)
 	}

@@ -13,7 +13,8 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/router/courier"
 	"millrace/state/generic"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // scaledSource returns a cluster whose stream s has grown from 2 to 4 to 8 partitions, with 20 keys and 3 entries for each.
@@ -32,10 +33,10 @@ func scaledSource(t *testing.T) *cluster {
 	return a
 }
 
-func wantKeyOrder(t *testing.T, got map[string][]streams.ID, entries int) {
+func wantKeyOrder(t *testing.T, got map[string][]streamid.ID, entries int) {
 	t.Helper()
 	for key, ids := range got {
-		if entries -= len(ids); !slices.IsSortedFunc(ids, streams.ID.Compare) {
+		if entries -= len(ids); !slices.IsSortedFunc(ids, streamid.ID.Compare) {
 			t.Errorf("key %s is delivered as %v", key, ids)
 		}
 	}
@@ -57,7 +58,7 @@ func TestPartitionedStreamIsCopiedAndPromoted(t *testing.T) {
 	newest := b.readable("s")
 	b.settle()
 	b.everywhere("_MIRROR m promoted")
-	if ids := b.add("s", 20); !newest.Less(slices.MinFunc(ids, streams.ID.Compare)) {
+	if ids := b.add("s", 20); !newest.Less(slices.MinFunc(ids, streamid.ID.Compare)) {
 		t.Errorf("new IDs %v are not above %v", ids, newest)
 	}
 	wantKeyOrder(t, b.consume("s", "g"), 80)
@@ -130,7 +131,7 @@ func TestPartitionedStreamIsFollowed(t *testing.T) {
 		}
 	}
 	for _, s := range b.Shards {
-		if names := b.send(s.First, call.Read, []string{"_HEADS", fmt.Sprint(streams.SlotCursor(s.First)), ""}); strings.Contains(string(names.Str), "Name") {
+		if names := b.send(s.First, call.Read, []string{"_HEADS", fmt.Sprint(protocol.SlotCursor(s.First)), ""}); strings.Contains(string(names.Str), "Name") {
 			t.Errorf("the copy keeps %s", names.Str)
 		}
 	}
@@ -204,7 +205,7 @@ func TestFailBackOfPartitionedStream(t *testing.T) {
 			}
 			aside := 0
 			for _, s := range a.Shards {
-				for _, key := range a.send(s.First, call.Read, []string{"SCAN", string(generic.ScanStart(s.First)), "COUNT", "1000", "MATCH", streams.Unmirrored + "*}s"}).Elems[1].Elems {
+				for _, key := range a.send(s.First, call.Read, []string{"SCAN", string(generic.ScanStart(s.First)), "COUNT", "1000", "MATCH", protocol.Unmirrored + "*}s"}).Elems[1].Elems {
 					aside += int(a.Run("XLEN " + string(key.Str)).Int)
 				}
 			}
@@ -325,12 +326,12 @@ func TestDelayedEntryInTheWayOfAFailBack(t *testing.T) {
 	ticket := a.each("s", "XADD # DELAY 3600000 * k 1")[0].Str
 	follow(a, b).catchUp()
 	b.everywhere("_MIRROR m promoted")
-	if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err != nil {
+	if err := refuseDelayed(t.Context(), a.feed, b.feed, protocol.Mirror{}); err != nil {
 		t.Errorf("before the SCALE: %v", err)
 	}
 	b.grow("s", 2)
 	b.add("s", 8)
-	if err := refuseDelayed(t.Context(), a.feed, b.feed, streams.Mirror{}); err == nil || !strings.HasPrefix(err.Error(), `"s" has delayed`) {
+	if err := refuseDelayed(t.Context(), a.feed, b.feed, protocol.Mirror{}); err == nil || !strings.HasPrefix(err.Error(), `"s" has delayed`) {
 		t.Errorf("after the SCALE: %v", err)
 	}
 	back, reported := follow(b, a), false

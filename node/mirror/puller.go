@@ -14,7 +14,7 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/format/op"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const (
@@ -54,7 +54,7 @@ type Target struct {
 
 // Part is a mirror in one shard.
 type Part struct {
-	streams.Mirror
+	protocol.Mirror
 	Shard       uint32
 	First, Last uint16 // slots
 }
@@ -79,7 +79,7 @@ type Progress struct {
 
 // Stalled reports whether the part should copy, and has not been able to catch up for a while.
 func (p Progress) Stalled() bool {
-	return p.State == streams.MirrorFollowing && p.Problem != "" && p.Lag >= stallAfter
+	return p.State == protocol.MirrorFollowing && p.Problem != "" && p.Lag >= stallAfter
 }
 
 // Puller runs the mirrors of a node. Its methods are safe for concurrent use.
@@ -109,7 +109,7 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 	p.log = log
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := make(map[streams.Mirror]context.CancelFunc)
+	running := make(map[protocol.Mirror]context.CancelFunc)
 	for tick.Sleep(ctx, tick.Until(time.Second)) {
 		wanted := p.take(p.Parts(ctx))
 		for m, stop := range running {
@@ -131,16 +131,16 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 }
 
 // whole returns the mirror without its epoch, which differs between shards.
-func (p Part) whole() streams.Mirror {
+func (p Part) whole() protocol.Mirror {
 	p.Epoch = 0
 	return p.Mirror
 }
 
 // take replaces the parts, and returns the mirrors that follow.
-func (p *Puller) take(parts []Part) map[streams.Mirror]bool {
+func (p *Puller) take(parts []Part) map[protocol.Mirror]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next, following := make(map[Part]Progress), make(map[streams.Mirror]bool)
+	next, following := make(map[Part]Progress), make(map[protocol.Mirror]bool)
 	for _, part := range parts {
 		noted := part.BehindMS
 		part.BehindMS = 0
@@ -148,10 +148,10 @@ func (p *Puller) take(parts []Part) map[streams.Mirror]bool {
 		if !known {
 			pr = p.firstProgress(part, noted)
 		}
-		if pr.noted = noted; part.State != streams.MirrorPromoted {
+		if pr.noted = noted; part.State != protocol.MirrorPromoted {
 			next[part] = pr
 		}
-		if part.State == streams.MirrorFollowing {
+		if part.State == protocol.MirrorFollowing {
 			following[part.whole()] = true
 		}
 	}
@@ -171,7 +171,7 @@ func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
 			return pr
 		}
 	}
-	if part.State == streams.MirrorFollowing {
+	if part.State == protocol.MirrorFollowing {
 		pr.Problem = unanswered
 	}
 	return pr
@@ -181,7 +181,7 @@ func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
 const unanswered = "the source has not answered the new leader yet"
 
 // follow runs one round after another for each part of m, until ctx ends.
-func (p *Puller) follow(ctx context.Context, m streams.Mirror) {
+func (p *Puller) follow(ctx context.Context, m protocol.Mirror) {
 	source := newSource(ctx, m, p.Dial)
 	var memories map[Part]*memory
 	for pause := time.Duration(0); tick.Sleep(ctx, pause); {

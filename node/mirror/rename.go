@@ -7,7 +7,7 @@ import (
 
 	"millrace/internal/kv"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A value keeps its slot and its number through a RENAME. So the mirror finds the new name of a stray by these two, and renames its copy.
@@ -23,8 +23,8 @@ type value struct {
 	number uint64
 }
 
-func valueOf(h *streams.FeedHead, number uint64) value {
-	return value{streams.CursorSlot(h.Cursor), number}
+func valueOf(h *protocol.FeedHead, number uint64) value {
+	return value{protocol.CursorSlot(h.Cursor), number}
 }
 
 // unmatched are the names of some slots that lack their copy: they have a stray, or nothing.
@@ -92,7 +92,7 @@ func (r *round) rename(ctx context.Context, u unmatched, to map[string]string, c
 			u[m[1]] = new(pair)
 		}
 		if err == nil {
-			u[m[1]].here, u[m[0]].here = u[m[0]].here, streams.FeedHead{}
+			u[m[1]].here, u[m[0]].here = u[m[0]].here, protocol.FeedHead{}
 			u[m[1]].here.Name = []byte(m[1])
 		} else { // nothing is known about these names until the next round
 			*u[m[0]], *u[m[1]] = pair{}, pair{}
@@ -105,7 +105,7 @@ func (r *round) rename(ctx context.Context, u unmatched, to map[string]string, c
 }
 
 // parkingName returns a name for a stream that has its slot and its prefix.
-func parkingName(prefix string, h *streams.FeedHead) string {
+func parkingName(prefix string, h *protocol.FeedHead) string {
 	stem := fmt.Appendf(nil, "%s:replaced:%d:", h.Name[:min(len(h.Name), len(prefix)+200)], h.Number)
 	for i, slot := 0, kv.Slot(h.Name); ; i++ { // every slot comes up within six digits
 		if name := fmt.Append(stem, i); kv.Slot(name) == slot {

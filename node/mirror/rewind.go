@@ -11,7 +11,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/keyspace"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // rewind makes the stream the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 goes, and the next
@@ -30,7 +31,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	// The last ID cannot go back among cold entries. Then the stream is emptied and copied again. That loses nothing,
 	// because the source has each remaining entry, or has deleted it.
 	if err = c.lowerLast(ctx, common); admin.Refused(err, "ERR XSETID is not supported with cold entries") {
-		err = c.lowerLast(ctx, streams.ID{}, []string{"XTRIM", c.name, "MAXLEN", "0"})
+		err = c.lowerLast(ctx, streamid.ID{}, []string{"XTRIM", c.name, "MAXLEN", "0"})
 	}
 	if err != nil {
 		return err
@@ -41,7 +42,7 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 }
 
 // lowerLast runs commands, and sets the last ID in the same write.
-func (c *copier) lowerLast(ctx context.Context, last streams.ID, commands ...[]string) error {
+func (c *copier) lowerLast(ctx context.Context, last streamid.ID, commands ...[]string) error {
 	if c.here.IsPartition() {
 		lower, err := c.lowerWatermark(ctx, last)
 		if err != nil {
@@ -58,22 +59,22 @@ func (c *copier) lowerLast(ctx context.Context, last streams.ID, commands ...[]s
 
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
 // Deadlines do not count, because an entry without its deadline is better than none.
-func (c *copier) lastCommon(ctx context.Context) (streams.ID, error) {
+func (c *copier) lastCommon(ctx context.Context) (streamid.ID, error) {
 	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last, false)
 	if err != nil {
-		return streams.ID{}, err
+		return streamid.ID{}, err
 	}
 	upTo := c.here.Last
 	if !gap.IsZero() {
 		upTo, _ = gap.Pred()
 	}
-	for page, err := range c.Feed.pages(ctx, &c.here, upTo, streams.ID{}) {
-		var own []streams.FeedEntry
+	for page, err := range c.Feed.pages(ctx, &c.here, upTo, streamid.ID{}) {
+		var own []protocol.FeedEntry
 		if err == nil {
 			own, err = c.source.lacks(ctx, &c.there, page, false)
 		}
 		if err != nil {
-			return streams.ID{}, err
+			return streamid.ID{}, err
 		}
 		for i, e := range page {
 			if i == len(own) || own[i].ID != e.ID {
@@ -81,11 +82,11 @@ func (c *copier) lastCommon(ctx context.Context) (streams.ID, error) {
 			}
 		}
 	}
-	return streams.ID{}, nil
+	return streamid.ID{}, nil
 }
 
 // cut deletes the entries after an ID.
-func (c *copier) cut(ctx context.Context, after streams.ID, keep bool) error {
+func (c *copier) cut(ctx context.Context, after streamid.ID, keep bool) error {
 	from, _ := after.Succ() // the last ID is greater
 	for page, err := range c.Feed.pages(ctx, &c.here, from, c.here.Last) {
 		if err == nil && keep {
@@ -105,7 +106,7 @@ func (c *copier) cut(ctx context.Context, after streams.ID, keep bool) error {
 const refsAtOnce = 4000
 
 // takeBack deletes entries from the pending lists too, because other entries of the source may get their IDs.
-func (c *copier) takeBack(ctx context.Context, entries []streams.FeedEntry) error {
+func (c *copier) takeBack(ctx context.Context, entries []protocol.FeedEntry) error {
 	for some := range slices.Chunk(entries, max(refsAtOnce/(len(c.here.Groups)+1), 1)) {
 		words := []string{"XDELEX", c.name, "DELREF", "IDS", fmt.Sprint(len(some))}
 		for _, e := range some {
@@ -118,7 +119,7 @@ func (c *copier) takeBack(ctx context.Context, entries []streams.FeedEntry) erro
 	return nil
 }
 
-func deletes(name string, entries []streams.FeedEntry) []string {
+func deletes(name string, entries []protocol.FeedEntry) []string {
 	words := []string{"XDEL", name}
 	for _, e := range entries {
 		words = append(words, e.ID.String())
@@ -127,7 +128,7 @@ func deletes(name string, entries []streams.FeedEntry) []string {
 }
 
 // setAside adds the entries that the source lacks to another stream. It may be repeated, because they keep their IDs.
-func (c *copier) setAside(ctx context.Context, page []streams.FeedEntry) error {
+func (c *copier) setAside(ctx context.Context, page []protocol.FeedEntry) error {
 	own, err := c.source.lacks(ctx, &c.there, page, false)
 	if err != nil || len(own) == 0 {
 		return err
@@ -142,12 +143,12 @@ var errAsides = errors.New("too many unmirrored: streams have its name; delete s
 
 // addAside adds entries of the stream to the one that has a name after its prefix. That one may have greater IDs from an earlier
 // time. The entries that it refuses then go to the next one, whose time is a millisecond later.
-func (c *copier) addAside(ctx context.Context, name string, own []streams.FeedEntry) (err error) {
+func (c *copier) addAside(ctx context.Context, name string, own []protocol.FeedEntry) (err error) {
 	if err := c.write(ctx, 0); err != nil { // after a promotion, they are the entries of clients
 		return err
 	}
 	for i := range uint64(maxAsides) {
-		aside := fmt.Sprintf("%s%d:%s", streams.Unmirrored, c.epoch+i, name)
+		aside := fmt.Sprintf("%s%d:%s", protocol.Unmirrored, c.epoch+i, name)
 		if len(aside) > keyspace.MaxKeyLen {
 			aside = fmt.Sprintf("%.200s:%x", aside, sha256.Sum256([]byte(name)))
 		}
@@ -159,7 +160,7 @@ func (c *copier) addAside(ctx context.Context, name string, own []streams.FeedEn
 }
 
 // addTo adds entries to a stream of no mirror. It returns those that the stream still lacks, because it has greater IDs.
-func (c *copier) addTo(ctx context.Context, name string, entries []streams.FeedEntry) ([]streams.FeedEntry, error) {
+func (c *copier) addTo(ctx context.Context, name string, entries []protocol.FeedEntry) ([]protocol.FeedEntry, error) {
 	replies, err := c.Write(ctx, name, appends(name, entries, false))
 	if err != nil || refusalIn(replies) == nil {
 		return nil, err
@@ -168,10 +169,10 @@ func (c *copier) addTo(ctx context.Context, name string, entries []streams.FeedE
 	if err := refusalIn(slices.DeleteFunc(replies, tooSmall)); err != nil {
 		return nil, err
 	}
-	var first streams.FeedEntries // for the number of the stream; HEAD needs level 3
+	var first protocol.FeedEntries // for the number of the stream; HEAD needs level 3
 	id := entries[0].ID.String()
 	if err := c.Feed(ctx, &first, "ENTRIES", name, id, id); err != nil {
 		return nil, err
 	}
-	return c.Feed.lacks(ctx, &streams.FeedHead{Name: []byte(name), Number: first.Number}, entries, false)
+	return c.Feed.lacks(ctx, &protocol.FeedHead{Name: []byte(name), Number: first.Number}, entries, false)
 }

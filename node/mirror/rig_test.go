@@ -23,7 +23,7 @@ import (
 	"millrace/resp"
 	"millrace/state"
 	"millrace/state/generic"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // site is a cluster of two shards in memory.
@@ -141,15 +141,15 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 	slot := kv.Slot([]byte(words[1]))
 	if words[0] == "HEADS" {
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
-		slot = streams.CursorSlot(cursor)
+		slot = protocol.CursorSlot(cursor)
 	}
 	err := json.Unmarshal(s.call(slot, question(words, s.level))[0].Str, result)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if page, ok := result.(*streams.FeedEntries); ok {
+	if page, ok := result.(*protocol.FeedEntries); ok {
 		s.read += len(page.Entries)
 	}
-	if page, ok := result.(*streams.StatePage); ok {
+	if page, ok := result.(*protocol.StatePage); ok {
 		s.items += len(page.Items(nil))
 	}
 	return err
@@ -157,12 +157,12 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 
 // question returns the command with which a node answers a question of the feed.
 func question(words []string, active uint8) []string {
-	return append([]string{"_" + words[0]}, streams.FeedArgs(words[0], words[1:], active)...)
+	return append([]string{"_" + words[0]}, protocol.FeedArgs(words[0], words[1:], active)...)
 }
 
 // mirror returns the only mirror of a shard.
-func (s *site) mirror(shard uint16) streams.Mirror {
-	var all []streams.Mirror
+func (s *site) mirror(shard uint16) protocol.Mirror {
+	var all []protocol.Mirror
 	if err := json.Unmarshal(s.call(shard*half, []string{"_MIRRORS"})[0].Str, &all); err != nil {
 		s.t.Fatal(err)
 	}
@@ -250,12 +250,12 @@ func (l *link) wantEqual() {
 	l.t.Helper()
 	want, got := l.from.streams(""), l.to.streams("")
 	for name := range got {
-		if _, ok := want[name]; !ok && !strings.HasPrefix(name, streams.Unmirrored) {
+		if _, ok := want[name]; !ok && !strings.HasPrefix(name, protocol.Unmirrored) {
 			l.t.Errorf("only the mirror has %q", name)
 		}
 	}
 	for name := range want {
-		if text, ok := got[name]; (!ok || text != want[name]) && !strings.HasPrefix(name, streams.Unmirrored) {
+		if text, ok := got[name]; (!ok || text != want[name]) && !strings.HasPrefix(name, protocol.Unmirrored) {
 			l.t.Errorf("%q is %.80q in the mirror, and %.80q at the source", name, text, want[name])
 		}
 	}

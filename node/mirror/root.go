@@ -12,7 +12,8 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // The root and the partitions of a stream have the same names on both sides, so each is copied by the leader of its own slot. The
@@ -83,7 +84,7 @@ func saltWords(l *partition.Layout, n int) (words []string) {
 }
 
 // change makes a change of a root here, and waits for its end. An origin above 0 becomes that of the root.
-func (t *Target) change(ctx context.Context, name string, root *streams.FeedHead, epoch, origin uint64, words ...string) error {
+func (t *Target) change(ctx context.Context, name string, root *protocol.FeedHead, epoch, origin uint64, words ...string) error {
 	argv := op.MirrorChange(name, epoch, root.Number, origin, words).Strings()
 	replies, err := t.Write(ctx, name, [][]string{argv})
 	if err != nil {
@@ -136,7 +137,7 @@ func (c *copier) drop(ctx context.Context) error {
 }
 
 // unlink takes DEAD-LETTER back in the groups of a root here that name the stream dead, or any stream if dead is nil. The roots share a slot.
-func (c *copier) unlink(ctx context.Context, root *streams.FeedHead, dead []byte) error {
+func (c *copier) unlink(ctx context.Context, root *protocol.FeedHead, dead []byte) error {
 	for _, g := range root.Groups {
 		if len(g.DeadLetter) == 0 || dead != nil && !bytes.Equal(g.DeadLetter, dead) {
 			continue
@@ -197,7 +198,7 @@ func (c *copier) adopt(ctx context.Context) error {
 // renewGroup destroys a group. If the source has it, it is created again at once, because the source may be lost before the next round.
 func (c *copier) renewGroup(ctx context.Context, name []byte) error {
 	err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(name))
-	i := slices.IndexFunc(c.there.Groups, func(g streams.FeedGroup) bool { return bytes.Equal(g.Name, name) })
+	i := slices.IndexFunc(c.there.Groups, func(g protocol.FeedGroup) bool { return bytes.Equal(g.Name, name) })
 	if err != nil || i < 0 {
 		return err
 	}
@@ -221,7 +222,7 @@ func (c *copier) discard(ctx context.Context) error {
 
 // setAllAside sets the entries of one partition aside. Its delayed ones stay.
 func (c *copier) setAllAside(ctx context.Context, p pair) error {
-	return c.ofPartition(p).cut(ctx, streams.ID{}, true)
+	return c.ofPartition(p).cut(ctx, streamid.ID{}, true)
 }
 
 // ofPartition returns a copier for a partition here that the source does not have in this form. So it counts as forgotten.
@@ -269,9 +270,9 @@ func (c *copier) define(ctx context.Context) error {
 			return err
 		}
 	}
-	kept := make(map[string]streams.FeedGroup)
+	kept := make(map[string]protocol.FeedGroup)
 	for _, g := range c.here.Groups {
-		if slices.ContainsFunc(c.there.Groups, func(o streams.FeedGroup) bool { return sameGroup(g, o) }) {
+		if slices.ContainsFunc(c.there.Groups, func(o protocol.FeedGroup) bool { return sameGroup(g, o) }) {
 			kept[string(g.Name)] = g
 		} else if err := c.alter(ctx, "XGROUP", "DESTROY", c.name, string(g.Name)); err != nil {
 			return err
@@ -291,20 +292,20 @@ func (c *copier) define(ctx context.Context) error {
 }
 
 // rootOptions returns the options of XCFGSET that the root here must have.
-func (c *copier) rootOptions() streams.FeedOptions {
+func (c *copier) rootOptions() protocol.FeedOptions {
 	want := sharedOptions(c.there.Part.Options)
 	if !c.carries {
 		return want
 	}
-	own := make(streams.Options, len(want))
+	own := make(protocol.Options, len(want))
 	for name, value := range want {
 		own[name] = string(value)
 	}
-	return streams.MirroredOptions(own, c.there.State.Rule, c.here.State.Rule).ForFeed()
+	return protocol.MirroredOptions(own, c.there.State.Rule, c.here.State.Rule).ForFeed()
 }
 
 // defineGroup creates the copy of g unless it exists, and gives it the options of g.
-func (c *copier) defineGroup(ctx context.Context, g streams.FeedGroup, have streams.FeedOptions, exists bool) error {
+func (c *copier) defineGroup(ctx context.Context, g protocol.FeedGroup, have protocol.FeedOptions, exists bool) error {
 	if !exists {
 		if err := c.alter(ctx, append([]string{"XGROUP", "CREATE", c.name, string(g.Name), "0"}, orderedWords(g)...)...); err != nil {
 			return err
@@ -345,8 +346,8 @@ func (c *copier) mayLink(ctx context.Context, dead []byte) error {
 }
 
 // optionChanges returns the names and values that turn the options have into want. reset is the value that takes most options back.
-func optionChanges(have, want streams.FeedOptions, reset string) []string {
-	changes := streams.Options{}
+func optionChanges(have, want protocol.FeedOptions, reset string) []string {
+	changes := protocol.Options{}
 	for name := range have {
 		changes[name] = cmp.Or(map[string]string{"compact": "OFF", "paused": "NO"}[name], reset)
 	}
@@ -361,7 +362,7 @@ func optionChanges(have, want streams.FeedOptions, reset string) []string {
 // closeSource closes the partitions of the source, so that those here can raise their watermarks to its newest entry. The lag counts
 // until readers see that entry here. The sweep of a root remembers it, because a root has no entries to sweep.
 func (c *copier) closeSource(ctx context.Context) error {
-	var here, there streams.FeedEnd
+	var here, there protocol.FeedEnd
 	err := c.source(ctx, &there, "CLOSE", c.name)
 	if err == nil {
 		err = c.Feed(ctx, &here, "CLOSE", c.name) // it closes nothing in a copy
@@ -377,7 +378,7 @@ func (c *copier) closeSource(ctx context.Context) error {
 	case s.after.IsZero():
 		s.after = there.Readable
 	case !here.Readable.Less(s.after):
-		s.since, s.after = s.began, streams.ID{}
+		s.since, s.after = s.began, streamid.ID{}
 	}
 	return nil
 }

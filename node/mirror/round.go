@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const (
@@ -134,7 +134,7 @@ func (r *round) walk(ctx context.Context) error {
 		return err
 	}
 	waiting := make(unmatched)
-	for cursor := streams.SlotCursor(r.part.First); cursor < streams.SlotCursor(r.part.Last+1); {
+	for cursor := protocol.SlotCursor(r.part.First); cursor < protocol.SlotCursor(r.part.Last+1); {
 		l, err := list(ctx, timed, r.source, r.part.Mirror, cursor)
 		if err != nil {
 			return err
@@ -155,7 +155,7 @@ func (r *round) walk(ctx context.Context) error {
 		}
 		ready, all := make(unmatched), len(waiting) > maxUnmatched
 		for name, p := range waiting {
-			if all || streams.SlotCursor(p.slot()+1) <= cursor {
+			if all || protocol.SlotCursor(p.slot()+1) <= cursor {
 				ready[name] = p
 				delete(waiting, name)
 			}
@@ -165,7 +165,7 @@ func (r *round) walk(ctx context.Context) error {
 	return nil
 }
 
-func (p *pair) slot() uint16 { return streams.CursorSlot(max(p.here.Cursor, p.there.Cursor)) }
+func (p *pair) slot() uint16 { return protocol.CursorSlot(max(p.here.Cursor, p.there.Cursor)) }
 
 // mention notes a stream of the source that users will expect here, if no mirror copies it.
 func (r *round) mention(name []byte) {
@@ -263,7 +263,7 @@ func (r *round) noteGone(name string, p *pair) {
 	g, known := r.gone[p.here.Number]
 	switch {
 	case known:
-		r.due = append(r.due, r.copier(name, &pair{here: streams.FeedHead{Number: p.here.Number, Last: p.here.Last}}))
+		r.due = append(r.due, r.copier(name, &pair{here: protocol.FeedHead{Number: p.here.Number, Last: p.here.Last}}))
 	case len(r.found) < maxRemembered:
 		g = goneStream{found: time.Now(), since: r.whole}
 	default:

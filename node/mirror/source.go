@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/admin"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const (
@@ -27,14 +27,14 @@ func Over(c *admin.Conn, cluster string) Feed {
 
 // source keeps connections to the nodes of a mirror's source, until ctx ends.
 type source struct {
-	streams.Mirror
+	protocol.Mirror
 	ctx  context.Context
 	dial func(context.Context, string) (*admin.Conn, error)
 	idle chan *admin.Conn
 	turn atomic.Int64 // chooses the address, and moves on when that fails
 }
 
-func newSource(ctx context.Context, m streams.Mirror, dial func(context.Context, string) (*admin.Conn, error)) *source {
+func newSource(ctx context.Context, m protocol.Mirror, dial func(context.Context, string) (*admin.Conn, error)) *source {
 	return &source{Mirror: m, ctx: ctx, dial: dial, idle: make(chan *admin.Conn, workers+1)}
 }
 

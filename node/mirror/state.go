@@ -10,7 +10,8 @@ import (
 	"sync"
 
 	"millrace/internal/format/changes"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // Besides its entries a stream has options, delayed entries, idempotent IDs and the retries of its groups. Package streams defines
@@ -27,12 +28,12 @@ type progress struct {
 	copy        uint64 // the value number here; zero: the round has created the stream
 	here, there uint64 // the digests after the last complete page
 	position    changes.JournalPosition
-	rest        []streams.StateSpan
+	rest        []protocol.StateSpan
 }
 
 // state returns a page of the state of h. It returns errChanged if that is another stream by now.
-func (f Feed) state(ctx context.Context, h *streams.FeedHead, q streams.StateQuery) (*streams.StatePage, error) {
-	page := new(streams.StatePage)
+func (f Feed) state(ctx context.Context, h *protocol.FeedHead, q protocol.StateQuery) (*protocol.StatePage, error) {
+	page := new(protocol.StatePage)
 	if h.Number == 0 {
 		return page, nil
 	}
@@ -52,7 +53,7 @@ func (f Feed) state(ctx context.Context, h *streams.FeedHead, q streams.StateQue
 }
 
 // carried reports whether the mirror with an epoch has copied the state of h. Otherwise its delayed entries are its own.
-func carried(h *streams.FeedHead, epoch uint64) bool {
+func carried(h *protocol.FeedHead, epoch uint64) bool {
 	return h.State != nil && h.State.Carried && h.Origin.Epoch == epoch
 }
 
@@ -106,11 +107,11 @@ func (c *copier) copyState(ctx context.Context) error {
 	seen := c.there.State.Journal.Position()
 	p.here, p.there = 0, 0
 	for range pagesInTurn {
-		if len(p.rest) > streams.MaxStateSpans {
+		if len(p.rest) > protocol.MaxStateSpans {
 			*p = progress{copy: p.copy}
 		}
 		noGroups := c.here.MoreGroups || c.there.MoreGroups
-		page, err := c.source.state(ctx, &c.there, streams.StateQuery{Since: &p.position, Seen: seen, Spans: p.rest, NoGroups: noGroups})
+		page, err := c.source.state(ctx, &c.there, protocol.StateQuery{Since: &p.position, Seen: seen, Spans: p.rest, NoGroups: noGroups})
 		if err != nil {
 			return err
 		}
@@ -135,7 +136,7 @@ func (c *copier) copyState(ctx context.Context) error {
 }
 
 // install copies the entries that the source had when it read a page, and then the page.
-func (c *copier) install(ctx context.Context, page *streams.StatePage) (receipt streams.StateReceipt, err error) {
+func (c *copier) install(ctx context.Context, page *protocol.StatePage) (receipt protocol.StateReceipt, err error) {
 	lostTickets := page.Base.Stream.Tickets < c.there.State.Tickets
 	if page.Last.Less(c.here.Last) || lostTickets { // the next round sets aside what the source has lost
 		return receipt, errChanged
@@ -162,8 +163,8 @@ func (c *copier) install(ctx context.Context, page *streams.StatePage) (receipt 
 	}
 }
 
-func (c *copier) send(ctx context.Context, page *streams.StatePage) (receipt streams.StateReceipt, err error) {
-	words, err := streams.SetStateWords(c.name, page)
+func (c *copier) send(ctx context.Context, page *protocol.StatePage) (receipt protocol.StateReceipt, err error) {
+	words, err := protocol.SetStateWords(c.name, page)
 	if err != nil {
 		return receipt, err
 	}
@@ -174,7 +175,7 @@ func (c *copier) send(ctx context.Context, page *streams.StatePage) (receipt str
 	return receipt, err
 }
 
-// copyReceiver copies the new entries of a stream to which jobs have moved; see streams.StateReceipt.
+// copyReceiver copies the new entries of a stream to which jobs have moved; see protocol.StateReceipt.
 func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
 	if !c.mayCopyOthers {
 		return errReceivers
@@ -191,7 +192,7 @@ func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
 			other.epoch = other.here.Part.Epoch
 		}
 		_, awaitsScale := other.nextCut()
-		if awaitsScale || other.here.Origin != (streams.Origin{Epoch: other.epoch, Number: other.there.Number}) {
+		if awaitsScale || other.here.Origin != (protocol.Origin{Epoch: other.epoch, Number: other.there.Number}) {
 			return errWaits
 		}
 		if err = other.copyUpTo(ctx, other.there.Last); !errors.Is(err, errChanged) { // otherwise another worker has written to it
@@ -214,12 +215,12 @@ func (c *copier) setDelayedAside(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var own []streams.FeedEntry
+		var own []protocol.FeedEntry
 		for _, e := range ours.Base.Stream.Scheduled {
-			if theirs[streams.StateItem{Section: streams.SectionScheduled, ID: streams.ID(e.Ticket)}] == string(e.Record) {
+			if theirs[protocol.StateItem{Section: protocol.SectionScheduled, ID: e.Ticket}] == string(e.Record) {
 				continue
 			}
-			s, err := streams.ScheduleOf(e.Record)
+			s, err := protocol.ScheduleOf(e.Record)
 			if err != nil {
 				return err
 			}
@@ -228,11 +229,11 @@ func (c *copier) setDelayedAside(ctx context.Context) error {
 				if err != nil {
 					return err
 				}
-				if streams.SameSchedule([]byte(byName[string(s.Name)]), e.Record) {
+				if protocol.SameSchedule([]byte(byName[string(s.Name)]), e.Record) {
 					continue
 				}
 			}
-			own = append(own, streams.FeedEntry{ID: streams.ID(e.Ticket), Words: asideWords(s)})
+			own = append(own, protocol.FeedEntry{ID: e.Ticket, Words: asideWords(s)})
 		}
 		if err := c.cancelDelayed(ctx, own); err != nil {
 			return err
@@ -242,11 +243,11 @@ func (c *copier) setDelayedAside(ctx context.Context) error {
 }
 
 // scheduled returns the pages with all delayed and repeating entries of a stream.
-func (f Feed) scheduled(ctx context.Context, h *streams.FeedHead) iter.Seq2[*streams.StatePage, error] {
-	return func(yield func(*streams.StatePage, error) bool) {
-		spans := []streams.StateSpan{{Section: streams.SectionScheduled, To: streams.MaxID}}
+func (f Feed) scheduled(ctx context.Context, h *protocol.FeedHead) iter.Seq2[*protocol.StatePage, error] {
+	return func(yield func(*protocol.StatePage, error) bool) {
+		spans := []protocol.StateSpan{{Section: protocol.SectionScheduled, To: streamid.Max}}
 		for h.Number != 0 && len(spans) > 0 {
-			page, err := f.state(ctx, h, streams.StateQuery{Spans: spans, NoGroups: true})
+			page, err := f.state(ctx, h, protocol.StateQuery{Spans: spans, NoGroups: true})
 			if !yield(page, err) || err != nil {
 				return
 			}
@@ -256,14 +257,14 @@ func (f Feed) scheduled(ctx context.Context, h *streams.FeedHead) iter.Seq2[*str
 }
 
 // schedules returns the records of the repeating entries of a stream, by their names.
-func (f Feed) schedules(ctx context.Context, h *streams.FeedHead) (map[string]string, error) {
+func (f Feed) schedules(ctx context.Context, h *protocol.FeedHead) (map[string]string, error) {
 	records := make(map[string]string)
 	for page, err := range f.scheduled(ctx, h) {
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range page.Base.Stream.Scheduled {
-			s, err := streams.ScheduleOf(e.Record)
+			s, err := protocol.ScheduleOf(e.Record)
 			if err != nil {
 				return nil, err
 			}
@@ -276,7 +277,7 @@ func (f Feed) schedules(ctx context.Context, h *streams.FeedHead) (map[string]st
 }
 
 // asideWords returns the fields of a delayed entry, and for a schedule also its name and its period.
-func asideWords(s streams.Schedule) [][]byte {
+func asideWords(s protocol.Schedule) [][]byte {
 	if len(s.Name) == 0 {
 		return s.Words
 	}
@@ -287,7 +288,7 @@ func asideWords(s streams.Schedule) [][]byte {
 	return words
 }
 
-func (c *copier) cancelDelayed(ctx context.Context, own []streams.FeedEntry) error {
+func (c *copier) cancelDelayed(ctx context.Context, own []protocol.FeedEntry) error {
 	if len(own) == 0 {
 		return nil
 	}
@@ -306,10 +307,10 @@ func (c *copier) cancelDelayed(ctx context.Context, own []streams.FeedEntry) err
 }
 
 // items returns the base of a stream and all its items in some spans; see StatePage.Items.
-func (f Feed) items(ctx context.Context, h *streams.FeedHead, spans []streams.StateSpan, noGroups bool, rule streams.Options) (map[streams.StateItem]string, error) {
-	all := make(map[streams.StateItem]string)
+func (f Feed) items(ctx context.Context, h *protocol.FeedHead, spans []protocol.StateSpan, noGroups bool, rule protocol.Options) (map[protocol.StateItem]string, error) {
+	all := make(map[protocol.StateItem]string)
 	for {
-		page, err := f.state(ctx, h, streams.StateQuery{Spans: spans, NoGroups: noGroups})
+		page, err := f.state(ctx, h, protocol.StateQuery{Spans: spans, NoGroups: noGroups})
 		if err != nil {
 			return nil, err
 		}

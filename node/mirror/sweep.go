@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A copy has all entries of its source. So if it is longer, the source has deleted some in the middle. A sweep finds them: it
@@ -19,11 +20,11 @@ const wideChunks, narrowChunks = 128, 4
 
 // sweep is a pass over a stream. It may take several rounds.
 type sweep struct {
-	since time.Time  // the copy has followed all deletions before it; zero: that is not known
-	began time.Time  // of the round in which the pass began
-	after streams.ID // the pass has dealt with the entries up to it
-	turns int        // pages that it may still read in this round
-	open  bool       // the copy may have deleted entries still
+	since time.Time   // the copy has followed all deletions before it; zero: that is not known
+	began time.Time   // of the round in which the pass began
+	after streamid.ID // the pass has dealt with the entries up to it
+	turns int         // pages that it may still read in this round
+	open  bool        // the copy may have deleted entries still
 }
 
 // errTurnOver ends a sweep until the next round.
@@ -37,7 +38,7 @@ func (c *copier) deleteSurplus(ctx context.Context) error {
 	s.turns = pagesInTurn
 	err := c.sweepRanges(ctx, c.here.Last, wideChunks)
 	if s.open = c.surplus(); err == nil {
-		s.since, s.after = s.began, streams.ID{}
+		s.since, s.after = s.began, streamid.ID{}
 	}
 	if errors.Is(err, errTurnOver) {
 		return nil
@@ -46,7 +47,7 @@ func (c *copier) deleteSurplus(ctx context.Context) error {
 }
 
 // sweepRanges sweeps up to an ID, in ranges of so many chunks.
-func (c *copier) sweepRanges(ctx context.Context, to streams.ID, chunks int) error {
+func (c *copier) sweepRanges(ctx context.Context, to streamid.ID, chunks int) error {
 	for s := &c.sweep; c.surplus() && s.after.Less(to); {
 		if s.turns--; s.turns < 0 {
 			return errTurnOver
@@ -73,7 +74,7 @@ func (c *copier) sweepRanges(ctx context.Context, to streams.ID, chunks int) err
 }
 
 // compareCounts returns the ends of the next ranges, and whether both sides have the same number of entries in each.
-func (c *copier) compareCounts(ctx context.Context, to streams.ID, chunks int) (ends []streams.ID, same []bool, err error) {
+func (c *copier) compareCounts(ctx context.Context, to streamid.ID, chunks int) (ends []streamid.ID, same []bool, err error) {
 	if err := c.Feed(ctx, &ends, "CUTS", c.name, c.sweep.after.String(), to.String(), fmt.Sprint(chunks)); err != nil {
 		return nil, nil, err
 	}
@@ -94,7 +95,7 @@ func (c *copier) compareCounts(ctx context.Context, to streams.ID, chunks int) (
 
 // sweepEntries deletes the entries up to an ID that the source lacks. It deals with one page even if the turn is over, so that
 // each round gets further.
-func (c *copier) sweepEntries(ctx context.Context, to streams.ID) error {
+func (c *copier) sweepEntries(ctx context.Context, to streamid.ID) error {
 	s := &c.sweep
 	if !c.surplus() {
 		return nil
@@ -119,8 +120,8 @@ func (c *copier) sweepEntries(ctx context.Context, to streams.ID) error {
 }
 
 // deleteGone deletes the entries of a page whose IDs the source lacks.
-func (c *copier) deleteGone(ctx context.Context, page []streams.FeedEntry) error {
-	kept := make(map[streams.ID]bool)
+func (c *copier) deleteGone(ctx context.Context, page []protocol.FeedEntry) error {
+	kept := make(map[streamid.ID]bool)
 	for others, err := range c.source.pages(ctx, &c.there, page[0].ID, page[len(page)-1].ID) {
 		if err != nil {
 			return err
@@ -129,7 +130,7 @@ func (c *copier) deleteGone(ctx context.Context, page []streams.FeedEntry) error
 			kept[e.ID] = true
 		}
 	}
-	gone := slices.DeleteFunc(slices.Clone(page), func(e streams.FeedEntry) bool { return kept[e.ID] })
+	gone := slices.DeleteFunc(slices.Clone(page), func(e protocol.FeedEntry) bool { return kept[e.ID] })
 	if len(gone) == 0 {
 		return nil
 	}

@@ -9,7 +9,8 @@ import (
 	"millrace/internal/base/tick"
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // The verdicts of Verify about a stream.
@@ -45,7 +46,7 @@ type verifier struct {
 }
 
 // judge reports the verdict about a stream. Those about a root and its partitions wait for the end, and become one.
-func (v *verifier) judge(verdict string, h *streams.FeedHead) {
+func (v *verifier) judge(verdict string, h *protocol.FeedHead) {
 	name := h.Name
 	if h.IsPartition() {
 		name, _, _ = partition.ParseName(name)
@@ -73,15 +74,15 @@ func (p *pair) compareRoots() string {
 
 // suspect is an entry that only the copy has, or else some doubts. It is a difference unless the mirror mends it soon.
 type suspect struct {
-	head   streams.FeedHead
-	id     streams.ID
+	head   protocol.FeedHead
+	id     streamid.ID
 	doubts *doubts
 }
 
 func (v *verifier) run(ctx context.Context, prefix string) error {
 	v.partitioned = make(map[string]string)
-	for cursor := uint64(0); cursor < streams.SlotCursor(kv.Slots); {
-		l, err := list(ctx, v.target, v.source, streams.Mirror{Prefix: prefix}, cursor)
+	for cursor := uint64(0); cursor < protocol.SlotCursor(kv.Slots); {
+		l, err := list(ctx, v.target, v.source, protocol.Mirror{Prefix: prefix}, cursor)
 		if err != nil {
 			return err
 		}
@@ -124,7 +125,7 @@ func (v *verifier) examine(ctx context.Context, p *pair) error {
 	case p.there.Scheduled > 0 && verdict == Equal: // an origin that has retired here
 		verdict = Different
 	}
-	head := streams.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}
+	head := protocol.FeedHead{Name: p.here.Name, Number: p.here.Number, Part: p.here.Part}
 	switch {
 	case errors.Is(err, errChanged):
 		verdict = Behind
@@ -143,13 +144,13 @@ func (v *verifier) examine(ctx context.Context, p *pair) error {
 }
 
 // compare returns the verdict about the entries of one stream, or else an entry that only the copy has.
-func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus streams.ID, err error) {
+func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplus streamid.ID, err error) {
 	if p.here.IsRoot() || p.there.IsRoot() {
 		err := p.skipEmptyOrigin(ctx, v.source)
 		return p.compareRoots(), p.here.First, err
 	}
 	if (isOrigin(&p.here) || isOrigin(&p.there)) && min(p.here.Number, p.there.Number)+p.here.Length+p.there.Length == 0 { // it has retired on one side
-		return Equal, streams.ID{}, nil
+		return Equal, streamid.ID{}, nil
 	}
 	if p.there.Number == 0 || p.here.Origin.Number != p.there.Number && p.here.Origin.Number != 0 {
 		return Behind, p.here.First, nil
@@ -163,7 +164,7 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 		}
 	}
 	if err != nil || verdict == Behind || verdict == Different {
-		return verdict, streams.ID{}, err
+		return verdict, streamid.ID{}, err
 	}
 	surplus, err = firstLacking(ctx, here, there, p.here.Last, false)
 	isBehind := p.here.Number == 0 || p.here.Last != p.there.Last

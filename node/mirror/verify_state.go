@@ -4,7 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // maxDoubts bounds the items of one stream for which Verify waits.
@@ -12,16 +13,16 @@ const maxDoubts = 64
 
 // doubts are items in which a copy differs from its source. They are a difference if they stay so while the source leaves them alone.
 type doubts struct {
-	here, there streams.FeedHead
-	items       map[streams.StateItem]string // as the source has them; empty: it lacks the item
-	last        streams.ID                   // of the source; a copy that lacks these entries is only behind
+	here, there protocol.FeedHead
+	items       map[protocol.StateItem]string // as the source has them; empty: it lacks the item
+	last        streamid.ID                   // of the source; a copy that lacks these entries is only behind
 }
 
 // compareState returns the doubts about the state of a stream, or nil if there are none.
 func (v *verifier) compareState(ctx context.Context, p *pair) (*doubts, error) {
-	d := &doubts{here: p.here, there: p.there, items: make(map[streams.StateItem]string)}
+	d := &doubts{here: p.here, there: p.there, items: make(map[protocol.StateItem]string)}
 	d.here.Groups, d.there.Groups = nil, nil
-	q := streams.StateQuery{Whole: true, NoGroups: d.noGroups()}
+	q := protocol.StateQuery{Whole: true, NoGroups: d.noGroups()}
 	for {
 		page, err := v.source.state(ctx, &p.there, q)
 		if err != nil {
@@ -45,10 +46,10 @@ func (v *verifier) compareState(ctx context.Context, p *pair) (*doubts, error) {
 
 func (d *doubts) noGroups() bool { return d.here.MoreGroups || d.there.MoreGroups }
 
-func (d *doubts) add(ours, theirs map[streams.StateItem]string) {
-	for _, side := range []map[streams.StateItem]string{theirs, ours} {
+func (d *doubts) add(ours, theirs map[protocol.StateItem]string) {
+	for _, side := range []map[protocol.StateItem]string{theirs, ours} {
 		for item := range side {
-			isBase := item.Section == streams.BaseItem.Section
+			isBase := item.Section == protocol.BaseItem.Section
 			if ours[item] != theirs[item] && (isBase || len(d.items) < maxDoubts) {
 				d.items[item] = theirs[item]
 			}
@@ -58,9 +59,9 @@ func (d *doubts) add(ours, theirs map[streams.StateItem]string) {
 
 // recheck forgets the items that have followed, or that the source has changed again. It reports whether any is left.
 func (v *verifier) recheck(ctx context.Context, d *doubts) (bool, error) {
-	var spans []streams.StateSpan
+	var spans []protocol.StateSpan
 	for item := range d.items {
-		if item.Section != streams.BaseItem.Section {
+		if item.Section != protocol.BaseItem.Section {
 			spans = append(spans, item.Span())
 		}
 	}
@@ -72,13 +73,13 @@ func (v *verifier) recheck(ctx context.Context, d *doubts) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(d.items, func(item streams.StateItem, was string) bool { return theirs[item] != was || ours[item] == was })
+	maps.DeleteFunc(d.items, func(item protocol.StateItem, was string) bool { return theirs[item] != was || ours[item] == was })
 	return len(d.items) > 0, nil
 }
 
 // verdictOnDoubts returns the verdict about doubts that have outlasted the grace.
 func (v *verifier) verdictOnDoubts(ctx context.Context, d *doubts) (string, error) {
-	page, err := v.target.state(ctx, &d.here, streams.StateQuery{NoGroups: true})
+	page, err := v.target.state(ctx, &d.here, protocol.StateQuery{NoGroups: true})
 	if err != nil || page.Last.Less(d.last) {
 		return Behind, err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 func TestCheckVersion(t *testing.T) {
@@ -43,7 +43,7 @@ func TestCheckVersion(t *testing.T) {
 // A page of release 0.1 has no version, and lacks facts without which a mirror would delete streams or lose fences.
 func TestPageWithoutVersionIsRefused(t *testing.T) {
 	empty := Feed(func(context.Context, any, ...string) error { return nil })
-	if _, err := empty.heads(t.Context(), streams.Mirror{}, 0); !errors.Is(err, ErrOldSource) {
+	if _, err := empty.heads(t.Context(), protocol.Mirror{}, 0); !errors.Is(err, ErrOldSource) {
 		t.Error(err)
 	}
 }

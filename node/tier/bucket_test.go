@@ -17,6 +17,7 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/objstore/s3test"
+	"millrace/stream/streamid"
 )
 
 func must[T any](v T, err error) T {
@@ -40,7 +41,7 @@ func newSegment(object string, blocks, valueBytes int) (s segment) {
 		var b cold.Builder
 		value := make([]byte, valueBytes)
 		random.Read(value)
-		b.Add(cold.ID{MS: uint64(i + 1)}, value)
+		b.Add(streamid.ID{MS: uint64(i + 1)}, value)
 		stored, row, err := new(cold.Sealer).Seal(b.Finish())
 		must(0, err)
 		s.content, manifest.Rows = append(s.content, stored...), append(manifest.Rows, row)

@@ -12,7 +12,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // part is the delivery of a part of an intent.
@@ -160,7 +160,7 @@ func readdress(argv [][]byte, l *partition.Layout) [][]byte {
 		argv[1] = l.Name
 		return argv
 	}
-	entry, _ := streams.EntryOf(argv)
+	entry, _ := protocol.EntryOf(argv)
 	argv[1] = l.NameOf(l.OfKey(partition.Key(entry, l.Field)))
 	return partition.Stamp{Number: l.Number, Version: partition.AnyVersion}.Wrap(argv)
 }

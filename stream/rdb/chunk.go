@@ -48,7 +48,7 @@ func (r *reader) chunk(after ID) Chunk {
 		return Chunk{}
 	}
 	c := Chunk{ID: idFromBytes(key), Bytes: len(raw)}
-	if !after.less(c.ID) {
+	if !after.Less(c.ID) {
 		r.fail("chunk %v is not after %v", c.ID, after)
 		return c
 	}
@@ -125,21 +125,21 @@ func (r *reader) entry(l *listpack, c *Chunk) {
 	if size := l.read - first; l.integer() != int64(size) || len(words) == 0 {
 		l.fail("entry %v of %d words in %d elements ends with another number", id, len(words), size)
 	}
-	if id.less(c.ID) {
+	if id.Less(c.ID) {
 		l.fail("entry %v is before its chunk, %v", id, c.ID)
 	}
 	if flags&flagDeleted != 0 {
 		// Before Redis 7.0, entries after a deleted one could have lower IDs.
 		c.Deleted++
-		if c.Last.less(id) {
+		if c.Last.Less(id) {
 			c.Last = id
 		}
 		return
 	}
-	if len(c.Entries) > 0 && !c.end().less(id) {
+	if len(c.Entries) > 0 && !c.end().Less(id) {
 		l.fail("entry %v is not after %v", id, c.end())
 	}
-	if c.Last.less(id) {
+	if c.Last.Less(id) {
 		c.Last = id
 	}
 	c.Entries = append(c.Entries, Entry{ID: id, Words: words})

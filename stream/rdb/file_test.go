@@ -49,7 +49,7 @@ func FuzzFile(f *testing.F) {
 		}
 		f.Add(file)
 	}
-	id := ID{1, 1}
+	id := ID{MS: 1, Seq: 1}
 	p := EncodeStream(&Stream{Length: 1, Added: 1, Last: id, Chunks: []Chunk{{ID: id, Entries: []Entry{{ID: id, Words: [][]byte{{'f'}, {'v'}}}}}}})
 	f.Add(append([]byte("REDIS0010\x13\x01s"), p[1:]...))
 	f.Fuzz(func(t *testing.T, file []byte) {

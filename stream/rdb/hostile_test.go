@@ -54,17 +54,17 @@ func goodParts() *parts {
 	return &parts{
 		kind: typeStream5,
 		chunks: [][2][]byte{{
-			appendRawID(nil, ID{5, 1}),
+			appendRawID(nil, ID{MS: 5, Seq: 1}),
 			listpackOf(2, 1, 1, "f", 0, 2, 0, 0, "v", 4, 3, 0, 1, "w", 4, 0, 1, -1, 1, "g", "x", 6),
 		}},
-		length: 2, last: ID{9, 9}, first: ID{5, 1}, deleted: ID{5, 2}, added: 3,
+		length: 2, last: ID{MS: 9, Seq: 9}, first: ID{MS: 5, Seq: 1}, deleted: ID{MS: 5, Seq: 2}, added: 3,
 		groups: []groupParts{{
-			name: "g", pending: []ID{{5, 1}, {5, 2}, {6, 0}},
-			consumers: []consumerParts{{"a", 1, 1, []ID{{5, 1}}}, {"b", 2, -1, []ID{{6, 0}}}},
-			released:  []ID{{5, 2}},
+			name: "g", pending: []ID{{MS: 5, Seq: 1}, {MS: 5, Seq: 2}, {MS: 6, Seq: 0}},
+			consumers: []consumerParts{{"a", 1, 1, []ID{{MS: 5, Seq: 1}}}, {"b", 2, -1, []ID{{MS: 6, Seq: 0}}}},
+			released:  []ID{{MS: 5, Seq: 2}},
 		}},
 		seconds:   100,
-		producers: []Producer{{Name: []byte("p"), IIDs: []IID{{Text: []byte("i"), Entry: ID{5, 1}}}}},
+		producers: []Producer{{Name: []byte("p"), IIDs: []IID{{Text: []byte("i"), Entry: ID{MS: 5, Seq: 1}}}}},
 	}
 }
 
@@ -119,19 +119,19 @@ var hostileStreams = []struct {
 	{"unknown type", func(p *parts) { p.kind = typeStream5 + 1 }},
 	{"another length", func(p *parts) { p.length = 3 }},
 	{"no entries, but a length", func(p *parts) { p.chunks = nil }},
-	{"an entry above the last ID", func(p *parts) { p.last = ID{5, 9} }},
-	{"deleted above the last ID", func(p *parts) { p.deleted = ID{9, 10} }},
+	{"an entry above the last ID", func(p *parts) { p.last = ID{MS: 5, Seq: 9} }},
+	{"deleted above the last ID", func(p *parts) { p.deleted = ID{MS: 9, Seq: 10} }},
 	{"fewer added than there are", func(p *parts) { p.added = 1 }},
 	{"more added than a number holds", func(p *parts) { p.added = 1 << 63 }},
 	{"a short chunk key", func(p *parts) { p.chunks[0][0] = p.chunks[0][0][1:] }},
 	{"chunk 0-0", func(p *parts) { p.chunks[0][0] = make([]byte, 16) }},
 	{"a chunk twice", func(p *parts) { p.chunks = append(p.chunks, p.chunks[0]); p.length = 4 }},
 	{"chunks that overlap", func(p *parts) {
-		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{6, 0}), p.chunks[0][1]})
+		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{MS: 6, Seq: 0}), p.chunks[0][1]})
 		p.length = 4
 	}},
 	{"chunks out of order", func(p *parts) {
-		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{4, 0}), p.chunks[0][1]})
+		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{MS: 4, Seq: 0}), p.chunks[0][1]})
 		p.length = 4
 	}},
 	{"an empty listpack", func(p *parts) { p.chunks[0][1] = listpackOf() }},
@@ -162,33 +162,33 @@ var hostileStreams = []struct {
 		p.chunks[0][1] = listpackOf(2, 1, 1, "f", 0, 2, 0, 0, "v", 4, 3, -1, 0, "v", 4, 2, 1, 0, "v", 4)
 	}},
 	{"a chunk below a deleted entry", func(p *parts) {
-		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{7, 0}), p.chunks[0][1]})
+		p.chunks = append(p.chunks, [2][]byte{appendRawID(nil, ID{MS: 7, Seq: 0}), p.chunks[0][1]})
 		p.chunks[0][1] = listpackOf(1, 1, 1, "f", 0, 2, 0, 0, "v", 4, 3, 2, 0, "v", 4)
 		p.length = 3
 	}},
 	{"an entry cut off", func(p *parts) { p.chunks[0][1] = listpackOf(2, 1, 1, "f", 0, 2, 0, 0, "v", 4, 2, 1, 0, "v") }},
 	{"a group twice", func(p *parts) { p.groups = append(p.groups, p.groups[0]) }},
 	{"a group that has read -2", func(p *parts) { p.groups[0].read = 1<<64 - 2 }},
-	{"pending twice", func(p *parts) { p.groups[0].pending[1] = ID{5, 1} }},
-	{"pending out of order", func(p *parts) { p.groups[0].pending[0] = ID{7, 0} }},
+	{"pending twice", func(p *parts) { p.groups[0].pending[1] = ID{MS: 5, Seq: 1} }},
+	{"pending out of order", func(p *parts) { p.groups[0].pending[0] = ID{MS: 7, Seq: 0} }},
 	{"pending 0-0", func(p *parts) { p.groups[0].pending[0] = ID{} }},
 	{"pending since before the epoch", func(p *parts) { p.groups[0].time = -1 }},
 	{"a consumer twice", func(p *parts) { p.groups[0].consumers[1].name = "a" }},
 	{"a consumer seen before the epoch", func(p *parts) { p.groups[0].consumers[0].seen = -1 }},
 	{"a consumer active before the epoch", func(p *parts) { p.groups[0].consumers[0].active = -2 }},
-	{"two owners", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{5, 1}, {6, 0}} }},
-	{"one owner twice", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{6, 0}, {6, 0}} }},
+	{"two owners", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{MS: 5, Seq: 1}, {MS: 6, Seq: 0}} }},
+	{"one owner twice", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{MS: 6, Seq: 0}, {MS: 6, Seq: 0}} }},
 	{"owned out of order", func(p *parts) {
-		p.groups[0].consumers[0].owns = []ID{{6, 0}, {5, 1}}
+		p.groups[0].consumers[0].owns = []ID{{MS: 6, Seq: 0}, {MS: 5, Seq: 1}}
 		p.groups[0].consumers[1].owns = nil
 	}},
-	{"owned and not pending", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{6, 0}, {7, 0}} }},
+	{"owned and not pending", func(p *parts) { p.groups[0].consumers[1].owns = []ID{{MS: 6, Seq: 0}, {MS: 7, Seq: 0}} }},
 	{"no owner", func(p *parts) { p.groups[0].consumers[1].owns = nil }},
 	{"no consumers", func(p *parts) { p.groups[0].consumers = nil }},
 	{"neither owned nor released", func(p *parts) { p.groups[0].released = nil }},
-	{"owned and released", func(p *parts) { p.groups[0].released = append(p.groups[0].released, ID{6, 0}) }},
-	{"released twice", func(p *parts) { p.groups[0].released = append(p.groups[0].released, ID{5, 2}) }},
-	{"released and not pending", func(p *parts) { p.groups[0].released[0] = ID{5, 3} }},
+	{"owned and released", func(p *parts) { p.groups[0].released = append(p.groups[0].released, ID{MS: 6, Seq: 0}) }},
+	{"released twice", func(p *parts) { p.groups[0].released = append(p.groups[0].released, ID{MS: 5, Seq: 2}) }},
+	{"released and not pending", func(p *parts) { p.groups[0].released[0] = ID{MS: 5, Seq: 3} }},
 	{"released, before Redis 8.8", func(p *parts) { p.kind = typeStream4 }},
 	{"a producer twice", func(p *parts) { p.producers = append(p.producers, p.producers[0]) }},
 	{"an idempotent ID twice", func(p *parts) { p.producers[0].IIDs = append(p.producers[0].IIDs, p.producers[0].IIDs[0]) }},
@@ -244,7 +244,7 @@ func TestTrailer(t *testing.T) {
 
 // TestDeletedAhead reads a stream with a deleted entry before one with a lower ID.
 func TestDeletedAhead(t *testing.T) {
-	for _, c := range []struct{ last, want ID }{{ID{9, 9}, ID{8, 1}}, {ID{6, 1}, ID{6, 1}}} {
+	for _, c := range []struct{ last, want ID }{{ID{MS: 9, Seq: 9}, ID{MS: 8, Seq: 1}}, {ID{MS: 6, Seq: 1}, ID{MS: 6, Seq: 1}}} {
 		p := goodParts()
 		p.chunks[0][1] = listpackOf(2, 1, 1, "f", 0, 2, 0, 0, "v", 4, 3, 3, 0, "v", 4, 2, 1, 0, "v", 4)
 		p.last = c.last
@@ -282,8 +282,8 @@ func TestBudget(t *testing.T) {
 				w.integer(int64(v))
 			}
 		}
-		p := &parts{kind: typeStream2, length: uint64(entries), last: ID{1 << 40, 0}, added: uint64(entries)}
-		p.chunks = [][2][]byte{{appendRawID(nil, ID{1, 0}), w.finish()}}
+		p := &parts{kind: typeStream2, length: uint64(entries), last: ID{MS: 1 << 40, Seq: 0}, added: uint64(entries)}
+		p.chunks = [][2][]byte{{appendRawID(nil, ID{MS: 1, Seq: 0}), w.finish()}}
 		return seal(p.value(), versionStream2)
 	}
 	packed := []byte{typeString, encodedLZF}

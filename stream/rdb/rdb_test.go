@@ -191,16 +191,16 @@ func example() *Stream {
 	}
 	return &Stream{
 		Chunks: []Chunk{
-			{ID: ID{1, 1}, Entries: []Entry{{ID: ID{1, 1}, Words: word("f", "v")}, {ID: ID{2, 0}, Words: word("f", "12")}}},
-			{ID: ID{3, 0}, Entries: []Entry{{ID: ID{3, 5}, Words: word("f", "v", "g", "")}, {ID: ID{3, 6}, Words: word("f", "v")}}},
+			{ID: ID{MS: 1, Seq: 1}, Entries: []Entry{{ID: ID{MS: 1, Seq: 1}, Words: word("f", "v")}, {ID: ID{MS: 2, Seq: 0}, Words: word("f", "12")}}},
+			{ID: ID{MS: 3, Seq: 0}, Entries: []Entry{{ID: ID{MS: 3, Seq: 5}, Words: word("f", "v", "g", "")}, {ID: ID{MS: 3, Seq: 6}, Words: word("f", "v")}}},
 		},
-		Length: 4, Last: ID{9, 0}, MaxDeleted: ID{2, 5}, Added: 12,
+		Length: 4, Last: ID{MS: 9, Seq: 0}, MaxDeleted: ID{MS: 2, Seq: 5}, Added: 12,
 		Groups: []Group{
-			{Name: []byte("g"), Delivered: ID{3, 6}, EntriesRead: -1,
+			{Name: []byte("g"), Delivered: ID{MS: 3, Seq: 6}, EntriesRead: -1,
 				Pending: []Pending{
-					{ID: ID{1, 1}, DeliveredMS: 1000, Deliveries: 1, Owner: 1},
-					{ID: ID{1, 2}, DeliveredMS: 1001, Deliveries: math.MaxInt64, Owner: 0},
-					{ID: ID{3, 6}, DeliveredMS: 1002, Deliveries: 3, Owner: 1},
+					{ID: ID{MS: 1, Seq: 1}, DeliveredMS: 1000, Deliveries: 1, Owner: 1},
+					{ID: ID{MS: 1, Seq: 2}, DeliveredMS: 1001, Deliveries: math.MaxInt64, Owner: 0},
+					{ID: ID{MS: 3, Seq: 6}, DeliveredMS: 1002, Deliveries: 3, Owner: 1},
 				},
 				Consumers: []Consumer{{[]byte("12"), 1001, 1001}, {[]byte("bob"), 1003, 1003}}},
 			{Name: []byte("h"), Delivered: ID{}, EntriesRead: 7},
@@ -243,14 +243,14 @@ func TestStreamTypes(t *testing.T) {
 		{"fenced and idempotent", func(s *Stream) { s.Fence, s.IDMP = 1, &IDMP{Seconds: 1, MaxSize: 2} }, typeStream4, versionStream4},
 		{"idempotent", func(s *Stream) {
 			s.IDMP = &IDMP{Seconds: 1, MaxSize: 2, Added: 3, Duplicates: 4, Producers: []Producer{
-				{Name: []byte("p"), IIDs: []IID{{Text: []byte("1"), Entry: ID{1, 1}}, {Text: []byte("x"), Entry: ID{2, 0}}}},
+				{Name: []byte("p"), IIDs: []IID{{Text: []byte("1"), Entry: ID{MS: 1, Seq: 1}}, {Text: []byte("x"), Entry: ID{MS: 2, Seq: 0}}}},
 				{Name: []byte("q")},
 			}}
 		}, typeStream4, versionStream4},
 		{"released", func(s *Stream) {
 			s.IDMP = &IDMP{Seconds: 1, MaxSize: 2}
-			s.Groups[0].Pending[0] = Pending{ID: ID{1, 1}, Owner: Nobody, Place: 1}
-			s.Groups[0].Pending[2] = Pending{ID: ID{3, 6}, Owner: Nobody}
+			s.Groups[0].Pending[0] = Pending{ID: ID{MS: 1, Seq: 1}, Owner: Nobody, Place: 1}
+			s.Groups[0].Pending[2] = Pending{ID: ID{MS: 3, Seq: 6}, Owner: Nobody}
 		}, typeStream5, versionStream5},
 	} {
 		s := example()
@@ -321,10 +321,10 @@ func TestOlderTypes(t *testing.T) {
 		read, activeMS   int64
 		maxDeleted, last ID
 	}{
-		{"Redis 5", "0f" + chunk + "02" + "0200" + "01" + groups + owned, 2, 2, 1001, ID{}, ID{2, 0}},
-		{"Redis 5, further on", "0f" + chunk + "02" + "0900" + "01" + groups + owned, 2, -1, 1001, ID{}, ID{9, 0}},
+		{"Redis 5", "0f" + chunk + "02" + "0200" + "01" + groups + owned, 2, 2, 1001, ID{}, ID{MS: 2, Seq: 0}},
+		{"Redis 5, further on", "0f" + chunk + "02" + "0900" + "01" + groups + owned, 2, -1, 1001, ID{}, ID{MS: 9, Seq: 0}},
 		{"Redis 7.2", "15" + chunk + "02" + "0900" + "0101" + "0105" + "0c" + "01" +
-			"0167" + "0200" + "04" + groups[8:] + "f201000000000000" + owned, 12, 4, 498, ID{1, 5}, ID{9, 0}},
+			"0167" + "0200" + "04" + groups[8:] + "f201000000000000" + owned, 12, 4, 498, ID{MS: 1, Seq: 5}, ID{MS: 9, Seq: 0}},
 	} {
 		raw, err := hex.DecodeString(c.value)
 		if err != nil {
@@ -346,16 +346,16 @@ func TestOlderTypes(t *testing.T) {
 
 // TestReadUpTo estimates the entries that a group of Redis 5 has read.
 func TestReadUpTo(t *testing.T) {
-	s := &Stream{Chunks: []Chunk{{Entries: []Entry{{ID: ID{3, 0}}}}}, Length: 4, Added: 4, Last: ID{9, 0}}
+	s := &Stream{Chunks: []Chunk{{Entries: []Entry{{ID: ID{MS: 3, Seq: 0}}}}}, Length: 4, Added: 4, Last: ID{MS: 9, Seq: 0}}
 	for _, c := range []struct {
 		id   ID
 		want int64
-	}{{ID{}, 0}, {ID{2, 9}, 0}, {ID{3, 0}, 1}, {ID{3, 1}, -1}, {ID{9, 0}, 4}, {ID{9, 1}, -1}} {
+	}{{ID{}, 0}, {ID{MS: 2, Seq: 9}, 0}, {ID{MS: 3, Seq: 0}, 1}, {ID{MS: 3, Seq: 1}, -1}, {ID{MS: 9, Seq: 0}, 4}, {ID{MS: 9, Seq: 1}, -1}} {
 		if got := s.readUpTo(c.id); got != c.want {
 			t.Errorf("up to %v it has read %d", c.id, got)
 		}
 	}
-	if got := (&Stream{Last: ID{9, 0}}).readUpTo(ID{9, 0}); got != 0 {
+	if got := (&Stream{Last: ID{MS: 9, Seq: 0}}).readUpTo(ID{MS: 9, Seq: 0}); got != 0 {
 		t.Errorf("of an empty stream it has read %d", got)
 	}
 }

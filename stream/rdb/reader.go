@@ -1,10 +1,11 @@
 package rdb
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"strconv"
+
+	"millrace/stream/streamid"
 )
 
 // A length. The two highest bits of the first byte tell its form.
@@ -28,16 +29,7 @@ const (
 )
 
 // ID is the ID of an entry.
-type ID struct {
-	MS, Seq uint64
-}
-
-func (a ID) less(b ID) bool { return a.MS < b.MS || a.MS == b.MS && a.Seq < b.Seq }
-
-// Compare orders IDs as a stream does.
-func (a ID) Compare(b ID) int {
-	return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq))
-}
+type ID = streamid.ID
 
 // reader reads the parts of a value. After the first error everything reads as zero, so
 // that callers need not check each part. A loop over an announced number must check err.
@@ -266,9 +258,4 @@ func integer(s []byte) (int64, bool) {
 		return 0, false
 	}
 	return v, true
-}
-
-// String returns the ID as commands take it.
-func (a ID) String() string {
-	return strconv.FormatUint(a.MS, 10) + "-" + strconv.FormatUint(a.Seq, 10)
 }

@@ -74,7 +74,7 @@ func TestInconsistentStreams(t *testing.T) {
 			{"2 of 2 entries", func(p *parts) { p.length, p.added = 1, 1 }},
 			{"2 of 2 entries", func(p *parts) { p.chunks[0][1], p.added = miscountedChunk, 2 }},
 			{"inconsistent stream", func(p *parts) { p.chunks[0][1] = []byte("no listpack") }},
-			{"inconsistent stream", func(p *parts) { p.groups[0].consumers[0].owns = []ID{{7, 7}} }},
+			{"inconsistent stream", func(p *parts) { p.groups[0].consumers[0].owns = []ID{{MS: 7, Seq: 7}} }},
 			{"inconsistent stream", func(p *parts) { p.groups = append(p.groups, p.groups[0]) }},
 		} {
 			p := goodParts()

@@ -184,7 +184,7 @@ func (r *reader) stream(kind byte) *Stream {
 	for n := r.length(); n > 0 && r.err == nil; n-- {
 		chunk := r.chunk(floor)
 		// Before 7.0, Redis lets XSETID go back below a deleted entry, so that a chunk may begin below one.
-		r.recode = r.recode || !after.less(chunk.ID)
+		r.recode = r.recode || !after.Less(chunk.ID)
 		switch {
 		case !r.inFile:
 			floor = chunk.Last
@@ -205,8 +205,8 @@ func (r *reader) stream(kind byte) *Stream {
 		r.miscounted("stream of %d entries counts %d", s.Length, counted)
 	}
 	s.Last = r.id()
-	if n := len(s.Chunks); n > 0 && s.Last.less(after) {
-		if end := s.Chunks[n-1].end(); s.Last.less(end) {
+	if n := len(s.Chunks); n > 0 && s.Last.Less(after) {
+		if end := s.Chunks[n-1].end(); s.Last.Less(end) {
 			r.fail("greatest ID %v is below the entry %v", s.Last, end)
 		}
 		s.Chunks[n-1].Last = s.Last
@@ -219,7 +219,7 @@ func (r *reader) stream(kind byte) *Stream {
 	if counted < s.Length { // the number of added entries may be short by as many
 		s.Added = max(s.Added, s.Length)
 	}
-	if s.Added < s.Length || s.Last.less(s.MaxDeleted) {
+	if s.Added < s.Length || s.Last.Less(s.MaxDeleted) {
 		r.fail("stream of %d entries up to %v says it had %d up to %v", s.Length, s.Last, s.Added, s.MaxDeleted)
 	}
 	names := make(map[string]bool)
@@ -268,7 +268,7 @@ func (r *reader) group(kind byte, s *Stream) Group {
 	for n := r.length(); n > 0 && r.err == nil; n-- {
 		p := Pending{ID: r.rawID(), DeliveredMS: r.time(0), Deliveries: r.signed("deliveries"), Owner: Nobody}
 		r.stop(r.budget.Pending())
-		if !last.less(p.ID) {
+		if !last.Less(p.ID) {
 			r.fail("pending entry %v is not after %v", p.ID, last)
 		}
 		last = p.ID
@@ -312,7 +312,7 @@ func (r *reader) owned(g *Group, owner int) int {
 			r.fail("consumer owns %v, which is not pending", id)
 		case p.Owner != Nobody:
 			r.fail("pending entry %v has two owners", id)
-		case !last.less(id):
+		case !last.Less(id):
 			r.fail("consumer owns %v after %v", id, last)
 		default:
 			p.Owner = owner
@@ -359,7 +359,7 @@ func (s *Stream) readUpTo(id ID) int64 {
 		return 0
 	case id == s.Last:
 		return int64(s.Added)
-	case id.less(first):
+	case id.Less(first):
 		return 0
 	case id == first:
 		return 1

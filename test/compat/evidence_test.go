@@ -94,7 +94,7 @@ func transcriptLines(session string) ([]line, error) {
 
 // scriptPaths returns the scripts of the state machine whose names match a pattern.
 func scriptPaths(pattern string) (paths []string) {
-	for _, dir := range []string{"state/testdata", "state/*/testdata"} {
+	for _, dir := range []string{"state/testdata", "state/*/testdata", "state/internal/*/testdata", "stream/testdata"} {
 		found, _ := filepath.Glob(filepath.Join(root, dir, pattern)) // a bad pattern finds nothing
 		for _, path := range found {
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {

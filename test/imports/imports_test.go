@@ -24,7 +24,7 @@ type rule struct {
 	why    string
 }
 
-var rules = slices.Concat(floorRules(), layerRules(), stateRules(), verbRules(), packageRules)
+var rules = slices.Concat(floorRules(), layerRules(), stateRules(), streamRules(), verbRules(), packageRules)
 
 // floors says which top folders the packages of each top folder may import, beside internal and resp.
 // The table in docs/guide.md has the same rows.
@@ -94,6 +94,26 @@ func stateRules() (list []rule) {
 		})
 	}
 	return list
+}
+
+// stack lists the packages of stream, the lowest first; see stream/doc.go.
+var stack = []string{
+	"streamid", "rdb", "protocol", "internal/quota", "internal/store", "internal/retention", "internal/entries", "internal/groups",
+	"internal/dump", "internal/tier", "internal/partitions", "internal/inspect", "internal/feed",
+}
+
+func streamRules() (list []rule) {
+	for i, pkg := range stack {
+		r := rule{pkg: "millrace/stream/" + pkg, forbid: []string{"millrace/stream/…"}, why: "the packages of stream import only downwards"}
+		for _, below := range stack[:i] {
+			r.allow = append(r.allow, "millrace/stream/"+below)
+		}
+		list = append(list, r)
+	}
+	return append(list, rule{
+		pkg: "millrace/router", forbid: []string{"millrace/stream/…"}, allow: []string{"millrace/stream/protocol", "millrace/stream/streamid"},
+		why: "the router parses commands and merges replies, and never sees a stored stream",
+	})
 }
 
 var packageRules = []rule{

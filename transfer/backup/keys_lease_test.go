@@ -17,7 +17,7 @@ import (
 	"millrace/router/fanout/fanouttest"
 	"millrace/state"
 	"millrace/state/pop"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -52,7 +52,7 @@ func TestVisitKeysReturnsLeases(t *testing.T) {
 		t.Helper()
 		got := map[string]string{}
 		must(0, r.VisitKeys(t.Context(), p, sel, func(view kv.Reader, shard *state.State, name []byte) error {
-			return shard.ExportKey(view, time.Now().UnixMilli(), name, false, func(k *rdb.Key, _ *streams.Partitioning) error {
+			return shard.ExportKey(view, time.Now().UnixMilli(), name, false, func(k *rdb.Key, _ *protocol.Partitioning) error {
 				got[string(name)] = fmt.Sprint(elementsOf(k), k.ExpireAtMS != 0)
 				return nil
 			})

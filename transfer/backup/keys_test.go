@@ -11,7 +11,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 	"millrace/transfer/backup/internal/paged"
 )
@@ -30,7 +30,7 @@ func TestVisitKeysReadsWhatIsWanted(t *testing.T) {
 	r.Progress = func(done, _ int64) { read = done }
 	visit := func(p *Point, sel Selection) (found int) {
 		must(0, r.VisitKeys(t.Context(), p, sel, func(view kv.Reader, shard *state.State, name []byte) error {
-			return shard.ExportKey(view, 0, name, false, func(k *rdb.Key, _ *streams.Partitioning) error {
+			return shard.ExportKey(view, 0, name, false, func(k *rdb.Key, _ *protocol.Partitioning) error {
 				for chunk := range k.Chunks {
 					found += len(chunk.Entries)
 				}

@@ -24,6 +24,7 @@ import (
 	"millrace/router/fanout/fanouttest"
 	"millrace/state"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 func do(c *admin.Conn, line string) string { return admin.Plain(must(c.Do(strings.Fields(line)...))) }
@@ -129,14 +130,14 @@ func TestPartitionsAndIntents(t *testing.T) {
 		if len(streams) != 4 || streams["a"].Length != 2 || streams["b"].Length != 2 || len(s.Groups) != 2 || s.Partitions != 256 {
 			t.Fatalf("%d streams: a is %+v, b is %+v, s has the groups %+v", len(streams), streams["a"], streams["b"], s.Groups)
 		}
-		var got []rdb.ID
+		var got []streamid.ID
 		for _, c := range s.Chunks {
 			for _, e := range c.Entries {
 				got = append(got, e.ID)
 				ids = slices.DeleteFunc(ids, func(id string) bool { return id == e.ID.String() })
 			}
 		}
-		if len(got) != 200 || len(ids) > 0 || !slices.IsSortedFunc(got, rdb.ID.Compare) || s.Last != got[199] {
+		if len(got) != 200 || len(ids) > 0 || !slices.IsSortedFunc(got, streamid.ID.Compare) || s.Last != got[199] {
 			t.Fatalf("the export has %v up to %v, and lacks %v", got, s.Last, ids)
 		}
 		if g := s.Groups[0]; g.Delivered.Compare(got[0]) >= 0 || string(g.Order.Field) != "k" {

@@ -7,8 +7,9 @@ import (
 	"math/bits"
 	"slices"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 const autoIIDBytes = 16
@@ -27,7 +28,7 @@ func autoIID(words [][]byte) []byte {
 // renewAutoIIDs replaces the idempotent IDs that IDMPAUTO made with those that it makes today, so that the
 // new cluster knows a repeat. That needs the fields, so it cannot be done for an entry that was deleted.
 func renewAutoIIDs(k *rdb.Key) {
-	candidates := make(map[rdb.ID][]*rdb.IID)
+	candidates := make(map[streamid.ID][]*rdb.IID)
 	for _, p := range k.Stream.IDMP.Producers {
 		for i := range p.IIDs {
 			if iid := &p.IIDs[i]; len(iid.Text) == autoIIDBytes {
@@ -42,7 +43,7 @@ func renewAutoIIDs(k *rdb.Key) {
 		for _, e := range c.Entries {
 			for _, iid := range candidates[e.ID] {
 				if bytes.Equal(iid.Text, autoIID(e.Words)) {
-					iid.Text = streams.AutoIID(e.Words)
+					iid.Text = protocol.AutoIID(e.Words)
 				}
 			}
 		}

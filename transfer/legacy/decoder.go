@@ -2,7 +2,7 @@ package legacy
 
 import (
 	"millrace/internal/base/wire"
-	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // decoder reads the fields of a record.
@@ -10,7 +10,7 @@ type decoder struct{ wire.Reader }
 
 func decode(b []byte) decoder { return decoder{wire.Reader{Rest: b}} }
 
-func (d *decoder) id() rdb.ID { return rdb.ID{MS: d.U64(), Seq: d.U64()} }
+func (d *decoder) id() streamid.ID { return streamid.ID{MS: d.U64(), Seq: d.U64()} }
 
 // version reads the byte that begins most records, which is always 1.
 func (d *decoder) version() { d.Require(d.U8() == 1) }

@@ -10,6 +10,7 @@ import (
 
 	"millrace/internal/kv"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // The state of level 1. Fixed integers are big-endian, an ID is two u64, and numbers without a type are uvarints.
@@ -96,7 +97,7 @@ func openState(r kv.Reader, firstSlot, lastSlot uint16) (*oldState, error) {
 // with returns a new key: prefix and more.
 func with(prefix []byte, more ...byte) []byte { return slices.Concat(prefix, more) }
 
-func withID(prefix []byte, id rdb.ID) []byte {
+func withID(prefix []byte, id streamid.ID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(with(prefix), id.MS), id.Seq)
 }
 
@@ -139,7 +140,7 @@ type head struct {
 
 	// Only a stream has the fields below.
 	added            uint64
-	last, maxDeleted rdb.ID
+	last, maxDeleted streamid.ID
 	groups           uint64
 	tail             node
 	idmp             rdb.IDMP
@@ -147,11 +148,11 @@ type head struct {
 
 // node describes a run of entries. XTRIM with "~" deletes whole ones.
 type node struct {
-	first, last        rdb.ID
+	first, last        streamid.ID
 	total, live, bytes uint64
 }
 
-func decodeNode(first rdb.ID, d *decoder) node {
+func decodeNode(first streamid.ID, d *decoder) node {
 	d.version()
 	n := node{first: first, last: d.id(), total: d.Uvarint(), live: d.Uvarint(), bytes: d.Uvarint()}
 	d.U64()

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // maxChunkBytes bounds the entries in memory. A node has more only if its limits were switched off.
@@ -89,7 +90,7 @@ func (s *oldState) chunks(h *head, yield func(*rdb.Chunk) bool) error {
 }
 
 // addEntry decodes an entry, and appends it to c.
-func addEntry(c *rdb.Chunk, id rdb.ID, value *decoder) {
+func addEntry(c *rdb.Chunk, id streamid.ID, value *decoder) {
 	e := rdb.Entry{ID: id}
 	for pairs := value.Uvarint(); pairs > 0 && !value.Bad; pairs-- {
 		field := value.Bytes()

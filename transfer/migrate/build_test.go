@@ -10,21 +10,22 @@ import (
 	"testing"
 
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // Pending entries follow their entries closely, and a deleted one gets a stand-in. If these steps change, spoolFormat must rise.
 func TestStepsOfStream(t *testing.T) {
 	chunk := new(rdb.Chunk)
 	for ms := uint64(2); ms <= 151; ms++ {
-		chunk.Entries = append(chunk.Entries, rdb.Entry{ID: rdb.ID{MS: ms}, Words: [][]byte{[]byte("f"), []byte("v")}})
+		chunk.Entries = append(chunk.Entries, rdb.Entry{ID: streamid.ID{MS: ms}, Words: [][]byte{[]byte("f"), []byte("v")}})
 	}
-	group := rdb.Group{Name: []byte("g"), Consumers: []rdb.Consumer{{Name: []byte("ann")}}, Delivered: rdb.ID{MS: 152}}
+	group := rdb.Group{Name: []byte("g"), Consumers: []rdb.Consumer{{Name: []byte("ann")}}, Delivered: streamid.ID{MS: 152}}
 	for _, ms := range []uint64{1, 101, 102, 152} {
-		group.Pending = append(group.Pending, rdb.Pending{ID: rdb.ID{MS: ms}, DeliveredMS: 7, Deliveries: 2})
+		group.Pending = append(group.Pending, rdb.Pending{ID: streamid.ID{MS: ms}, DeliveredMS: 7, Deliveries: 2})
 	}
 	k := &rdb.Key{Chunks: slices.Values([]*rdb.Chunk{chunk})}
 	k.Stream = &rdb.Stream{
-		Chunks: []rdb.Chunk{*chunk}, Groups: []rdb.Group{group}, Length: 150, Added: 152, Last: rdb.ID{MS: 152}, MaxDeleted: rdb.ID{MS: 152},
+		Chunks: []rdb.Chunk{*chunk}, Groups: []rdb.Group{group}, Length: 150, Added: 152, Last: streamid.ID{MS: 152}, MaxDeleted: streamid.ID{MS: 152},
 	}
 	b := &builder{key: "s"}
 	b.value(k)

@@ -2,7 +2,7 @@ package migrate
 
 import (
 	"millrace/admin"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -10,7 +10,7 @@ import (
 func (im *Import) fitCounts(t *Tally, key string, parts ...*rdb.Stream) error {
 	dropped := false
 	for _, s := range parts {
-		if !streams.HasCounts(s) || !im.isBelowLevelSeven() {
+		if !protocol.HasCounts(s) || !im.isBelowLevelSeven() {
 			continue
 		}
 		s.Counts, dropped = rdb.Counts{}, true
@@ -26,10 +26,10 @@ func (im *Import) fitCounts(t *Tally, key string, parts ...*rdb.Stream) error {
 
 // fitZones takes the names of time zones from the schedules of the stream key if the target is below feature level 7, which refuses them.
 func (im *Import) fitZones(t *Tally, key string, s *rdb.Stream) error {
-	if !streams.NamesZones(s) || !im.isBelowLevelSeven() {
+	if !protocol.NamesZones(s) || !im.isBelowLevelSeven() {
 		return nil
 	}
-	streams.DropZoneNames(s)
+	protocol.DropZoneNames(s)
 	return im.leaveOut(t, "the names of the time zones of schedules, which need feature level 7", key)
 }
 

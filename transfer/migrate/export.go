@@ -14,7 +14,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/lang/glob"
 	machine "millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 	"millrace/transfer/backup"
 )
@@ -49,17 +49,17 @@ func ExportShortRDB(ctx context.Context, r *backup.Repository, p *backup.Point, 
 func exportAs(ctx context.Context, r *backup.Repository, p *backup.Point, match Pattern, format fileFormat, w io.Writer) ([]Count, error) {
 	var t Tally
 	var file io.Closer
-	var write func(*rdb.Key, *streams.Partitioning) error
+	var write func(*rdb.Key, *protocol.Partitioning) error
 	asRDB := format != formatLines
 	nowMS := min(p.ByClocks().UnixMilli(), time.Now().UnixMilli()) // an older tool's backup may lie ahead without saying so
 	if asRDB {
 		snapshot := rdb.NewFileWriter(w)
 		snapshot.ShortForm, file = format == formatShortRDB, snapshot
-		write = func(k *rdb.Key, _ *streams.Partitioning) error { return t.exportRDB(snapshot, k) }
+		write = func(k *rdb.Key, _ *protocol.Partitioning) error { return t.exportRDB(snapshot, k) }
 	} else {
 		lines := beginLines(w, &t)
 		file = lines
-		write = func(k *rdb.Key, parts *streams.Partitioning) error { return t.exportLines(lines, k, parts) }
+		write = func(k *rdb.Key, parts *protocol.Partitioning) error { return t.exportLines(lines, k, parts) }
 	}
 	err := r.VisitKeys(ctx, p, match.selection(), func(view kv.Reader, shard *machine.State, name []byte) error {
 		return shard.ExportKey(view, nowMS, name, !asRDB, write)
@@ -113,7 +113,7 @@ func (t *Tally) exportRDB(file *rdb.FileWriter, k *rdb.Key) error {
 }
 
 // exportLines writes a key as JSON lines, and counts it. parts is nil unless k is the root of a partitioned stream.
-func (t *Tally) exportLines(j *lineWriter, k *rdb.Key, parts *streams.Partitioning) error {
+func (t *Tally) exportLines(j *lineWriter, k *rdb.Key, parts *protocol.Partitioning) error {
 	t.Add("keys", string(k.Name))
 	if parts == nil {
 		return typeOf(k).export(t, k, false, func() error { return j.Write(k) })

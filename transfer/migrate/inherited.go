@@ -2,7 +2,7 @@ package migrate
 
 import (
 	"millrace/internal/format/database"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -24,15 +24,15 @@ func (im *Import) storedName(key []byte) []byte { return database.Number(im.Into
 
 // ownAcked adds TRIM-REFS ACKED to the options of s.
 func ownAcked(s *rdb.Stream) error {
-	own := streams.RetentionOf(s)
+	own := protocol.RetentionOf(s)
 	own["trim-refs"] = "ACKED"
-	return streams.SetRetention(s, own)
+	return protocol.SetRetention(s, own)
 }
 
 // inherit prepares the stream s for a cluster that gives it the options of rule, and reports whether these lack one that s has inherited.
-func inherit(s *rdb.Stream, rule streams.Options) (lacks bool, err error) {
-	inherited := streams.InheritedBy(s)
-	if inherited["trim-refs"] == "ACKED" && streams.NeedsAcked(streams.RetentionOf(s), rule) {
+func inherit(s *rdb.Stream, rule protocol.Options) (lacks bool, err error) {
+	inherited := protocol.InheritedBy(s)
+	if inherited["trim-refs"] == "ACKED" && protocol.NeedsAcked(protocol.RetentionOf(s), rule) {
 		delete(inherited, "trim-refs")
 		if err := ownAcked(s); err != nil {
 			return false, err
@@ -51,13 +51,13 @@ func (s settings) inheritsAcked() bool {
 }
 
 // keepingAcked is inherit for the settings of a stream that inheritsAcked.
-func (s settings) keepingAcked(rule streams.Options) settings {
-	own := streams.Options{}
-	for _, option := range streams.TrimOptions {
+func (s settings) keepingAcked(rule protocol.Options) settings {
+	own := protocol.Options{}
+	for _, option := range protocol.TrimOptions {
 		if value := s.own(option); value != "DEFAULT" {
 			own[option] = value
 		}
 	}
-	s.keepsAcked = streams.NeedsAcked(own, rule)
+	s.keepsAcked = protocol.NeedsAcked(own, rule)
 	return s
 }

@@ -4,12 +4,12 @@ import (
 	"maps"
 	"testing"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
 func TestInherit(t *testing.T) {
-	type options = streams.Options
+	type options = protocol.Options
 	acked, short := options{"trim-refs": "ACKED"}, options{"trim-maxlen": "0"}
 	both := options{"trim-refs": "ACKED", "trim-maxlen": "0"}
 	for _, c := range []struct {
@@ -25,11 +25,11 @@ func TestInherit(t *testing.T) {
 		{"the target's limit would delete jobs", nil, both, short, acked, false},
 	} {
 		s := new(rdb.Stream)
-		if streams.SetRetention(s, c.own) != nil || streams.SetInherited(s, c.inherited) != nil {
+		if protocol.SetRetention(s, c.own) != nil || protocol.SetInherited(s, c.inherited) != nil {
 			t.Fatal(c.name)
 		}
 		lacks, err := inherit(s, c.rule)
-		if own := streams.RetentionOf(s); err != nil || lacks != c.lacks || !maps.Equal(own, c.wantOwn) {
+		if own := protocol.RetentionOf(s); err != nil || lacks != c.lacks || !maps.Equal(own, c.wantOwn) {
 			t.Errorf("%s: the stream has %v, lacks a rule: %v, %v", c.name, own, lacks, err)
 		}
 	}

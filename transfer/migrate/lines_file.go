@@ -13,8 +13,9 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/database"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // exportFile reads the keys of an export. The groups of a stream follow its entries, but are loaded before them. So one
@@ -119,12 +120,12 @@ type fileKey struct {
 	budget   rdb.Budget       // for its lines
 
 	// Only a stream has these.
-	lastEntry rdb.ID
+	lastEntry streamid.ID
 	groups    map[string]*groupBuilder
 	producers map[string]int // indexes in IDMP.Producers
 
 	// Only a partitioned stream has these; see partitioned_lines.go.
-	partitioning *streams.Partitioning
+	partitioning *protocol.Partitioning
 	partitions   []*fileKey // with the name of the stream, as their lines have it
 }
 

@@ -16,7 +16,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -63,7 +63,7 @@ func (p *loadPlan) add(k *fileKey) {
 		p.unloaded[kv.Slot(k.Name)]++
 	}
 	for i, g := range k.Stream.Groups {
-		if to := streams.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
+		if to := protocol.RetryOf(&k.Stream.Groups[i]).Options["dead-letter"]; to != "" {
 			links := cmp.Or(p.links[key], new(streamLinks))
 			links.groups, links.letters, p.links[key] = append(links.groups, string(g.Name)), append(links.letters, to), links
 		}
@@ -192,8 +192,8 @@ func (l *linesLoader) checkLink(key, to string, replacedSource bool) error {
 
 // emptyDefinition returns the definition of a stream that has only a layout.
 func emptyDefinition(l partition.Layout) []byte {
-	empty := streams.Partition{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{}}}}
-	p := streams.Partitioning{Layout: l, Partitions: slices.Repeat([]streams.Partition{empty}, l.Len())}
+	empty := protocol.Partition{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{}}}}
+	p := protocol.Partitioning{Layout: l, Partitions: slices.Repeat([]protocol.Partition{empty}, l.Len())}
 	return p.Definition(empty.Stream, "", make([]uint64, l.Len()))
 }
 

@@ -14,7 +14,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/base/limit"
 	"millrace/internal/base/textfile"
-	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 const (
@@ -151,7 +151,7 @@ func (t *text) UnmarshalJSON(b []byte) error {
 }
 
 // lineID is an ID with both of its numbers.
-type lineID rdb.ID
+type lineID streamid.ID
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (id *lineID) UnmarshalText(b []byte) error {

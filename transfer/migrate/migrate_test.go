@@ -20,7 +20,7 @@ import (
 	"millrace/admin"
 	"millrace/internal/kv"
 	"millrace/resp"
-	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // stepsOf returns the steps for commands that are separated by semicolons, and then the counts.
@@ -200,13 +200,13 @@ func TestHashTellsBordersApart(t *testing.T) {
 }
 
 func TestCountersAgree(t *testing.T) {
-	target := facts{added: "7", maxDeleted: rdb.ID{MS: 3}}
+	target := facts{added: "7", maxDeleted: streamid.ID{MS: 3}}
 	for source, want := range map[facts]bool{
-		{added: "7", maxDeleted: rdb.ID{MS: 3}}: true,
-		{added: "7", maxDeleted: rdb.ID{MS: 2}}: false,
-		{added: "7"}:                            true,
-		{added: "8"}:                            false,
-		{}:                                      true,
+		{added: "7", maxDeleted: streamid.ID{MS: 3}}: true,
+		{added: "7", maxDeleted: streamid.ID{MS: 2}}: false,
+		{added: "7"}: true,
+		{added: "8"}: false,
+		{}:           true,
 	} {
 		if target.agrees(&source) != want {
 			t.Errorf("%+v: not %v", source, want)
@@ -216,7 +216,7 @@ func TestCountersAgree(t *testing.T) {
 
 func TestIDAfter(t *testing.T) {
 	const most = "18446744073709551615"
-	if next, exists := idAfter(idOf(resp.BulkString("7-" + most))); next != (rdb.ID{MS: 8}) || !exists {
+	if next, exists := idAfter(idOf(resp.BulkString("7-" + most))); next != (streamid.ID{MS: 8}) || !exists {
 		t.Error(next, exists)
 	}
 	if next, exists := idAfter(idOf(resp.BulkString(most + "-" + most))); exists {

@@ -7,8 +7,9 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // An RDB file cannot hold the parked entries of an ordered group, so there the group goes back before the oldest of them.
@@ -28,7 +29,7 @@ func isOrdered(g rdb.Group) bool { return g.Order != nil }
 
 // orderOption returns the option of XGROUP CREATE that has given g its order, as XINFO names it. Only a fair group has KEY-PENDING.
 func orderOption(g *rdb.Group) string {
-	if streams.RetryOf(g).Options["key-pending"] != "" {
+	if protocol.RetryOf(g).Options["key-pending"] != "" {
 		return "fair"
 	}
 	return "ordered"
@@ -58,9 +59,9 @@ func rewind(g *rdb.Group) bool {
 	if len(oldest) == 0 {
 		return false
 	}
-	before := streams.PositionBefore(streams.ID(slices.MinFunc(oldest, rdb.ID.Compare)))
-	if rdb.ID(before).Compare(g.Delivered) < 0 {
-		g.Delivered, g.EntriesRead = rdb.ID(before), -1
+	before := streamid.PositionBefore(slices.MinFunc(oldest, streamid.ID.Compare))
+	if before.Compare(g.Delivered) < 0 {
+		g.Delivered, g.EntriesRead = before, -1
 	}
 	g.Pending, g.Order = nil, &rdb.Order{Field: g.Order.Field}
 	return true
@@ -88,11 +89,11 @@ func orderOf(r *record) (*rdb.Order, error) {
 	return &rdb.Order{Field: r.Ordered}, nil
 }
 
-func addParked(g *rdb.Group, id rdb.ID) error {
+func addParked(g *rdb.Group, id streamid.ID) error {
 	if g.Order == nil {
 		return fmt.Errorf("the group %v is not ordered, so it parks no entry", admin.Text(g.Name))
 	}
-	var before rdb.ID
+	var before streamid.ID
 	if n := len(g.Order.Parked); n > 0 {
 		before = g.Order.Parked[n-1]
 	}

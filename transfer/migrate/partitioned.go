@@ -7,8 +7,8 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
-	"millrace/stream"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // An RDB file, and the JSON lines of release 0.2, have a partitioned stream merged into an ordinary one. An ordinary value never
@@ -51,18 +51,18 @@ func (im *Import) isMerged(key string, s *rdb.Stream) (bool, error) {
 // sameMergedPosition reports whether an export would place a group of the partitioned stream key at exported: before its
 // oldest entry that is pending, parked or unread. row is the group's row of XINFO GROUPS. Two positions without an
 // entry between them are the same.
-func (im *Import) sameMergedPosition(key string, row resp.Value, exported rdb.ID) (bool, error) {
-	position := streams.ID(idOf(admin.Field(row, "last-delivered-id"))) // it is below all parked and unread entries
+func (im *Import) sameMergedPosition(key string, row resp.Value, exported streamid.ID) (bool, error) {
+	position := idOf(admin.Field(row, "last-delivered-id")) // it is below all parked and unread entries
 	oldest, err := im.target.do("XPENDING", key, field(row, "name"), "-", "+", "1")
 	if err != nil {
 		return false, err
 	}
 	if len(oldest.Elems) > 0 {
-		if before := streams.PositionBefore(streams.ID(idOf(oldest.Elems[0].Elems[0]))); before.Less(position) {
+		if before := streamid.PositionBefore(idOf(oldest.Elems[0].Elems[0])); before.Less(position) {
 			position = before
 		}
 	}
-	low, high := rdb.ID(position), exported
+	low, high := position, exported
 	if low.Compare(high) > 0 {
 		low, high = high, low
 	}

@@ -7,8 +7,9 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/partition"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // In JSON lines, a partitioned stream begins like an ordinary one without entries, whose first line has the layout. Each partition
@@ -22,7 +23,7 @@ import (
 //
 // The first line of a converted stream also has its cut. Its origin follows the partitions, with the number 256.
 
-func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) error {
+func (j *lineWriter) writePartitioned(root *rdb.Key, p *protocol.Partitioning) error {
 	j.key = admin.Text(root.Name)
 	head := headOf(root.Stream)
 	head["by"], head["salts"], head["watermark"] = admin.Text(p.Layout.Field), p.Layout.Salts, p.Watermark.String()
@@ -30,7 +31,7 @@ func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) er
 		head["earlier"] = p.Layout.Earlier
 	}
 	if o := p.Layout.Origin; o != nil {
-		head["cut"], head["tickets"] = rdb.ID{MS: o.CutMS, Seq: o.CutSeq}.String(), o.Tickets
+		head["cut"], head["tickets"] = streamid.ID{MS: o.CutMS, Seq: o.CutSeq}.String(), o.Tickets
 	}
 	j.line("stream", head)
 	j.streamParts(root, nil)
@@ -49,12 +50,12 @@ func (j *lineWriter) writePartitioned(root *rdb.Key, p *streams.Partitioning) er
 }
 
 // partitioningOf returns the state in the first line of a partitioned stream.
-func partitioningOf(r *record) *streams.Partitioning {
+func partitioningOf(r *record) *protocol.Partitioning {
 	l := partition.Layout{Name: r.Key, Field: r.By, Salts: r.Salts, Earlier: r.Earlier}
 	if r.Cut != nil {
 		l.Origin = &partition.Origin{Salt: partition.OriginSalt(r.Key), CutMS: r.Cut.MS, CutSeq: r.Cut.Seq, Tickets: r.Tickets}
 	}
-	return &streams.Partitioning{Layout: l, Watermark: rdb.ID(r.Watermark)}
+	return &protocol.Partitioning{Layout: l, Watermark: streamid.ID(r.Watermark)}
 }
 
 // numberOf returns the number in the name of holder i of l.
@@ -84,7 +85,7 @@ func (k *fileKey) readPartitioned(r *record) error {
 	case number < 0 || r.Type == "retention":
 		return fmt.Errorf("a line of the type %s is on the wrong side of the first partition of its stream", r.Type)
 	case r.Type == "entry" && !belongsTo(&p.Layout, number, r.ID):
-		return fmt.Errorf("the entry %v is not of partition %d", rdb.ID(*r.ID), numberOf(&p.Layout, number))
+		return fmt.Errorf("the entry %v is not of partition %d", streamid.ID(*r.ID), numberOf(&p.Layout, number))
 	case r.Type == "group" && r.Waits:
 		p.Partitions[number].Waiting = append(p.Partitions[number].Waiting, string(r.Group))
 	}
@@ -99,9 +100,9 @@ func (k *fileKey) beginPartition(r *record) error {
 		return fmt.Errorf("partition %d follows %d of the %d partitions of line %d", r.Number, len(k.partitions), p.Layout.Len(), k.first)
 	}
 	own := &fileKey{Key: &rdb.Key{Name: k.Name}, typ: k.typ, file: k.file, first: k.last, last: k.last, large: true}
-	part := streams.Partition{Key: own.Key}
+	part := protocol.Partition{Key: own.Key}
 	for _, cut := range r.Cuts {
-		part.Cuts = append(part.Cuts, rdb.ID(cut))
+		part.Cuts = append(part.Cuts, streamid.ID(cut))
 	}
 	k.partitions, p.Partitions = append(k.partitions, own), append(p.Partitions, part)
 	return own.readStream(r)

@@ -12,7 +12,7 @@ import (
 	"millrace/internal/base/limit"
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -24,7 +24,7 @@ import (
 
 // checkTakesPartitions returns an error unless the target can load the partitioned stream name. It changes nothing.
 func (im *Import) checkTakesPartitions(name []byte) error {
-	_, err := im.target.do("XPART", "LOAD", string(streams.DraftName(im.id, partition.Name(name, 0, 0))), "0", "")
+	_, err := im.target.do("XPART", "LOAD", string(protocol.DraftName(im.id, partition.Name(name, 0, 0))), "0", "")
 	switch {
 	case err == nil:
 		return nil
@@ -100,7 +100,7 @@ func (l *linesLoader) renewDrafts() error {
 	var renewals [][]string
 	for _, d := range l.held {
 		for _, name := range d.names {
-			renewals = append(renewals, []string{"PEXPIRE", name, strconv.Itoa(streams.DraftLifeMS)})
+			renewals = append(renewals, []string{"PEXPIRE", name, strconv.Itoa(protocol.DraftLifeMS)})
 		}
 	}
 	l.renewedAt = time.Now()
@@ -119,7 +119,7 @@ func (l *linesLoader) dropDrafts(err error) {
 func (d *drafts) load(k *fileKey) error {
 	misplaced := 0
 	for i, part := range k.partitions {
-		d.names, d.pieces = append(d.names, string(streams.DraftName(d.id, k.partitioning.Layout.NameOf(i)))), append(d.pieces, 0)
+		d.names, d.pieces = append(d.names, string(protocol.DraftName(d.id, k.partitioning.Layout.NameOf(i)))), append(d.pieces, 0)
 		part.progress = func(done int64) {
 			d.Progress("loading partition %d of %v: %s lines are done", i, admin.Text(k.Name), admin.Number(done))
 		}
@@ -139,7 +139,7 @@ func (d *drafts) load(k *fileKey) error {
 
 // noteStrays looks in a piece of partition i for entries whose keys a SCALE has moved, because the stream must refuse COMPACT over them.
 // It returns the number of entries that no SCALE of this stream explains, and that are no dead letters, which follow their source.
-func noteStrays(p *streams.Partitioning, i int, piece *rdb.Stream) (misplaced int) {
+func noteStrays(p *protocol.Partitioning, i int, piece *rdb.Stream) (misplaced int) {
 	if i == p.Layout.Len() { // an origin has all keys, and refuses COMPACT as long as it has entries
 		return 0
 	}

@@ -5,8 +5,9 @@ import (
 	"iter"
 	"slices"
 
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // A stream or a partition of any size goes to its draft in pieces, each of which is a small stream with the same counters. They come in this order:
@@ -105,7 +106,7 @@ func addEntries(p *rdb.Stream, entries []rdb.Entry) {
 
 // groupPieces yields parts of a group of the stream key that add up to g. Each has its position and policy.
 func groupPieces(key []byte, g *rdb.Group) iter.Seq2[rdb.Group, error] {
-	retry := streams.RetryOf(g)
+	retry := protocol.RetryOf(g)
 	delete(retry.Options, "dead-letter") // a draft does not keep it, and key may not be in its slot
 	nameBytes := func(consumer int) int {
 		if consumer == rdb.Nobody {
@@ -148,7 +149,7 @@ func groupPieces(key []byte, g *rdb.Group) iter.Seq2[rdb.Group, error] {
 }
 
 // withPending returns g with only the pending entries at some indexes, and the consumers that these name. retry is its policy.
-func withPending(key []byte, g *rdb.Group, retry streams.Retry, indexes []int) (rdb.Group, error) {
+func withPending(key []byte, g *rdb.Group, retry protocol.Retry, indexes []int) (rdb.Group, error) {
 	piece := rdb.Group{Name: g.Name, Delivered: g.Delivered, EntriesRead: g.EntriesRead, Counts: g.Counts}
 	if g.Order != nil {
 		piece.Order = &rdb.Order{Field: g.Order.Field}
@@ -160,7 +161,7 @@ func withPending(key []byte, g *rdb.Group, retry streams.Retry, indexes []int) (
 		}
 		return moved[consumer]
 	}
-	turns := make(map[rdb.ID]streams.Turn)
+	turns := make(map[streamid.ID]protocol.NamedTurn)
 	for _, i := range slices.Sorted(slices.Values(indexes)) {
 		p := g.Pending[i]
 		p.Owner = take(p.Owner)
@@ -177,7 +178,7 @@ func withPending(key []byte, g *rdb.Group, retry streams.Retry, indexes []int) (
 		return piece, nil
 	}
 	retry.Turns = turns
-	err := streams.SetRetry(key, &piece, retry)
+	err := protocol.SetRetry(key, &piece, retry)
 	return piece, err
 }
 

@@ -14,7 +14,7 @@ import (
 	"millrace/internal/kv"
 	"millrace/node/placement"
 	machine "millrace/state"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 	"millrace/transfer/backup"
 )
@@ -152,7 +152,7 @@ func (v *sourceView) each(ctx context.Context, p *backup.Point, visit func(*file
 		sel.Names = append(sel.Names, db.Key([]byte(key)))
 	}
 	return v.repository.VisitKeys(ctx, p, sel, func(view kv.Reader, shard *machine.State, name []byte) error {
-		return shard.ExportKey(view, p.ByClocks().UnixMilli(), name, true, func(exported *rdb.Key, parts *streams.Partitioning) error {
+		return shard.ExportKey(view, p.ByClocks().UnixMilli(), name, true, func(exported *rdb.Key, parts *protocol.Partitioning) error {
 			if exported.Stream == nil { // the comparison finds that a client has replaced it
 				return nil
 			}
@@ -163,7 +163,7 @@ func (v *sourceView) each(ctx context.Context, p *backup.Point, visit func(*file
 }
 
 // keyOf returns an exported stream as a file would have it. parts is nil unless it is partitioned.
-func (v *sourceView) keyOf(exported *rdb.Key, parts *streams.Partitioning) *fileKey {
+func (v *sourceView) keyOf(exported *rdb.Key, parts *protocol.Partitioning) *fileKey {
 	s := v.streams[string(exported.Name)]
 	large := func(k *rdb.Key) *fileKey {
 		held := &fileKey{Key: k, typ: typeOf(k), large: true}

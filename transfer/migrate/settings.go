@@ -9,12 +9,12 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/timeunit"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
 // limitOptions are the options of XCFGSET by which a stream deletes or refuses entries, as XINFO names them.
-var limitOptions = slices.Concat(streams.TrimOptions, []string{"full-bytes"})
+var limitOptions = slices.Concat(protocol.TrimOptions, []string{"full-bytes"})
 
 // groupOptions are the options of XGROUP CFGSET, as XINFO names them.
 var groupOptions = []string{"ack-timeout", "backoff", "max-deliveries", "dead-letter", "dead-pause", "filter", "paused", "max-pending", "rate", "key-pending"}
@@ -29,7 +29,7 @@ type settings struct {
 	// local has the LOCAL options of XCFGSET that the key has in the target. Those of a source are never copied,
 	// because each cluster has its own disks, and may have no bucket.
 	local []string
-	// keepsAcked says that an inherited TRIM-REFS ACKED counts as the stream's own; see streams.NeedsAcked.
+	// keepsAcked says that an inherited TRIM-REFS ACKED counts as the stream's own; see protocol.NeedsAcked.
 	keepsAcked bool
 }
 

@@ -6,8 +6,9 @@ import (
 
 	"millrace/resp"
 	"millrace/state/statetest"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // An import copies values that the target would refuse as bare numbers.
@@ -22,12 +23,12 @@ func TestImportWritesUnits(t *testing.T) {
 	commands := slices.Concat(live.others("live"), [][]string{live.limits("live")})
 
 	s := &rdb.Stream{Groups: []rdb.Group{{Name: []byte("g")}}}
-	if err := streams.SetRetry([]byte("file"), &s.Groups[0], streams.Retry{Options: streams.Options{"ack-timeout": "300", "backoff": "1,2"}}); err != nil {
+	if err := protocol.SetRetry([]byte("file"), &s.Groups[0], protocol.Retry{Options: protocol.Options{"ack-timeout": "300", "backoff": "1,2"}}); err != nil {
 		t.Fatal(err)
 	}
 	r.Do("XGROUP CREATE file g 0 MKSTREAM")
 	b := &builder{key: "file"}
-	b.entry(rdb.Entry{ID: rdb.ID{MS: 1}, Words: statetest.Argv("f", "v"), EndMS: 1_777_640_400})
+	b.entry(rdb.Entry{ID: streamid.ID{MS: 1}, Words: statetest.Argv("f", "v"), EndMS: 1_777_640_400})
 	commands = append(commands, settingsOf(s).others("file")...)
 	for _, step := range b.steps {
 		commands = append(commands, step.words)

@@ -10,8 +10,9 @@ import (
 	"millrace/admin"
 	"millrace/internal/format/timeunit"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // releasedTo is the consumer that gets released entries, because Redis before 8.8 has no pending entry without an owner.
@@ -183,7 +184,7 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 	if k.Stream.Inherited == nil {
 		return nil
 	}
-	lacks, err := inherit(k.Stream, streams.RuleFor(l.policies, l.storedName(k.Name)))
+	lacks, err := inherit(k.Stream, protocol.RuleFor(l.policies, l.storedName(k.Name)))
 	if lacks && l.knowsPolicies {
 		return l.leaveOut(&l.Tally, lostRule, string(k.Name))
 	}
@@ -192,13 +193,13 @@ func (streamType) beforeLoad(l *linesLoader, k *fileKey) error {
 
 // settingsOf returns the retention, the fence and the options of the groups of s, as XINFO would answer them. It leaves out DEAD-LETTER.
 func settingsOf(s *rdb.Stream) (all settings) {
-	row := func(o streams.Options) (pairs []resp.Value) {
+	row := func(o protocol.Options) (pairs []resp.Value) {
 		for name, value := range o {
 			pairs = append(pairs, resp.BulkString(name), resp.BulkString(value))
 		}
 		return pairs
 	}
-	policy := streams.RetentionOf(s)
+	policy := protocol.RetentionOf(s)
 	var own []resp.Value
 	for name := range policy {
 		own = append(own, resp.BulkString(name))
@@ -208,7 +209,7 @@ func settingsOf(s *rdb.Stream) (all settings) {
 	}
 	all.policy = resp.Array(append(row(policy), resp.BulkString("own"), resp.Array(own...))...)
 	for i := range s.Groups {
-		options := streams.RetryOf(&s.Groups[i]).Options
+		options := protocol.RetryOf(&s.Groups[i]).Options
 		delete(options, "dead-letter")
 		options["name"] = string(s.Groups[i].Name)
 		all.groups = append(all.groups, resp.Array(row(options)...))
@@ -259,11 +260,11 @@ func (streamType) build(b *builder, k *fileKey) {
 
 // entries adds the entries of a stream and its pending entries, and returns the stand-ins. XCLAIM reads
 // the entries that it names. So it follows them closely, while the nodes still have them in memory.
-func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
+func (b *builder) entries(k *rdb.Key) (standIns []streamid.ID) {
 	needed := neededIDs(k.Stream)
 	groups := slices.Clone(k.Stream.Groups) // claim shortens their lists
 	added := 0
-	standIn := func(id rdb.ID) {
+	standIn := func(id streamid.ID) {
 		b.add("XADD", b.key, id.String(), "", "")
 		standIns = append(standIns, id)
 	}
@@ -286,7 +287,7 @@ func (b *builder) entries(k *rdb.Key) (standIns []rdb.ID) {
 	for _, id := range needed {
 		standIn(id)
 	}
-	b.claim(groups, rdb.ID{MS: math.MaxUint64, Seq: math.MaxUint64})
+	b.claim(groups, streamid.ID{MS: math.MaxUint64, Seq: math.MaxUint64})
 	return standIns
 }
 
@@ -308,7 +309,7 @@ func (b *builder) entry(e rdb.Entry) {
 }
 
 // neededIDs returns the IDs that groups and producers refer to, in order.
-func neededIDs(s *rdb.Stream) (ids []rdb.ID) {
+func neededIDs(s *rdb.Stream) (ids []streamid.ID) {
 	for _, g := range s.Groups {
 		for _, e := range g.Pending {
 			ids = append(ids, e.ID)
@@ -321,7 +322,7 @@ func neededIDs(s *rdb.Stream) (ids []rdb.ID) {
 			}
 		}
 	}
-	slices.SortFunc(ids, rdb.ID.Compare)
+	slices.SortFunc(ids, streamid.ID.Compare)
 	return slices.Compact(ids)
 }
 
@@ -329,7 +330,7 @@ func neededIDs(s *rdb.Stream) (ids []rdb.ID) {
 const maxClaimed = 100
 
 // claim adds the pending entries of groups up to an ID, and takes them from their lists.
-func (b *builder) claim(groups []rdb.Group, upTo rdb.ID) {
+func (b *builder) claim(groups []rdb.Group, upTo streamid.ID) {
 	for i := range groups {
 		g, n := &groups[i], 0
 		for n < len(g.Pending) && g.Pending[n].ID.Compare(upTo) <= 0 {

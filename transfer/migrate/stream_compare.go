@@ -12,8 +12,9 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // readFacts leaves out the things that Redis does not tell its replicas reliably: idle consumers and entries-read.
@@ -210,7 +211,7 @@ func (im *Import) compareEntries(k *rdb.Key) error {
 // many scheduled entries as k states. It may have more options.
 func (im *Import) compareOptions(k *fileKey) error {
 	s := k.Stream
-	retention := streams.RetentionOf(s)
+	retention := protocol.RetentionOf(s)
 	if len(retention) == 0 && s.Fence == 0 && s.Scheduled == nil && !slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Policy != nil || isOrdered(g) }) {
 		return nil
 	}
@@ -221,7 +222,7 @@ func (im *Import) compareOptions(k *fileKey) error {
 	if s.Partitions > 0 && here.partitioned() {
 		here = here.merged()
 	}
-	has := func(row resp.Value, o streams.Options) bool {
+	has := func(row resp.Value, o protocol.Options) bool {
 		for name, value := range o {
 			if cmp.Or(field(row, name), "OFF") != value {
 				return false
@@ -233,7 +234,7 @@ func (im *Import) compareOptions(k *fileKey) error {
 		here.number("scheduled") == int64(len(s.Scheduled)) && len(here.groups) == len(s.Groups)
 	for i := 0; same && i < len(s.Groups); i++ {
 		g := &s.Groups[i]
-		same = has(here.groups[i], streams.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], orderOption(g)) == string(g.Order.Field))
+		same = has(here.groups[i], protocol.RetryOf(g).Options) && (g.Order == nil || field(here.groups[i], orderOption(g)) == string(g.Order.Field))
 	}
 	if !same {
 		return mismatch("its retention, fence, retry policies, ordered groups or scheduled entries are")
@@ -265,9 +266,9 @@ type retention struct {
 	acked     bool   // whether the policy has TRIM-REFS ACKED
 	ageing    bool   // whether the source has TRIM-MAXAGE
 
-	read    rdb.ID          // all groups have read up to here
-	pending map[rdb.ID]bool // the entries that are pending in a group of the source; only with acked
-	newest  map[uint64]gap  // lacking entries, by the hash of their value of compactBy, that no later entry has replaced so far
+	read    streamid.ID          // all groups have read up to here
+	pending map[streamid.ID]bool // the entries that are pending in a group of the source; only with acked
+	newest  map[uint64]gap       // lacking entries, by the hash of their value of compactBy, that no later entry has replaced so far
 
 	trimmed     int64 // lacking entries that only a trim explains
 	lastTrimmed gap   // the greatest of them
@@ -279,7 +280,7 @@ type retention struct {
 
 // gap is an entry that the target lacks. Its numbers count all such entries up to and including this one.
 type gap struct {
-	id             rdb.ID
+	id             streamid.ID
 	entries, bytes int64
 }
 
@@ -288,7 +289,7 @@ type gap struct {
 func (c *comparer) retains(key string, s settings) (bool, error) {
 	r := &retention{
 		comparer: c, key: key, compactBy: field(s.policy, "compact"), acked: field(s.policy, "trim-refs") == "ACKED",
-		pending: make(map[rdb.ID]bool), newest: make(map[uint64]gap),
+		pending: make(map[streamid.ID]bool), newest: make(map[uint64]gap),
 	}
 	if c.fromMillrace {
 		there, err := readSettings(c.source.pool, key)
@@ -386,7 +387,7 @@ func (r *retention) group(name string) error {
 		}
 		return hashReplies(0, row[1:2])
 	}
-	lacking := make(map[rdb.ID]uint64)
+	lacking := make(map[streamid.ID]uint64)
 	err := r.source.walkPending(r.key, name, func(row []resp.Value) {
 		lacking[idOf(row[0])] = hash(row)
 		if r.acked {
@@ -411,7 +412,7 @@ func (r *retention) group(name string) error {
 	case !same || r.acked:
 		return errUnexplained
 	}
-	last := rdb.ID{}
+	last := streamid.ID{}
 	for id := range lacking {
 		if id.Compare(last) > 0 {
 			last = id
@@ -426,9 +427,9 @@ func (r *retention) group(name string) error {
 }
 
 // start returns the ID before which the source may have deleted entries by their age.
-func (r *retention) start() (rdb.ID, error) {
+func (r *retention) start() (streamid.ID, error) {
 	if !r.ageing {
-		return rdb.ID{}, nil
+		return streamid.ID{}, nil
 	}
 	about, err := r.source.do("XINFO", "STREAM", r.key)
 	if admin.Field(about, "length").Int > 0 {
@@ -440,9 +441,9 @@ func (r *retention) start() (rdb.ID, error) {
 
 // entries compares each page of the source with the same range of the target.
 func (r *retention) entries() error {
-	from, more := rdb.ID{}, true
+	from, more := streamid.ID{}, true
 	err := r.source.walkEntries(r.key, "+", func(rows []resp.Value) error {
-		if r.ageing && from == (rdb.ID{}) {
+		if r.ageing && from == (streamid.ID{}) {
 			from = idOf(rows[0].Elems[0])
 		}
 		last := idOf(rows[len(rows)-1].Elems[0])
@@ -453,7 +454,7 @@ func (r *retention) entries() error {
 		from, more = idAfter(last)
 		return r.page(rows, page.Elems)
 	})
-	if err != nil || !more || r.ageing && from == (rdb.ID{}) {
+	if err != nil || !more || r.ageing && from == (streamid.ID{}) {
 		return err
 	}
 	rest, err := r.target.do("XRANGE", r.key, from.String(), "+", "COUNT", "1")

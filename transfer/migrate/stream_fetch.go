@@ -14,8 +14,9 @@ import (
 	"millrace/admin"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // fetch gives the copy the settings of the source. If the source can have none, the copy keeps those that the stream has
@@ -38,7 +39,7 @@ func (streamType) fetch(c *comparer, t *Tally, _ string, k *rdb.Key) error {
 	}
 	if c.fromMillrace && s.inheritsAcked() {
 		policies, _ := c.targetPolicies()
-		s = s.keepingAcked(streams.RuleFor(policies, c.storedName(k.Name)))
+		s = s.keepingAcked(protocol.RuleFor(policies, c.storedName(k.Name)))
 	}
 	// Samples would be the oldest entries, which may be far smaller than the others. Millrace refuses to measure a
 	// long stream, and a managed server may refuse any.
@@ -106,7 +107,7 @@ func (c *comparer) fetchPages(t *Tally, k *rdb.Key, s settings) error {
 }
 
 // chunksOf yields the entries of a stream up to an ID, in pages. It calls done with the result, unless its caller stops it.
-func (p *pool) chunksOf(key string, last rdb.ID, done func(error)) iter.Seq[*rdb.Chunk] {
+func (p *pool) chunksOf(key string, last streamid.ID, done func(error)) iter.Seq[*rdb.Chunk] {
 	errStopped := errors.New("the load has stopped")
 	return func(yield func(*rdb.Chunk) bool) {
 		err := p.walkEntries(key, last.String(), func(rows []resp.Value) error {
@@ -289,16 +290,16 @@ func (p *pool) walkPending(key, group string, visit func(row []resp.Value)) erro
 }
 
 // idOf returns the ID in a reply, or 0-0 for null.
-func idOf(v resp.Value) (id rdb.ID) {
+func idOf(v resp.Value) (id streamid.ID) {
 	ms, seq, _ := strings.Cut(string(v.Str), "-")
 	id.MS, _ = strconv.ParseUint(ms, 10, 64)
 	id.Seq, _ = strconv.ParseUint(seq, 10, 64)
 	return id
 }
 
-func idAfter(id rdb.ID) (next rdb.ID, exists bool) {
-	succ, err := streams.ID(id).Succ()
-	return rdb.ID(succ), err == nil
+func idAfter(id streamid.ID) (next streamid.ID, exists bool) {
+	succ, err := id.Succ()
+	return succ, err == nil
 }
 
 // fitPayload prepares the payload of a stream of Millrace with the settings s for the target.

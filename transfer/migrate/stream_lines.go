@@ -10,8 +10,9 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/protocol/call"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // wholeStreamBytes is the memory up to which a stream of an export is loaded with one RESTORE. It is above wholeBytes,
@@ -22,7 +23,7 @@ const wholeStreamBytes = call.MaxBytes - 128<<10
 type groupBuilder struct {
 	index     int            // in Stream.Groups
 	consumers map[string]int // indexes in Group.Consumers; rdb.Nobody for releasedTo, unless that is a real consumer
-	retry     streams.Retry
+	retry     protocol.Retry
 	retryLine int
 }
 
@@ -82,7 +83,7 @@ func (streamType) readLine(k *fileKey, r *record) error {
 func (k *fileKey) readStream(r *record) error {
 	switch {
 	case k.Stream == nil:
-		k.Stream = &rdb.Stream{Last: rdb.ID(*r.LastID), MaxDeleted: rdb.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
+		k.Stream = &rdb.Stream{Last: streamid.ID(*r.LastID), MaxDeleted: streamid.ID(*r.MaxDeletedID), Added: *r.Added, Fence: r.Fence, Tickets: r.Tickets, Partitions: int(r.Partitions)}
 		k.Stream.Counts = rdb.Counts{Trimmed: r.Trimmed, TrimmedPending: r.TrimmedPending, Keyless: r.Keyless}
 		k.Chunks, k.budget.Left = k.chunks, wholeStreamBytes
 		k.groups, k.producers = make(map[string]*groupBuilder), make(map[string]int)
@@ -96,7 +97,7 @@ func (k *fileKey) readStream(r *record) error {
 	case r.Type == "consumer", r.Type == "pending", r.Type == "parked", r.Type == "retry":
 		return k.addToGroup(r)
 	case r.Type == "retention" && k.Stream.Policy == nil && k.Stream.Compact == nil && k.Stream.Inherited == nil:
-		return cmp.Or(streams.SetRetention(k.Stream, optionsOf(r.Options)), streams.SetInherited(k.Stream, optionsOf(r.Inherited)))
+		return cmp.Or(protocol.SetRetention(k.Stream, optionsOf(r.Options)), protocol.SetInherited(k.Stream, optionsOf(r.Inherited)))
 	case r.Type == "scheduled":
 		return k.scheduled(r)
 	case r.Type == "idempotency" && k.Stream.IDMP == nil:
@@ -117,8 +118,8 @@ func (k *fileKey) chargeStream(overspent error) {
 	k.charge(overspent)
 }
 
-func optionsOf(options map[string]text) streams.Options {
-	o := make(streams.Options, len(options))
+func optionsOf(options map[string]text) protocol.Options {
+	o := make(protocol.Options, len(options))
 	for name, value := range options {
 		o[strings.ToLower(name)] = string(value)
 	}
@@ -127,7 +128,7 @@ func optionsOf(options map[string]text) streams.Options {
 
 func entryOf(r *record) (e rdb.Entry, size int) {
 	words, size := r.words()
-	return rdb.Entry{ID: rdb.ID(*r.ID), Words: words, EndMS: int64(r.ExpiresMS)}, size
+	return rdb.Entry{ID: streamid.ID(*r.ID), Words: words, EndMS: int64(r.ExpiresMS)}, size
 }
 
 // The size of a chunk that Redis makes by default.
@@ -173,10 +174,10 @@ func (k *fileKey) group(r *record) error {
 	if k.groups[string(r.Group)] != nil {
 		return fmt.Errorf("the group %v comes twice", admin.Text(r.Group))
 	}
-	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: streams.Retry{Turns: make(map[rdb.ID]streams.Turn)}}
+	k.groups[string(r.Group)] = &groupBuilder{index: len(k.Stream.Groups), consumers: make(map[string]int), retry: protocol.Retry{Turns: make(map[streamid.ID]protocol.NamedTurn)}}
 	order, err := orderOf(r)
 	k.Stream.Groups = append(k.Stream.Groups, rdb.Group{
-		Name: r.Group, Delivered: rdb.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order, Counts: rdb.GroupCounts{Missed: r.Missed, Keyless: r.Keyless},
+		Name: r.Group, Delivered: streamid.ID(*r.Position), EntriesRead: *r.EntriesRead, Order: order, Counts: rdb.GroupCounts{Missed: r.Missed, Keyless: r.Keyless},
 	})
 	k.chargeStream(k.budget.Group(r.Group))
 	return err
@@ -198,7 +199,7 @@ func (k *fileKey) addToGroup(r *record) error {
 		b.retry.Redeliveries, b.retry.DeadLetters, b.retry.DeadRun = r.Redeliveries, r.DeadLetters, r.DeadRun
 	case r.Type == "parked":
 		k.chargeStream(k.budget.Pending())
-		return addParked(g, rdb.ID(*r.ID))
+		return addParked(g, streamid.ID(*r.ID))
 	case r.Type == "pending" && !known:
 		return fmt.Errorf("no line before it has the consumer %v", admin.Text(r.Consumer))
 	case r.Type == "pending":
@@ -218,8 +219,8 @@ func (k *fileKey) addToGroup(r *record) error {
 }
 
 func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
-	p := rdb.Pending{ID: rdb.ID(*r.ID), DeliveredMS: int64(*r.DeliveredMS), Deliveries: *r.Deliveries, Owner: b.consumers[string(r.Consumer)], Place: r.ReleaseOrder}
-	var before rdb.ID
+	p := rdb.Pending{ID: streamid.ID(*r.ID), DeliveredMS: int64(*r.DeliveredMS), Deliveries: *r.Deliveries, Owner: b.consumers[string(r.Consumer)], Place: r.ReleaseOrder}
+	var before streamid.ID
 	if n := len(g.Pending); n > 0 {
 		before = g.Pending[n-1].ID
 	}
@@ -234,7 +235,7 @@ func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
 		if !known || r.LastConsumer == nil {
 			owner = rdb.Nobody
 		}
-		b.retry.Turns[p.ID] = streams.Turn{State: r.Turn, AtMS: r.TurnMS, LastOwner: owner}
+		b.retry.Turns[p.ID] = protocol.NamedTurn{State: r.Turn, AtMS: r.TurnMS, LastOwner: owner}
 	}
 	g.Pending = append(g.Pending, p)
 	return addKeyHash(g, r.KeyHash)
@@ -242,12 +243,12 @@ func (b *groupBuilder) pending(g *rdb.Group, r *record) error {
 
 func (k *fileKey) scheduled(r *record) error {
 	words, size := r.words()
-	s := streams.Schedule{Words: words, TTLMS: r.TTLMS, EndMS: r.ExpiresMS, Name: r.Name, EveryMS: r.EveryMS, Times: r.Times, UntilMS: r.UntilMS}
+	s := protocol.Schedule{Words: words, TTLMS: r.TTLMS, EndMS: r.ExpiresMS, Name: r.Name, EveryMS: r.EveryMS, Times: r.Times, UntilMS: r.UntilMS}
 	record, err := s.Record()
 	if err == nil && (r.Ticket.Seq == 0 || r.Ticket.Seq > k.Stream.Tickets) {
 		err = fmt.Errorf("the number of its ticket is not from 1 to the %d tickets of line %d", k.Stream.Tickets, k.first)
 	}
-	k.Stream.Scheduled = append(k.Stream.Scheduled, rdb.Scheduled{Ticket: rdb.ID(*r.Ticket), Record: record})
+	k.Stream.Scheduled = append(k.Stream.Scheduled, rdb.Scheduled{Ticket: streamid.ID(*r.Ticket), Record: record})
 	k.chargeStream(k.budget.Entry(len(words), size+len(r.Name)+len(r.Times)))
 	return err
 }
@@ -259,7 +260,7 @@ func (k *fileKey) idempotent(r *record) {
 		i, k.producers[string(r.Producer)] = len(m.Producers), len(m.Producers)
 		m.Producers = append(m.Producers, rdb.Producer{Name: r.Producer})
 	}
-	m.Producers[i].IIDs = append(m.Producers[i].IIDs, rdb.IID{Text: r.IID, Entry: rdb.ID(*r.ID)})
+	m.Producers[i].IIDs = append(m.Producers[i].IIDs, rdb.IID{Text: r.IID, Entry: streamid.ID(*r.ID)})
 	k.chargeStream(k.budget.IID(r.Producer, r.IID))
 }
 
@@ -271,7 +272,7 @@ func (streamType) finish(k *fileKey) error {
 			s.IDMP = &rdb.IDMP{Seconds: defaultIDMP, MaxSize: defaultIDMP}
 		}
 		if b := k.groups[string(g.Name)]; b.retryLine != 0 {
-			if err := streams.SetRetry(k.Name, g, b.retry); err != nil {
+			if err := protocol.SetRetry(k.Name, g, b.retry); err != nil {
 				return fmt.Errorf("line %d: %w", b.retryLine, err)
 			}
 		}
@@ -337,7 +338,7 @@ func (j *lineWriter) streamParts(k *rdb.Key, waiting []string) {
 
 // retention writes the options of a stream, if it has any.
 func (j *lineWriter) retention(k *rdb.Key) {
-	own, inherited := streams.RetentionOf(k.Stream), streams.InheritedBy(k.Stream)
+	own, inherited := protocol.RetentionOf(k.Stream), protocol.InheritedBy(k.Stream)
 	if own["compact"] != "" && cmp.Or(own["trim-refs"], inherited["trim-refs"]) == "ACKED" { // no stream can be created with both
 		delete(own, "compact")
 		j.losses.Add(LeftOut+"a stream's compaction, which a rule of stream-policies suspends", string(k.Name))
@@ -358,7 +359,7 @@ func pairsOf(words [][]byte) (pairs [][2]admin.Text) {
 	return pairs
 }
 
-func textOptions(o streams.Options) map[string]admin.Text {
+func textOptions(o protocol.Options) map[string]admin.Text {
 	out := make(map[string]admin.Text, len(o))
 	for name, value := range o {
 		out[name] = admin.Text(value)
@@ -368,7 +369,7 @@ func textOptions(o streams.Options) map[string]admin.Text {
 
 // group writes the lines that follow groupHead. It writes the pending entries without an owner as those of the consumer releasedTo, as an RDB file has them.
 func (j *lineWriter) group(g *rdb.Group) {
-	group, retry, released := admin.Text(g.Name), streams.RetryOf(g), releaseOrder(g)
+	group, retry, released := admin.Text(g.Name), protocol.RetryOf(g), releaseOrder(g)
 	for _, c := range g.Consumers {
 		o := object{"group": group, "consumer": admin.Text(c.Name), "seen_ms": c.SeenMS}
 		if c.ActiveMS != c.SeenMS {
@@ -379,7 +380,7 @@ func (j *lineWriter) group(g *rdb.Group) {
 	if len(released) > 0 && !slices.ContainsFunc(g.Consumers, func(c rdb.Consumer) bool { return string(c.Name) == releasedTo }) {
 		j.line("consumer", object{"group": group, "consumer": releasedTo, "seen_ms": 0})
 	}
-	order := make(map[rdb.ID]uint64) // stays empty if the entries were released in the order of their IDs
+	order := make(map[streamid.ID]uint64) // stays empty if the entries were released in the order of their IDs
 	if !slices.IsSortedFunc(released, func(a, b rdb.Pending) int { return a.ID.Compare(b.ID) }) {
 		for i, p := range released {
 			order[p.ID] = uint64(i + 1)
@@ -412,7 +413,7 @@ func (j *lineWriter) groupHead(g *rdb.Group, waits bool) {
 	if waits {
 		o["waits"] = true
 	}
-	var parked []rdb.ID
+	var parked []streamid.ID
 	if g.Order != nil {
 		o["ordered"], parked = admin.Text(g.Order.Field), g.Order.Parked
 	}
@@ -434,7 +435,7 @@ func releaseOrder(g *rdb.Group) (released []rdb.Pending) {
 }
 
 func (j *lineWriter) scheduled(e rdb.Scheduled) {
-	s, err := streams.ScheduleOf(e.Record)
+	s, err := protocol.ScheduleOf(e.Record)
 	j.err = cmp.Or(j.err, err)
 	o := object{"ticket": e.Ticket.String(), "fields": pairsOf(s.Words)}
 	if len(s.Name) > 0 {

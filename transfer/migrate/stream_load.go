@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"millrace/admin"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -20,7 +20,7 @@ import (
 // refusalOfPieces returns the error that the target has for the draft of an ordinary stream. It asks once, and changes nothing.
 func (im *Import) refusalOfPieces() error {
 	im.piecesAsked.Do(func() {
-		_, im.piecesRefusal = im.target.do("XPART", "LOAD", string(streams.StreamDraftName(im.id, nil)), "0", "")
+		_, im.piecesRefusal = im.target.do("XPART", "LOAD", string(protocol.StreamDraftName(im.id, nil)), "0", "")
 	})
 	return im.piecesRefusal
 }
@@ -74,15 +74,15 @@ func (streamType) loadLarge(l *linesLoader, k *fileKey) error {
 // hasHistory reports whether s has counters or times that commands cannot set.
 func hasHistory(s *rdb.Stream) bool {
 	countsIDs := s.IDMP != nil && s.IDMP.Added+s.IDMP.Duplicates > 0
-	return countsIDs || streams.HasCounts(s) || slices.ContainsFunc(s.Groups, func(g rdb.Group) bool {
-		retry := streams.RetryOf(&g)
+	return countsIDs || protocol.HasCounts(s) || slices.ContainsFunc(s.Groups, func(g rdb.Group) bool {
+		retry := protocol.RetryOf(&g)
 		return len(g.Consumers) > 0 || retry.Redeliveries+retry.DeadLetters > 0
 	})
 }
 
 // loadInPieces replaces a key of the target with the ordinary stream k. After an error, the key has its old value.
 func (l *linesLoader) loadInPieces(k *fileKey) error {
-	d := &drafts{linesLoader: l, key: string(k.Name), names: []string{string(streams.StreamDraftName(l.id, k.Name))}, pieces: []uint64{0}}
+	d := &drafts{linesLoader: l, key: string(k.Name), names: []string{string(protocol.StreamDraftName(l.id, k.Name))}, pieces: []uint64{0}}
 	if err := l.checkReplaceable(d.key); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (l *linesLoader) loadInPieces(k *fileKey) error {
 // adopt turns the only draft into the stream k. XPART ADOPT uses it up, so it is repeated only if the draft is still there.
 func (d *drafts) adopt(k *rdb.Key) error {
 	draft, sent := d.names[0], false
-	pieces, options := strconv.FormatUint(d.pieces[0], 10), string(streams.DraftOptions(k.Stream))
+	pieces, options := strconv.FormatUint(d.pieces[0], 10), string(protocol.DraftOptions(k.Stream))
 	return d.target.with(func(c *admin.Conn) error {
 		repeats := sent
 		sent = true

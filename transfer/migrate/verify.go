@@ -13,7 +13,7 @@ import (
 
 	"millrace/admin"
 	"millrace/resp"
-	"millrace/stream/rdb"
+	"millrace/stream/streamid"
 )
 
 // ErrDiffers says that the source and the target do not have the same data.
@@ -210,15 +210,15 @@ const ttlSlackMS = 1000
 
 // facts describe a key on one side.
 type facts struct {
-	kind       string // as TYPE names it
-	expireAtMS int64  // 0: never
-	tookMS     int64  // to ask for the deadline
-	added      string // number of entries ever added to a stream; empty before Redis 7.0
-	maxDeleted rdb.ID // greatest deleted ID of a stream; zero before Redis 7.0
-	length     int64  // of a stream
-	positions  uint64 // sum of the hashes of the last ID of a stream, and of the names and last IDs of its groups
-	sum        uint64 // of the hashes of all other parts, so that their order does not matter
-	sumDiffers string // describes a difference of sum; empty: a general text
+	kind       string      // as TYPE names it
+	expireAtMS int64       // 0: never
+	tookMS     int64       // to ask for the deadline
+	added      string      // number of entries ever added to a stream; empty before Redis 7.0
+	maxDeleted streamid.ID // greatest deleted ID of a stream; zero before Redis 7.0
+	length     int64       // of a stream
+	positions  uint64      // sum of the hashes of the last ID of a stream, and of the names and last IDs of its groups
+	sum        uint64      // of the hashes of all other parts, so that their order does not matter
+	sumDiffers string      // describes a difference of sum; empty: a general text
 }
 
 // agrees reports whether the target's key, f, equals that of the source.
@@ -236,7 +236,7 @@ func (f *facts) difference(source *facts) string {
 		return other
 	case f.sum != source.sum:
 		return cmp.Or(f.sumDiffers, "its value differs")
-	case f.maxDeleted != source.maxDeleted && source.maxDeleted != rdb.ID{}:
+	case f.maxDeleted != source.maxDeleted && source.maxDeleted != streamid.ID{}:
 		return fmt.Sprintf("its greatest deleted ID is %v, and %v at the source", f.maxDeleted, source.maxDeleted)
 	}
 	return ""

@@ -1,7 +1,6 @@
 package cold
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"millrace/internal/base/wire"
+	"millrace/stream/streamid"
 )
 
 // A stored block is a codec and a body. The body is compressed with zstd if that saves an eighth. The values have the
@@ -41,24 +41,11 @@ const (
 	maxBodyBytes = 64 << 20
 )
 
-// ID is the ID of an entry. It converts to and from stream.ID.
-type ID struct{ MS, Seq uint64 }
-
-// Compare returns -1, 0 or 1 if a is less than, equal to or greater than b.
-func (a ID) Compare(b ID) int { return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq)) }
-
-// String returns the ID as clients see it, for example "5-1".
-func (a ID) String() string { return fmt.Sprintf("%d-%d", a.MS, a.Seq) }
-
-func (a ID) append(b []byte) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(b, a.MS), a.Seq)
-}
-
-func readID(r *wire.Reader) ID { return ID{MS: r.Uvarint(), Seq: r.Uvarint()} }
+func readID(r *wire.Reader) streamid.ID { return streamid.ID{MS: r.Uvarint(), Seq: r.Uvarint()} }
 
 // Block is a decoded block: at least one entry, in the order of the IDs. Nobody changes it, so goroutines may share it.
 type Block struct {
-	IDs    []ID
+	IDs    []streamid.ID
 	Values [][]byte
 	body   int // bytes that the values share
 }
@@ -67,7 +54,9 @@ type Block struct {
 func (b *Block) Memory() int { return b.body + 40*len(b.IDs) }
 
 // Search returns the index of the first entry from id on, and whether that entry is id.
-func (b *Block) Search(id ID) (int, bool) { return slices.BinarySearchFunc(b.IDs, id, ID.Compare) }
+func (b *Block) Search(id streamid.ID) (int, bool) {
+	return slices.BinarySearchFunc(b.IDs, id, streamid.ID.Compare)
+}
 
 // Builder builds plain blocks. The zero value is empty.
 type Builder struct {
@@ -85,8 +74,8 @@ func (b *Builder) Fits(n int) bool {
 }
 
 // Add copies an entry, whose ID must be above those before.
-func (b *Builder) Add(id ID, value []byte) {
-	b.rows = binary.AppendUvarint(ID{id.MS - b.ms, id.Seq}.append(b.rows), uint64(len(value)))
+func (b *Builder) Add(id streamid.ID, value []byte) {
+	b.rows = binary.AppendUvarint(streamid.ID{MS: id.MS - b.ms, Seq: id.Seq}.AppendShort(b.rows), uint64(len(value)))
 	if need := len(b.values) + len(value); need > cap(b.values) { // append grows by a quarter, and would copy a block five times
 		b.values = slices.Grow(b.values, max(min(16*need, BlockBytes), need)-len(b.values))
 	}
@@ -197,8 +186,8 @@ func decode(stored []byte) (*Block, error) {
 	if n == 0 || n > BlockEntries {
 		return nil, fmt.Errorf("%w: it claims %d entries", ErrDamaged, n)
 	}
-	b, sizes := &Block{IDs: make([]ID, n), Values: make([][]byte, n), body: cap(body)}, make([]uint64, n)
-	before := ID{}
+	b, sizes := &Block{IDs: make([]streamid.ID, n), Values: make([][]byte, n), body: cap(body)}, make([]uint64, n)
+	before := streamid.ID{}
 	for i := range b.IDs {
 		id := readID(&r)
 		id.MS += before.MS

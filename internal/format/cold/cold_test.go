@@ -10,6 +10,7 @@ import (
 	"millrace/internal/base/wire"
 	"millrace/internal/format/cold"
 	"millrace/resp"
+	"millrace/stream/streamid"
 )
 
 // sealed returns a stored block with these values under the IDs 7-0, 7-1, 8-0 and so on.
@@ -17,7 +18,7 @@ func sealed(t testing.TB, values ...[]byte) ([]byte, cold.Ref) {
 	t.Helper()
 	var b cold.Builder
 	for i, v := range values {
-		b.Add(cold.ID{MS: 7 + uint64(i/2), Seq: uint64(i % 2)}, v)
+		b.Add(streamid.ID{MS: 7 + uint64(i/2), Seq: uint64(i % 2)}, v)
 	}
 	stored, row, err := new(cold.Sealer).Seal(b.Finish())
 	if err != nil {
@@ -43,7 +44,7 @@ func TestBlock(t *testing.T) {
 			t.Errorf("%s: %d bytes are stored in %d", name, ref.Plain, ref.Size)
 		}
 		b, err := ref.Decode(stored)
-		if err != nil || !reflect.DeepEqual(b.IDs, []cold.ID{{7, 0}, {7, 1}, {8, 0}}) {
+		if err != nil || !reflect.DeepEqual(b.IDs, []streamid.ID{{MS: 7, Seq: 0}, {MS: 7, Seq: 1}, {MS: 8, Seq: 0}}) {
 			t.Fatalf("%s: %v, %v", name, b, err)
 		}
 		for i, v := range tc.values {
@@ -71,12 +72,12 @@ func TestBuilderBounds(t *testing.T) {
 	if !b.Fits(10 * cold.BlockBytes) {
 		t.Error("an empty block refuses a large entry")
 	}
-	b.Add(cold.ID{MS: 1}, make([]byte, 10))
+	b.Add(streamid.ID{MS: 1}, make([]byte, 10))
 	if !b.Fits(cold.BlockBytes-10) || b.Fits(cold.BlockBytes-9) {
 		t.Error("the bound of bytes is wrong")
 	}
 	for b.Fits(0) {
-		b.Add(cold.ID{MS: 2, Seq: uint64(b.Len())}, nil)
+		b.Add(streamid.ID{MS: 2, Seq: uint64(b.Len())}, nil)
 	}
 	if b.Len() != cold.BlockEntries {
 		t.Errorf("a block takes %d entries", b.Len())
@@ -132,9 +133,9 @@ func TestSealerTriesAgain(t *testing.T) {
 	for i := range 12 {
 		var b cold.Builder
 		if i == 0 {
-			b.Add(cold.ID{MS: 1}, noise)
+			b.Add(streamid.ID{MS: 1}, noise)
 		} else {
-			b.Add(cold.ID{MS: 1}, bytes.Repeat([]byte("order "), 500))
+			b.Add(streamid.ID{MS: 1}, bytes.Repeat([]byte("order "), 500))
 		}
 		_, row, err := s.Seal(b.Finish())
 		if compressed := row.Size < row.Plain; err != nil || compressed != (i >= 8) {

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/base/wire"
 	"millrace/resp"
+	"millrace/stream/streamid"
 )
 
 // The commands are internal and have no keys: the caller sends each to one shard. The writes need feature level 3.
@@ -99,7 +100,7 @@ func ParseWork(v resp.Value) (Work, error) {
 
 // Upload is an upload that has begun.
 type Upload struct {
-	From, To ID // bound its entries, both included
+	From, To streamid.ID // bound its entries, both included
 	// Rewrite says that it replaces a segment with deleted entries. Then the object must take all blocks that
 	// [ReadCommand] gives. Otherwise it may end after any block, and must end at SegmentBlocks or SegmentBytes.
 	Rewrite bool
@@ -115,7 +116,7 @@ func (u *Upload) Reply() resp.Value {
 	if u == nil {
 		return resp.Null()
 	}
-	return resp.Bulk(wire.AppendBool(u.To.append(u.From.append(nil)), u.Rewrite))
+	return resp.Bulk(wire.AppendBool(u.To.AppendShort(u.From.AppendShort(nil)), u.Rewrite))
 }
 
 // ParseBegin reads the reply of [BeginCommand]. It returns nil if there is nothing to upload.
@@ -129,8 +130,8 @@ func ParseBegin(v resp.Value) (*Upload, error) {
 
 // Page is a part of an upload: about 1 MiB.
 type Page struct {
-	Blocks [][]byte // for [Seal]
-	Next   ID       // where the next page begins; zero after the last one
+	Blocks [][]byte    // for [Seal]
+	Next   streamid.ID // where the next page begins; zero after the last one
 }
 
 // ErrAbandoned is the error of [ParsePage] if the upload is no longer the one of its stream.
@@ -138,13 +139,13 @@ var ErrAbandoned = errors.New("cold: the upload was abandoned")
 
 // ReadCommand returns the read of the page of an upload that begins at from. The first begins at Upload.From. For a
 // rewrite it reads cold blocks, as any read does.
-func ReadCommand(name []byte, object string, from ID) [][]byte {
+func ReadCommand(name []byte, object string, from streamid.ID) [][]byte {
 	return words("_tierread", name, []byte(object), []byte(from.String()))
 }
 
 // Reply returns the reply that [ParsePage] reads.
 func (p *Page) Reply() resp.Value {
-	elems := []resp.Value{resp.Bulk(p.Next.append(nil))}
+	elems := []resp.Value{resp.Bulk(p.Next.AppendShort(nil))}
 	for _, b := range p.Blocks {
 		elems = append(elems, resp.Bulk(b))
 	}

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"millrace/internal/base/wire"
+	"millrace/stream/streamid"
 )
 
 const (
@@ -27,15 +28,15 @@ var ErrFormat = errors.New("cold: the bytes cannot be decoded")
 //	| 4 uvarints             | uvarint | uvarint | uvarint | u32 |
 //	+------------------------+---------+---------+---------+-----+
 type Row struct {
-	First, Last ID     // of its entries
-	Count       uint32 // of its entries, also those that were deleted since
-	Size        uint32 // stored bytes
-	Plain       uint32 // bytes without compression
-	Sum         uint32 // CRC-32C of the stored bytes
+	First, Last streamid.ID // of its entries
+	Count       uint32      // of its entries, also those that were deleted since
+	Size        uint32      // stored bytes
+	Plain       uint32      // bytes without compression
+	Sum         uint32      // CRC-32C of the stored bytes
 }
 
 func (w *Row) append(b []byte) []byte {
-	b = w.Last.append(w.First.append(b))
+	b = w.Last.AppendShort(w.First.AppendShort(b))
 	for _, n := range [...]uint32{w.Count, w.Size, w.Plain} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}

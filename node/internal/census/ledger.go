@@ -7,7 +7,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const (
@@ -35,7 +35,7 @@ type ledger struct {
 	touched    map[admin.Text]struct{} // streams that have changed, and to which groups send dead letters
 	agesUnread bool                    // false if no queueRow is unread
 
-	mirrors []streams.Mirror
+	mirrors []protocol.Mirror
 
 	leases                  map[admin.Text]int64       // nil if unknown
 	workers, sampledWorkers map[string]changes.Workers // now, and at the last sample

@@ -16,7 +16,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // The node that leads the root of a partitioned stream asks the leaders of its partitions, and makes one row of their
@@ -43,7 +43,7 @@ type groupSum struct {
 	*groupRow
 	consumers map[uint64]struct{} // hashes of names
 	behind    bool                // Position is that of a partition with a lag
-	heldBy    string              // see streams.SumHeldBy
+	heldBy    string              // see protocol.SumHeldBy
 }
 
 // shardCursor is how far a count has come in the partitions that one shard has.
@@ -249,8 +249,8 @@ func (g *groupSum) add(part *groupRow, hashes []byte) {
 	g.FilterFailures += part.FilterFailures
 	g.facts.Add(part.facts)
 	g.OldestPendingMS = max(g.OldestPendingMS, part.OldestPendingMS)
-	g.heldBy = streams.SumHeldBy(g.heldBy, part.HeldBy)
-	if g.HeldBy = g.heldBy; g.heldBy == streams.HeldByNothing {
+	g.heldBy = protocol.SumHeldBy(g.heldBy, part.HeldBy)
+	if g.HeldBy = g.heldBy; g.heldBy == protocol.HeldByNothing {
 		g.HeldBy = ""
 	}
 }

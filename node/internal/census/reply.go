@@ -10,7 +10,7 @@ import (
 	"millrace/resp"
 )
 
-// This file reads the replies of _CENSUSSTREAMS and its relatives, which stream/inspect_census.go draws.
+// This file reads the replies of _CENSUSSTREAMS and its relatives, which stream/internal/inspect/census.go draws.
 
 // countedStream is the row of a stream in a reply, with its first groups.
 type countedStream struct {

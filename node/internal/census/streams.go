@@ -13,7 +13,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // streamRow is a stream with its groups. It never changes once a table has it.
@@ -248,7 +248,7 @@ func (k *counter) readStreams(ctx context.Context, names []admin.Text, parts *pa
 }
 
 // readMirrors returns the mirrors of the shard. Each count asks for them, because a promotion changes no stream.
-func (k *counter) readMirrors(ctx context.Context) (mirrors []streams.Mirror, err error) {
+func (k *counter) readMirrors(ctx context.Context) (mirrors []protocol.Mirror, err error) {
 	v, err := k.read(ctx, op.Mirrors())
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/format/changes"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // Totals cover all streams, groups and queues, also those without a row. The entries and the pending entries of a partition count
@@ -102,7 +102,7 @@ type Table struct {
 	senders map[admin.Text]int   // for each stream of dead letters, the number of groups that use it
 	leases  map[admin.Text]int64 // nil if unknown
 	workers map[string]changes.Workers
-	mirrors []streams.Mirror
+	mirrors []protocol.Mirror
 
 	rows struct{ streams, groups, queues int64 } // without partitions and emptied queues
 }
@@ -163,5 +163,5 @@ func (t *Table) group(s *streamRow, g *groupRow) admin.Group {
 
 // mirrored reports whether a mirror keeps clients from writing to a stream, and so from reading its groups.
 func (t *Table) mirrored(name admin.Text) bool {
-	return slices.ContainsFunc(t.mirrors, func(m streams.Mirror) bool { return m.State != streams.MirrorPromoted && m.Covers([]byte(name)) })
+	return slices.ContainsFunc(t.mirrors, func(m protocol.Mirror) bool { return m.State != protocol.MirrorPromoted && m.Covers([]byte(name)) })
 }

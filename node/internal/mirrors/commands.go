@@ -10,12 +10,12 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/node/internal/subcommand"
 	"millrace/resp"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // MILLRACE MIRROR CREATE name from prefix [PAUSED] [EXACT]
 func (mr *Service) create(ctx context.Context, argv []string) resp.Value {
-	has, refusal := subcommand.Switches(argv[3:], streams.MirrorPaused, "exact")
+	has, refusal := subcommand.Switches(argv[3:], protocol.MirrorPaused, "exact")
 	if refusal != nil {
 		return *refusal
 	}
@@ -27,14 +27,14 @@ func (mr *Service) create(ctx context.Context, argv []string) resp.Value {
 	if err == nil {
 		cluster, err = mr.sourceID(ctx, strings.Split(from, ","))
 	}
-	state := streams.MirrorFollowing
+	state := protocol.MirrorFollowing
 	switch {
 	case err != nil:
 		return subcommand.Reply(nil, fmt.Errorf("the source: %w", sourceHint(err)))
 	case cluster == mr.Members.Dir.ClusterID():
 		return resp.Err("ERR the source is this cluster")
-	case has[streams.MirrorPaused]:
-		state = streams.MirrorPaused
+	case has[protocol.MirrorPaused]:
+		state = protocol.MirrorPaused
 	}
 	change := []string{argv[0], state, argv[2], from, cluster}
 	if !has["exact"] && mr.Members.Level() >= level.Three {
@@ -45,23 +45,23 @@ func (mr *Service) create(ctx context.Context, argv []string) resp.Value {
 
 // MILLRACE MIRROR PAUSE name
 func (mr *Service) pause(ctx context.Context, argv []string) resp.Value {
-	return mr.changeMirror(ctx, argv[0], streams.MirrorPaused)
+	return mr.changeMirror(ctx, argv[0], protocol.MirrorPaused)
 }
 
 // MILLRACE MIRROR RESUME name
 func (mr *Service) resume(ctx context.Context, argv []string) resp.Value {
-	return mr.changeMirror(ctx, argv[0], streams.MirrorFollowing)
+	return mr.changeMirror(ctx, argv[0], protocol.MirrorFollowing)
 }
 
 // promote runs MILLRACE MIRROR PROMOTE name. Each shard stores the new state, and from that record on it takes the
 // writes of clients instead of those of the mirror.
 func (mr *Service) promote(ctx context.Context, argv []string) resp.Value {
-	return mr.changeMirror(ctx, argv[0], streams.MirrorPromoted)
+	return mr.changeMirror(ctx, argv[0], protocol.MirrorPromoted)
 }
 
 // MILLRACE MIRROR DROP name
 func (mr *Service) drop(ctx context.Context, argv []string) resp.Value {
-	return mr.changeMirror(ctx, argv[0], streams.MirrorDropped)
+	return mr.changeMirror(ctx, argv[0], protocol.MirrorDropped)
 }
 
 // changeMirror sends _MIRROR to all shards. One without a leader does not keep the others from a promotion.

@@ -19,13 +19,13 @@ import (
 	"millrace/node/mirror"
 	"millrace/resp"
 	"millrace/router"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // askFeed answers a question of MILLRACE FEED about this cluster.
 func (mr *Service) askFeed(ctx context.Context, kind string, argv []string) (resp.Value, error) {
 	if kind != "CLOSE" {
-		return mr.readFeed(ctx, kind, streams.FeedArgs(kind, argv, mr.Members.Level()))
+		return mr.readFeed(ctx, kind, protocol.FeedArgs(kind, argv, mr.Members.Level()))
 	}
 	if len(argv[0]) > keyspace.MaxKeyLen {
 		return resp.Value{}, shardclient.ErrLongName
@@ -38,7 +38,7 @@ func (mr *Service) readFeed(ctx context.Context, kind string, argv []string) (re
 	slot := kv.Slot([]byte(argv[0]))
 	if kind == "HEADS" {
 		cursor, _ := strconv.ParseUint(argv[0], 10, 64) // the shard refuses other words
-		slot = streams.CursorSlot(cursor)
+		slot = protocol.CursorSlot(cursor)
 	}
 	return mr.Shards.CallSlot(ctx, slot, call.Read, argv[0], op.Feed(kind, argv).Strings())
 }

@@ -20,7 +20,7 @@ import (
 	"millrace/node/mirror"
 	"millrace/resp"
 	"millrace/router/courier"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // Env is what mirrors need of their node.
@@ -77,7 +77,7 @@ func (mr *Service) cluster(ctx context.Context) couriers.Cluster {
 
 func (mr *Service) ledParts(ctx context.Context) (parts []mirror.Part) {
 	for _, id := range mr.Replicas.LedShards() {
-		var all []streams.Mirror
+		var all []protocol.Mirror
 		v, err := mr.Shards.ReadReplica(ctx, id, op.Mirrors().Strings()...)
 		if s := mr.Members.Table().ShardByID(id); s != nil && err == nil && json.Unmarshal(v.Str, &all) == nil {
 			for _, m := range all {

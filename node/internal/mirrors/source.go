@@ -20,7 +20,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/node/mirror"
 	"millrace/resp"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // sourceID returns the ID of the cluster at the first address that answers.
@@ -65,8 +65,8 @@ func checkSource(from string) (string, error) {
 func (mr *Service) isStored(ctx context.Context, name, from string) bool {
 	replies, _ := mr.Shards.AskShards(ctx, call.Read, op.Mirrors()) // a shard that does not answer has no say
 	return slices.ContainsFunc(replies, func(v resp.Value) bool {
-		var all []streams.Mirror
-		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m streams.Mirror) bool { return m.Name == name && m.From == from })
+		var all []protocol.Mirror
+		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m protocol.Mirror) bool { return m.Name == name && m.From == from })
 	})
 }
 

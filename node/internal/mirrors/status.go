@@ -18,15 +18,15 @@ import (
 	"millrace/node/mirror"
 	"millrace/node/placement"
 	"millrace/resp"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // MILLRACE MIRROR LIST
 func (mr *Service) list(ctx context.Context, _ []string) resp.Value {
 	replies, err := mr.Shards.AskShards(ctx, call.Read, op.Mirrors())
-	byName := make(map[string][]streams.Mirror)
+	byName := make(map[string][]protocol.Mirror)
 	for _, v := range replies {
-		var all []streams.Mirror
+		var all []protocol.Mirror
 		if err = cmp.Or(err, json.Unmarshal(v.Str, &all)); err != nil {
 			return resp.Err("TRYAGAIN " + err.Error())
 		}
@@ -49,10 +49,10 @@ func (mr *Service) progressPart(_ context.Context, _ []string) resp.Value {
 }
 
 // mirrorRow describes a mirror by its definitions in the shards, and the progress that their leaders report.
-func mirrorRow(stored []streams.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
+func mirrorRow(stored []protocol.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
 	m := stored[0]
 	row := admin.Mirror{Name: m.Name, Prefix: m.Prefix, From: m.From, Cluster: m.Cluster, State: m.State, Tagged: m.Tagged}
-	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o streams.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
+	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o protocol.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
 		row.State, row.Problem = "mixed", "repeat the last command for this mirror"
 	}
 	synced := make(map[uint32]bool)
@@ -64,7 +64,7 @@ func mirrorRow(stored []streams.Mirror, shards []placement.Shard, progress []mir
 			row.LagEntries += p.LagEntries
 			row.Omitted = cmp.Or(row.Omitted, p.Omitted)
 			row.Partial = row.Partial || p.Partial
-			if p.Stalled() && row.State == streams.MirrorFollowing {
+			if p.Stalled() && row.State == protocol.MirrorFollowing {
 				row.State = admin.Stalled
 			}
 		}
@@ -135,9 +135,9 @@ func (mr *Service) mayMirror(ctx context.Context) bool {
 		if mr.Replicas.Get(s.ID) == nil {
 			continue
 		}
-		var all []streams.Mirror
+		var all []protocol.Mirror
 		if v, err := mr.Shards.ReadReplica(ctx, s.ID, op.Mirrors().Strings()...); err == nil && json.Unmarshal(v.Str, &all) == nil {
-			return slices.ContainsFunc(all, func(m streams.Mirror) bool { return m.State != streams.MirrorPromoted })
+			return slices.ContainsFunc(all, func(m protocol.Mirror) bool { return m.State != protocol.MirrorPromoted })
 		}
 	}
 	return len(mr.Members.Table().Shards()) > 0

@@ -11,7 +11,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/node/internal/metrics"
 	"millrace/node/internal/usage"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // StageMetrics implements shard.Metrics for all replicas of a node.
@@ -53,7 +53,7 @@ func (m *StageMetrics) Collect(s metrics.Scrape) {
 // Counters count the work of all replicas of a node, for INFO and the metrics.
 type Counters struct {
 	Lookups keyspace.Lookups
-	Events  streams.Events
+	Events  protocol.Events
 	Jobs    keyspace.JobEvents
 	Changes atomic.Uint64 // commands that changed something
 	Expired atomic.Int64  // expired keys that were removed

@@ -21,7 +21,7 @@ import (
 	"millrace/router/room"
 	"millrace/state"
 	"millrace/state/script"
-	streams "millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // A leader decides what the disks mean for a call before it enters the log, so replicas need not agree about them:
@@ -268,7 +268,7 @@ func (w *waste) reset() {
 // withoutHandovers returns c, or a copy of it in which no partition takes the delayed entries of another. Like its own ones, they wait for room.
 func withoutHandovers(c *call.Call) *call.Call {
 	for i, argv := range c.Cmds {
-		if emptied, ok := streams.WithoutHanded(argv); ok {
+		if emptied, ok := protocol.WithoutHanded(argv); ok {
 			changed := *c
 			changed.Cmds = slices.Clone(c.Cmds)
 			changed.Cmds[i], c = emptied, &changed

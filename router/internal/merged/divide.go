@@ -10,7 +10,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // Some writes need no rounds: their words say what each partition has to do. [Divide] makes their parts, and
@@ -50,7 +50,7 @@ var idLists = map[string]idList{
 	"xackdel":       {key: 1, from: 3, counted: true},
 	"xdelex":        {key: 1, from: 2, counted: true},
 	"xnack":         {key: 1, from: 4, counted: true},
-	"xsched|cancel": {key: 2, from: 3, tickets: true, most: streams.MaxTickets},
+	"xsched|cancel": {key: 2, from: 3, tickets: true, most: protocol.MaxTickets},
 }
 
 // Divides reports whether [Divide] knows cmd.
@@ -122,11 +122,11 @@ func DivideRest(l *partition.Layout, cmd *command.Command, argv [][]byte, done [
 // MAXLEN stays with the entry: it bounds each partition, and only the one that grows can pass that bound.
 func divideAdd(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
 	if !slices.ContainsFunc(done, adds) {
-		entry, _ := streams.EntryOf(argv)
+		entry, _ := protocol.EntryOf(argv)
 		p := l.OfKey(partition.Key(entry, l.Field))
 		parts = []Part{{Partition: p, Argv: l.For(p, argv, 1)}}
 	}
-	trim := streams.MinIDTrimOf(argv)
+	trim := protocol.MinIDTrimOf(argv)
 	if trim == nil || !bytes.Equal(argv[1], l.Name) {
 		return parts
 	}
@@ -164,7 +164,7 @@ func (list idList) find(argv [][]byte) (from, to int) {
 	switch {
 	case list.options:
 		for to = from; to < len(argv); to++ {
-			if _, ok := streams.ParseEntryID(argv[to]); !ok {
+			if _, ok := protocol.ParseEntryID(argv[to]); !ok {
 				break
 			}
 		}
@@ -221,10 +221,10 @@ func (list idList) assign(l *partition.Layout, argv [][]byte, from int, done []P
 // with names, so any partition can say that a name is missing.
 func (list idList) partitionOf(l *partition.Layout, word []byte) (p int, ok bool) {
 	if list.tickets {
-		ticket, _ := streams.ParseTicket(word)
+		ticket, _ := protocol.ParseTicket(word)
 		return l.OfTicket(ticket.Seq), true
 	}
-	id, ok := streams.ParseEntryID(word)
+	id, ok := protocol.ParseEntryID(word)
 	return l.OfID(id.MS, id.Seq), ok
 }
 

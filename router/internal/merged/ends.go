@@ -2,18 +2,19 @@ package merged
 
 import (
 	"millrace/internal/base/mutant"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // ends sums up the first page of each partition.
 type ends struct {
 	pages    int
-	greatest streams.ID // of the last IDs; no write that was acknowledged before the request is above it
-	lowest   streams.ID // of the IDs up to which the partitions are closed
-	copy     bool       // whether a mirror writes a partition
+	greatest streamid.ID // of the last IDs; no write that was acknowledged before the request is above it
+	lowest   streamid.ID // of the IDs up to which the partitions are closed
+	copy     bool        // whether a mirror writes a partition
 }
 
-func (e *ends) add(page *streams.Page) {
+func (e *ends) add(page *protocol.Page) {
 	if e.pages++; e.pages == 1 || page.Closed.Less(e.lowest) {
 		e.lowest = page.Closed
 	}
@@ -27,7 +28,7 @@ func (e *ends) add(page *streams.Page) {
 func (e *ends) held() bool { return e.copy && e.lowest.Less(e.greatest) }
 
 // readable returns the greatest ID that the request may show.
-func (e *ends) readable() streams.ID {
+func (e *ends) readable() streamid.ID {
 	if e.held() {
 		return e.lowest
 	}
@@ -35,16 +36,16 @@ func (e *ends) readable() streams.ID {
 }
 
 // closedUpTo returns the ID up to which the partition of a page gets no more entries.
-func closedUpTo(page *streams.Page) streams.ID {
+func closedUpTo(page *protocol.Page) streamid.ID {
 	if mutant.WatermarkSkipped {
-		return streams.MaxID
+		return streamid.Max
 	}
 	return page.Closed
 }
 
 // Greatest returns the greatest ID that the stream has assigned, and closes the partitions that could still assign a lower one.
 // On a mirror's copy it returns the greatest ID up to which the copy is complete.
-func Greatest(r *Request) (streams.ID, error) {
+func Greatest(r *Request) (streamid.ID, error) {
 	e, err := r.closeEnds()
 	return e.readable(), err
 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A fold makes one value of those that the partitions have for a field. It gets at least one.
@@ -95,14 +96,14 @@ func foldYes(values []resp.Value) resp.Value {
 func foldHeldBy(values []resp.Value) resp.Value {
 	sum := ""
 	for _, v := range values {
-		sum = streams.SumHeldBy(sum, string(v.Str))
+		sum = protocol.SumHeldBy(sum, string(v.Str))
 	}
 	return resp.BulkString(sum)
 }
 
 // shownHeldBy returns a sum of foldHeldBy, or the value of a single partition, as clients know it.
 func shownHeldBy(values []resp.Value) resp.Value {
-	if sum := string(values[0].Str); sum == "" || sum == streams.HeldByNothing {
+	if sum := string(values[0].Str); sum == "" || sum == protocol.HeldByNothing {
 		return resp.Null()
 	}
 	return values[0]
@@ -122,7 +123,7 @@ func foldID(least bool) fold {
 }
 
 // idInBulk returns the ID in a reply of a shard, or 0-0.
-func idInBulk(v resp.Value) streams.ID {
-	id, _ := streams.ParseReadID(v.Str)
+func idInBulk(v resp.Value) streamid.ID {
+	id, _ := protocol.ParseReadID(v.Str)
 	return id
 }

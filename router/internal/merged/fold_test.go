@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 func TestHeldByOfPartitions(t *testing.T) {
-	idle, keys, rate, free := resp.Null(), resp.BulkString("key-pending"), resp.BulkString("rate"), resp.BulkString(streams.HeldByNothing)
+	idle, keys, rate, free := resp.Null(), resp.BulkString("key-pending"), resp.BulkString("rate"), resp.BulkString(protocol.HeldByNothing)
 	for _, tc := range []struct {
 		partitions []resp.Value
 		want       string

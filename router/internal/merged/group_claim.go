@@ -13,13 +13,14 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 func init() { Funcs["xautoclaim"] = xautoclaim }
 
 // A retaking is an XAUTOCLAIM or the read of a history. It surveys the pending lists, chooses the entries with the least IDs, and
-// then has their partitions change just these. See stream/partition_group.go.
+// then has their partitions change just these. See stream/internal/partitions/group.go.
 type retaking struct {
 	pendingMerge
 	claim  op.Claim
@@ -30,8 +31,8 @@ type retaking struct {
 	joined bool // the reply has entries from elsewhere, or from an earlier choice
 	atLast bool // the latest choice has ended at an entry's last delivery, which must come alone
 
-	standing  streams.Standing // of the consumer of a claim, in all partitions
-	unwatched bool             // some partition has yet to mark that consumer; see router/xread_isolation.go
+	standing  protocol.Standing // of the consumer of a claim, in all partitions
+	unwatched bool              // some partition has yet to mark that consumer; see router/xread_isolation.go
 }
 
 // maxSurveys bounds the rounds of surveys of an XAUTOCLAIM. Its cursor leads to the rest.
@@ -40,7 +41,7 @@ const maxSurveys = 32
 func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []byte) *retaking {
 	t := &retaking{claim: op.Claim{Group: group, Consumer: consumer, Purpose: []byte(purpose), MinIdleMS: minIdle}}
 	t.pendingMerge = pendingMerge{r: r,
-		words: func(from streams.ID, count int) [][]byte {
+		words: func(from streamid.ID, count int) [][]byte {
 			return t.claim.Survey(nil, from.Append(nil), count)
 		},
 		open: func(reply resp.Value, _ int) ([]resp.Value, resp.Value) {
@@ -48,9 +49,9 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 				return []resp.Value{{}}, resp.Null() // a row of the wrong shape
 			}
 			if len(reply.Elems) > 2 {
-				s := streams.Standing(reply.Elems[2].Int)
+				s := protocol.Standing(reply.Elems[2].Int)
 				t.standing |= s
-				t.unwatched = t.unwatched || !s.Has(streams.Watched)
+				t.unwatched = t.unwatched || !s.Has(protocol.Watched)
 			}
 			return reply.Elems[1].Elems, reply.Elems[0]
 		},
@@ -59,11 +60,11 @@ func (r *Request) newRetaking(group, consumer []byte, purpose string, minIdle []
 }
 
 // choose returns the next IDs by partition: at most count, and none after the one with which their entries reach maxBytes.
-func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
-	chosen := make(map[int][]streams.ID)
+func (t *retaking) choose(count, maxBytes int) (map[int][]streamid.ID, error) {
+	chosen := make(map[int][]streamid.ID)
 	t.atLast = false
-	for maxBytes = min(maxBytes, streams.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
-		t.atLast = t.nextComesAlone() && !t.standing.Has(streams.Busy) // no partition gives it to a busy consumer
+	for maxBytes = min(maxBytes, protocol.RetakeBytes); count > 0 && maxBytes > 0 && t.looks > 0 && t.rounds > 0 && !t.ended(); {
+		t.atLast = t.nextComesAlone() && !t.standing.Has(protocol.Busy) // no partition gives it to a busy consumer
 		hasCompany := t.joined || len(chosen) > 0
 		if t.atLast && hasCompany {
 			break
@@ -77,10 +78,10 @@ func (t *retaking) choose(count, maxBytes int) (map[int][]streams.ID, error) {
 			continue
 		}
 		t.looks--
-		if size := row.Elems[1].Int; size != streams.SurveyPassed {
+		if size := row.Elems[1].Int; size != protocol.SurveyPassed {
 			count, maxBytes, t.bytes = count-1, maxBytes-int(size), t.bytes+int(size)
 			chosen[row.partition] = append(chosen[row.partition], row.id)
-			if t.atLast || len(chosen[row.partition]) == streams.RetakeIDs {
+			if t.atLast || len(chosen[row.partition]) == protocol.RetakeIDs {
 				break
 			}
 		}
@@ -101,12 +102,12 @@ var ErrOnlyAlone = errors.New("merged: the history needs a reply of its own")
 type retaken struct {
 	entries, dropped []resp.Value // in the order of their IDs
 	err              error        // of a partition that has not done its part, or call.ErrInDoubt
-	missed           streams.ID   // with err: the least ID of such a part
+	missed           streamid.ID  // with err: the least ID of such a part
 }
 
 // take has the partitions change the chosen entries. If there are none, one partition notes that the consumer was there.
 // A pending entry never leaves its partition, so a SCALE since the survey does not matter.
-func (t *retaking) take(chosen map[int][]streams.ID) (out retaken) {
+func (t *retaking) take(chosen map[int][]streamid.ID) (out retaken) {
 	if len(chosen) == 0 {
 		chosen[0] = nil
 	}
@@ -121,7 +122,7 @@ func (t *retaking) take(chosen map[int][]streams.ID) (out retaken) {
 			return out
 		}
 	}
-	out.missed = streams.MaxID
+	out.missed = streamid.Max
 	for i, res := range t.r.Cluster.Do(calls) {
 		v, err := fanout.Decode(res)
 		if err == nil && len(v.Elems) != 2 {
@@ -160,7 +161,7 @@ func graver(first, second error) error {
 }
 
 // idOfEntry returns the ID of an entry in a reply, which may be just an ID.
-func idOfEntry(v resp.Value) streams.ID {
+func idOfEntry(v resp.Value) streamid.ID {
 	if len(v.Elems) > 0 {
 		v = v.Elems[0]
 	}
@@ -168,20 +169,20 @@ func idOfEntry(v resp.Value) streams.ID {
 }
 
 func xautoclaim(r *Request) ([]byte, error) {
-	a, refusal := streams.ParseAutoClaim(r.Argv)
+	a, refusal := protocol.ParseAutoClaim(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
-	purpose := streams.SurveyClaim
+	purpose := protocol.SurveyClaim
 	if a.JustID {
-		purpose = streams.SurveyJustID
+		purpose = protocol.SurveyJustID
 	}
 	t := r.newRetaking(r.Argv[2], r.Argv[3], purpose, r.Argv[4])
 	t.looks, t.rounds = a.Looks, maxSurveys
 	if err := t.begin(a.Start, a.Count); err != nil {
 		return nil, err
 	}
-	chosen, err := t.choose(a.Count, streams.RetakeBytes)
+	chosen, err := t.choose(a.Count, protocol.RetakeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -200,15 +201,15 @@ func xautoclaim(r *Request) ([]byte, error) {
 }
 
 // isolate prepares the claim of the chosen entries, so that a last delivery is all that its consumer holds.
-func (t *retaking) isolate(chosen map[int][]streams.ID) error {
+func (t *retaking) isolate(chosen map[int][]streamid.ID) error {
 	switch {
-	case t.standing.Has(streams.RunsLast):
+	case t.standing.Has(protocol.RunsLast):
 		clear(chosen)
-	case t.standing.Has(streams.Busy):
-		t.claim.Purpose = []byte(streams.RetakeBusy)
+	case t.standing.Has(protocol.Busy):
+		t.claim.Purpose = []byte(protocol.RetakeBusy)
 	case t.atLast && t.unwatched:
-		watch, all := *t, make(map[int][]streams.ID)
-		watch.claim.Purpose = []byte(streams.RetakeWatch)
+		watch, all := *t, make(map[int][]streamid.ID)
+		watch.claim.Purpose = []byte(protocol.RetakeWatch)
 		for p := range t.r.Layout.Holders() {
 			all[p] = nil
 		}
@@ -227,7 +228,7 @@ const (
 // History returns the n encoded entries after an ID that are pending for the consumer of a, and counts one more delivery of each.
 // It leaves out none below the last one. It honours the options of a as for the first stream of a reply.
 func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, err error) {
-	id, _ := streams.ParseReadID(after)
+	id, _ := protocol.ParseReadID(after)
 	from, err := id.Succ()
 	if err != nil {
 		return 0, nil, nil //nolint:nilerr // nothing follows the greatest ID
@@ -238,8 +239,8 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 		around := len(resp.Encode(resp.Array(resp.Bulk(r.Layout.Name), resp.Array()), 2))
 		room = int(max(min(int64(room), a.MaxSize-int64(around)), 1))
 	}
-	t := r.newRetaking(a.Group, a.Consumer, streams.SurveyHistory, []byte("0"))
-	t.looks, t.rounds = maxHistorySteps*streams.RetakeIDs, maxHistorySteps
+	t := r.newRetaking(a.Group, a.Consumer, protocol.SurveyHistory, []byte("0"))
+	t.looks, t.rounds = maxHistorySteps*protocol.RetakeIDs, maxHistorySteps
 	if err := t.begin(from, count); err != nil {
 		return 0, nil, err
 	}
@@ -257,7 +258,7 @@ func History(r *Request, a *command.Read, after []byte) (n int, entries []byte, 
 			if got.err != nil && got.missed.Less(idOfEntry(v)) {
 				return 0, nil, call.ErrInDoubt // the client would go on after a gap
 			}
-			entries, n = resp.AppendValue(entries, streams.Project(v, a.Fields), int(r.Proto)), n+1
+			entries, n = resp.AppendValue(entries, protocol.Project(v, a.Fields), int(r.Proto)), n+1
 		}
 		if got.err != nil && (n == 0 || errors.Is(got.err, call.ErrInDoubt)) {
 			return 0, nil, got.err

@@ -8,7 +8,8 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
 	"millrace/resp"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 func init() {
@@ -105,16 +106,16 @@ func xinfoGroups(r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var cut streams.ID
+	var cut streamid.ID
 	if o := r.Layout.Origin; o != nil {
-		cut = streams.ID{MS: o.CutMS, Seq: o.CutSeq}
+		cut = streamid.ID{MS: o.CutMS, Seq: o.CutSeq}
 	}
 	groups := make(map[string]*groupSum)
 	err = r.readAll(op.XGroups(nil), 1, func(v resp.Value) error {
 		for _, row := range v.Elems {
 			name := string(mapField(row, "name").Str)
 			if groups[name] == nil {
-				groups[name] = &groupSum{complete: streams.MaxID, cut: cut}
+				groups[name] = &groupSum{complete: streamid.Max, cut: cut}
 			}
 			groups[name].add(row, closed)
 		}
@@ -138,19 +139,19 @@ type groupSum struct {
 	hashes             []uint64 // of the consumers that the partitions have listed, with repetitions
 	mostConsumers      int64    // in one partition, also if it has too many to list them
 	pending, read, lag int64
-	counted            bool       // a partition knows its entries-read
-	unknown            bool       // a partition does not know its lag
-	furthest           streams.ID // the greatest position
-	complete           streams.ID // no partition has an undelivered entry up to here, or will get one
-	cut                streams.ID // of a converted stream, otherwise zero
+	counted            bool        // a partition knows its entries-read
+	unknown            bool        // a partition does not know its lag
+	furthest           streamid.ID // the greatest position
+	complete           streamid.ID // no partition has an undelivered entry up to here, or will get one
+	cut                streamid.ID // of a converted stream, otherwise zero
 }
 
 // add takes a map of _XGROUPS. No partition assigns an ID up to closed any more.
-func (g *groupSum) add(row resp.Value, closed streams.ID) {
+func (g *groupSum) add(row resp.Value, closed streamid.ID) {
 	g.partitions++
 	names := mapField(row, "names")
 	for _, name := range names.Elems {
-		g.hashes = append(g.hashes, streams.ConsumerHash(name.Str))
+		g.hashes = append(g.hashes, protocol.ConsumerHash(name.Str))
 	}
 	for rest := names.Str; len(rest) >= 8; rest = rest[8:] {
 		g.hashes = append(g.hashes, binary.BigEndian.Uint64(rest))
@@ -173,9 +174,9 @@ func (g *groupSum) add(row resp.Value, closed streams.ID) {
 
 // idBefore returns the greatest ID below id that a partitioned stream could have. So its numbers still fit a double.
 // Up to the cut of a CONVERT, the stream could have any ID.
-func idBefore(id, cut streams.ID) streams.ID {
+func idBefore(id, cut streamid.ID) streamid.ID {
 	before, _ := id.Pred()
-	return greaterID(lesserID(before, cut), streams.ID{MS: before.MS, Seq: min(before.Seq, partition.MaxSeq-1)})
+	return greaterID(lesserID(before, cut), streamid.ID{MS: before.MS, Seq: min(before.Seq, partition.MaxSeq-1)})
 }
 
 // row returns the map of XINFO GROUPS.

@@ -7,7 +7,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 // readEach runs a reading command on each partition for which want is nil or true, with one call for each shard. words
@@ -58,7 +58,7 @@ const maxPendingRows = 1 << 14
 type pendingMerge struct {
 	r *Request
 	// words returns the command that reads a page. Its second word is replaced by the partition's name.
-	words func(from streams.ID, count int) [][]byte
+	words func(from streamid.ID, count int) [][]byte
 	// open returns the rows in a reply, each an array that begins with an ID. Unless next is null, more may follow from there.
 	open func(reply resp.Value, count int) (rows []resp.Value, next resp.Value)
 
@@ -69,25 +69,25 @@ type pendingMerge struct {
 // pendingList is the part of one partition's list that was read, and not yet walked over.
 type pendingList struct {
 	rows  []pendingRow
-	next  streams.ID // the rest begins here
-	ended bool       // there is no rest
+	next  streamid.ID // the rest begins here
+	ended bool        // there is no rest
 }
 
 type pendingRow struct {
-	id        streams.ID
+	id        streamid.ID
 	partition int
 	resp.Value
 }
 
 // begin starts the walk at an ID. want is the number of rows that it will probably take.
-func (m *pendingMerge) begin(from streams.ID, want int) error {
+func (m *pendingMerge) begin(from streamid.ID, want int) error {
 	m.lists = slices.Repeat([]pendingList{{next: from}}, m.r.Layout.Holders())
 	m.page = min(want+1, 2*want/len(m.lists)+8)
 	return m.fill()
 }
 
 // position returns the least ID that the next row may have, and its list. That is nil at the end of the walk.
-func (m *pendingMerge) position() (least streams.ID, of *pendingList) {
+func (m *pendingMerge) position() (least streamid.ID, of *pendingList) {
 	for i := range m.lists {
 		l, id := &m.lists[i], m.lists[i].next
 		if len(l.rows) > 0 {

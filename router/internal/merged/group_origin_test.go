@@ -12,7 +12,7 @@ import (
 	"millrace/router/courier"
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 // declare runs CREATE or CONVERT for s, and learns the layout.
@@ -103,12 +103,12 @@ func TestReplayOfOrdinaryLettersWithoutOrigin(t *testing.T) {
 
 func TestIDBefore(t *testing.T) {
 	const big = 5 * partition.MaxSeq
-	cut := streams.ID{MS: 5, Seq: big}
-	for _, c := range []struct{ id, cut, want streams.ID }{
-		{streams.ID{MS: 6}, streams.ID{}, streams.ID{MS: 5, Seq: partition.MaxSeq - 1}},
-		{cut, cut, streams.ID{MS: 5, Seq: big - 1}},
-		{streams.ID{MS: 6}, cut, cut},
-		{streams.ID{MS: 7}, cut, streams.ID{MS: 6, Seq: partition.MaxSeq - 1}},
+	cut := streamid.ID{MS: 5, Seq: big}
+	for _, c := range []struct{ id, cut, want streamid.ID }{
+		{streamid.ID{MS: 6}, streamid.ID{}, streamid.ID{MS: 5, Seq: partition.MaxSeq - 1}},
+		{cut, cut, streamid.ID{MS: 5, Seq: big - 1}},
+		{streamid.ID{MS: 6}, cut, cut},
+		{streamid.ID{MS: 7}, cut, streamid.ID{MS: 6, Seq: partition.MaxSeq - 1}},
 	} {
 		if got := idBefore(c.id, c.cut); got != c.want {
 			t.Errorf("before %v with the cut %v: got %v, want %v", c.id, c.cut, got, c.want)

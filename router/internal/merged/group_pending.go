@@ -7,7 +7,8 @@ import (
 
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 func init() { Funcs["xpending"] = xpending }
@@ -16,7 +17,7 @@ func init() { Funcs["xpending"] = xpending }
 const maxListBytes = 128 << 20
 
 func xpending(r *Request) ([]byte, error) {
-	q, refusal := streams.ParsePending(r.Argv)
+	q, refusal := protocol.ParsePending(r.Argv)
 	switch {
 	case refusal != nil:
 		return nil, fanout.Refusal(refusal.Str)
@@ -51,7 +52,7 @@ func xpending(r *Request) ([]byte, error) {
 
 // pendingSummary answers XPENDING without a range.
 func (r *Request) pendingSummary() ([]byte, error) {
-	total, first, last := int64(0), streams.MaxID, streams.ID{}
+	total, first, last := int64(0), streamid.Max, streamid.ID{}
 	owned := make(map[string]int64)
 	err := r.readAll(r.Argv, 1, func(v resp.Value) error {
 		if len(v.Elems) != 4 {
@@ -85,14 +86,14 @@ func (r *Request) pendingSummary() ([]byte, error) {
 	return resp.Encode(reply, int(r.Proto)), nil
 }
 
-func lesserID(a, b streams.ID) streams.ID {
+func lesserID(a, b streamid.ID) streamid.ID {
 	if b.Less(a) {
 		return b
 	}
 	return a
 }
 
-func greaterID(a, b streams.ID) streams.ID {
+func greaterID(a, b streamid.ID) streamid.ID {
 	if a.Less(b) {
 		return b
 	}

@@ -10,7 +10,8 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 func init() { Funcs["xreplay"] = xreplay }
@@ -38,7 +39,7 @@ func (r *Request) layoutOfLetters() (*partition.Layout, error) {
 // xreplay answers XREPLAY. The layout is that of its second key. The letters of partition p are in partition p of the
 // dead-letter stream, which has the same hash tag. So each letter goes back in one step.
 func xreplay(r *Request) ([]byte, error) {
-	ids, readd, refusal := streams.ParseReplay(r.Argv)
+	ids, readd, refusal := protocol.ParseReplay(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
@@ -101,13 +102,13 @@ func xreplay(r *Request) ([]byte, error) {
 	return resp.Encode(resp.Array(answers...), int(r.Proto)), nil
 }
 
-func inOrigin(l *partition.Layout, id streams.ID) bool { return l.OfID(id.MS, id.Seq) == l.Len() }
+func inOrigin(l *partition.Layout, id streamid.ID) bool { return l.OfID(id.MS, id.Seq) == l.Len() }
 
 func isNoLetter(answer resp.Value) bool { return answer.Int == noLetter.Int }
 
 // explainMissing corrects the answers for letters that no partition has found, because they are from before a CONVERT and the origin
 // is gone. Only the shard of the roots knows, so it is not asked while the partitions find all letters.
-func (r *Request) explainMissing(ids []streams.ID, answers []resp.Value, readd bool) error {
+func (r *Request) explainMissing(ids []streamid.ID, answers []resp.Value, readd bool) error {
 	dead, err := r.layoutOfLetters()
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
 	"millrace/state"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 // groupRig has the partitioned stream s and the ordinary stream twin, which get the same entries and have the group g.
@@ -26,7 +26,7 @@ type groupRig struct {
 	t      *testing.T
 	layout *partition.Layout
 	proto  uint8
-	ids    []streams.ID // that the group has yet to deliver, rising
+	ids    []streamid.ID // that the group has yet to deliver, rising
 }
 
 func newGroupRig(t *testing.T, partitions int, groupOptions string) *groupRig {
@@ -59,7 +59,7 @@ func (r *groupRig) both(p int, line string) resp.Value {
 	return r.Run(strings.ReplaceAll(line, "@", string(r.layout.NameOf(p))))
 }
 
-func (r *groupRig) add(key any, value string) streams.ID {
+func (r *groupRig) add(key any, value string) streamid.ID {
 	r.Sleep(0)
 	k := fmt.Sprint(key)
 	id := idInBulk(r.Run(fmt.Sprintf("XADD %s * k %s v %s", r.layout.NameOf(r.layout.OfKey([]byte(k))), k, value)))
@@ -69,7 +69,7 @@ func (r *groupRig) add(key any, value string) streams.ID {
 }
 
 // deliver gives the next entry to a consumer.
-func (r *groupRig) deliver(consumer string) (id streams.ID) {
+func (r *groupRig) deliver(consumer string) (id streamid.ID) {
 	id, r.ids = r.ids[0], r.ids[1:]
 	r.both(partition.OfSeq(id.Seq), "XREADGROUP GROUP g "+consumer+" COUNT 1 STREAMS @ >")
 	return id
@@ -120,7 +120,7 @@ func TestGroupsAnswerLikeAnOrdinaryStream(t *testing.T) {
 			r.proto = uint8(2 + seed%2)
 			r.same(line)
 		}
-		var all []streams.ID
+		var all []streamid.ID
 		for range 150 {
 			r.add(rnd.IntN(1+rnd.IntN(30)), "x")
 			all = append(all, r.deliver(fmt.Sprint("c", rnd.IntN(3))))
@@ -159,7 +159,7 @@ func TestLastDeliveredIDHoldsLater(t *testing.T) {
 	for _, options := range []string{"", "ORDERED k"} {
 		rnd, r := rand.New(rand.NewPCG(1, 2)), newGroupRig(t, 5, options)
 		r.Shards[1].NowMS += 2000
-		waiting, promised := map[streams.ID]bool{}, streams.ID{}
+		waiting, promised := map[streamid.ID]bool{}, streamid.ID{}
 		read := func(p int) int {
 			v := r.Run(fmt.Sprintf("XREADGROUP GROUP g c COUNT 2 STREAMS %s >", r.layout.NameOf(p)))
 			if v.IsNull() {
@@ -196,7 +196,7 @@ func TestLastDeliveredIDHoldsLater(t *testing.T) {
 			for read(p) > 0 {
 			}
 		}
-		if check(); promised != slices.MaxFunc(r.ids, streams.ID.Compare) {
+		if check(); promised != slices.MaxFunc(r.ids, streamid.ID.Compare) {
 			t.Errorf("%q: all is delivered, but last-delivered-id is %v", options, promised)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 func init() { Funcs["xpart|info"] = xpartInfo }
@@ -58,5 +58,5 @@ func xpartInfo(r *Request) ([]byte, error) {
 
 // cutOf returns the cut of a converted stream as a reply.
 func cutOf(l *partition.Layout) resp.Value {
-	return resp.BulkString(streams.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}.String())
+	return resp.BulkString(streamid.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}.String())
 }

@@ -7,7 +7,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 func init() {
@@ -46,7 +46,7 @@ func (r *Request) repeatOnPartitions(key int) ([]resp.Value, error) {
 
 // xinfoStream answers all forms of XINFO STREAM.
 func xinfoStream(r *Request) ([]byte, error) {
-	a, refusal := streams.ParseStreamInfo(r.Argv)
+	a, refusal := protocol.ParseStreamInfo(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
@@ -87,7 +87,7 @@ var summaryFolds = folds{
 
 // streamInfo returns the reply to XINFO STREAM, with or without FULL. It closes the partitions after it has read their
 // summaries, so that each ID in the reply is a safe cursor.
-func (r *Request) streamInfo(a streams.StreamInfoArgs) (resp.Value, error) {
+func (r *Request) streamInfo(a protocol.StreamInfoArgs) (resp.Value, error) {
 	summaries, err := r.summaries(a)
 	if err != nil {
 		return resp.Value{}, err
@@ -111,8 +111,8 @@ func (r *Request) streamInfo(a streams.StreamInfoArgs) (resp.Value, error) {
 			[]resp.Value{resp.BulkString("entries"), entries, resp.BulkString("groups"), groups})...), err
 	}
 	for i, name := range []string{"first-entry", "last-entry"} {
-		s, entry := scan{r: r, query: streams.PageQuery{Reverse: i == 1}, to: last, count: 1}, resp.Null()
-		err := s.run(func(_ streams.PageRow, data []byte) bool {
+		s, entry := scan{r: r, query: protocol.PageQuery{Reverse: i == 1}, to: last, count: 1}, resp.Null()
+		err := s.run(func(_ protocol.PageRow, data []byte) bool {
 			entry = resp.Raw(slices.Clone(data))
 			return false
 		})
@@ -125,13 +125,13 @@ func (r *Request) streamInfo(a streams.StreamInfoArgs) (resp.Value, error) {
 }
 
 // summaries returns the reply of each partition to _XSUMMARY. Its last field is "groups".
-func (r *Request) summaries(a streams.StreamInfoArgs) ([]resp.Value, error) {
+func (r *Request) summaries(a protocol.StreamInfoArgs) ([]resp.Value, error) {
 	if !a.Full {
 		a.Count = -1
 	}
 	all := make([]resp.Value, r.Layout.Holders())
 	return all, r.askPartitions(nil, 1, func(g fanout.Group) fanout.Call {
-		room := r.replyRoom(streams.MaxRangeBytes) / len(all) * len(g.Partitions)
+		room := r.replyRoom(protocol.MaxRangeBytes) / len(all) * len(g.Partitions)
 		return r.callFor(g, call.Read, op.XSummary(a.Count, room))
 	}, func(p int, v []resp.Value) error {
 		if all[p] = v[0]; len(v[0].Elems) == 0 {

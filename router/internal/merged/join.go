@@ -10,7 +10,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 const errJoinShape = fanout.Refusal("INDOUBT The answer of a partition has the wrong shape. The command may have been done.")
@@ -124,7 +124,7 @@ func beginsWithID(b, word []byte) bool {
 		return false
 	}
 	v, _, err := resp.ParseValue(b)
-	got, ok := streams.ParseEntryID(v.Str)
-	want, _ := streams.ParseEntryID(word)
+	got, ok := protocol.ParseEntryID(v.Str)
+	want, _ := protocol.ParseEntryID(word)
 	return err == nil && ok && got == want
 }

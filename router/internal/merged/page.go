@@ -8,7 +8,8 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // shardsOf divides the partitions for which want is true by their shards. A nil want takes all.
@@ -61,7 +62,7 @@ func (r *Request) askPartitions(want func(p int) bool, width int, callOf func(fa
 }
 
 // readPages reads a page from each partition that has a span, with one call for each shard.
-func (r *Request) readPages(query streams.PageQuery, spans map[int]streams.PageSpan, take func(p int, page *streams.Page)) error {
+func (r *Request) readPages(query protocol.PageQuery, spans map[int]protocol.PageSpan, take func(p int, page *protocol.Page)) error {
 	return r.askPartitions(func(p int) bool { _, ok := spans[p]; return ok }, 2, func(g fanout.Group) fanout.Call {
 		query.Spans = query.Spans[:0]
 		for _, p := range g.Partitions {
@@ -69,7 +70,7 @@ func (r *Request) readPages(query streams.PageQuery, spans map[int]streams.PageS
 		}
 		return r.callFor(g, call.Read, op.XPage(query.Append(nil)))
 	}, func(p int, v []resp.Value) error {
-		page, ok := streams.DecodePage(v[0].Str, v[1].Str)
+		page, ok := protocol.DecodePage(v[0].Str, v[1].Str)
 		if !ok {
 			return fanout.ErrShape
 		}
@@ -79,19 +80,19 @@ func (r *Request) readPages(query streams.PageQuery, spans map[int]streams.PageS
 }
 
 // emptyPages returns a page without rows for each partition.
-func (r *Request) emptyPages() ([]streams.Page, error) {
-	pages, spans := make([]streams.Page, r.Layout.Holders()), make(map[int]streams.PageSpan)
+func (r *Request) emptyPages() ([]protocol.Page, error) {
+	pages, spans := make([]protocol.Page, r.Layout.Holders()), make(map[int]protocol.PageSpan)
 	for p := range pages {
-		spans[p] = streams.PageSpan{From: streams.MaxID}
+		spans[p] = protocol.PageSpan{From: streamid.Max}
 	}
-	return pages, r.readPages(streams.PageQuery{}, spans, func(p int, page *streams.Page) { pages[p] = *page })
+	return pages, r.readPages(protocol.PageQuery{}, spans, func(p int, page *protocol.Page) { pages[p] = *page })
 }
 
 // closeTries bounds the rounds of _XCLOSE whose outcome is in doubt. A repetition does no harm.
 const closeTries = 3
 
 // closePartitions raises the watermarks of the partitions for which want is true to id.
-func (r *Request) closePartitions(id streams.ID, want func(p int) bool) error {
+func (r *Request) closePartitions(id streamid.ID, want func(p int) bool) error {
 	groups, err := r.shardsOf(want)
 	if err != nil {
 		return err

@@ -3,7 +3,8 @@ package merged
 import (
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 func init() {
@@ -14,7 +15,7 @@ func init() {
 
 // xrange answers XRANGE, or XREVRANGE.
 func xrange(r *Request, reverse bool) ([]byte, error) {
-	start, end, count, refusal := streams.ParseRange(r.Argv, reverse)
+	start, end, count, refusal := protocol.ParseRange(r.Argv, reverse)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
@@ -22,21 +23,21 @@ func xrange(r *Request, reverse bool) ([]byte, error) {
 		_, err := r.emptyPages() // because the layout may be out of date
 		return resp.Encode(resp.NullArray(), int(r.Proto)), err
 	}
-	s := scan{r: r, query: streams.PageQuery{Reverse: reverse}, from: start, to: end, count: max(count, 0)}
+	s := scan{r: r, query: protocol.PageQuery{Reverse: reverse}, from: start, to: end, count: max(count, 0)}
 	list, err := s.list()
 	return resp.Encode(list, int(r.Proto)), err
 }
 
 // xschedList answers XSCHED LIST. A ticket is no cursor, because a later XADD may name an earlier time, so nothing is closed.
 func xschedList(r *Request) ([]byte, error) {
-	a, refusal := streams.ParseSchedList(r.Argv)
+	a, refusal := protocol.ParseSchedList(r.Argv)
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}
-	s := scan{r: r, query: streams.PageQuery{Scheduled: true, Full: a.Full, Proto: r.Proto}, to: streams.MaxID, count: a.Count}
+	s := scan{r: r, query: protocol.PageQuery{Scheduled: true, Full: a.Full, Proto: r.Proto}, to: streamid.Max, count: a.Count}
 	var err error
 	if s.from, err = a.After.Succ(); err != nil {
-		s.from, s.to = streams.MaxID, streams.ID{}
+		s.from, s.to = streamid.Max, streamid.ID{}
 	} else if a.Only { // a partitioned stream has no named entries
 		if s.to = a.Ticket; s.from.Less(a.Ticket) {
 			s.from = a.Ticket
@@ -50,8 +51,8 @@ func xschedList(r *Request) ([]byte, error) {
 // a shorter one for complete.
 func (s *scan) list() (resp.Value, error) {
 	var rows []byte
-	n, room, fits := 0, s.r.replyRoom(streams.MaxRangeBytes), true
-	err := s.run(func(_ streams.PageRow, data []byte) bool {
+	n, room, fits := 0, s.r.replyRoom(protocol.MaxRangeBytes), true
+	err := s.run(func(_ protocol.PageRow, data []byte) bool {
 		if fits = len(rows)+len(data) <= room; fits {
 			rows, n = append(rows, data...), n+1
 		}

@@ -7,7 +7,8 @@ import (
 	"slices"
 
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // The sizes of a scan's pages.
@@ -30,33 +31,33 @@ const (
 // A reverse scan closes before it visits anything, if its first row needs that.
 type scan struct {
 	r        *Request
-	query    streams.PageQuery
-	from, to streams.ID // both included
-	count    int64      // of rows that the visitor takes at most, without those that miss the filter; zero: unknown
-	bytes    int        // that wait to be merged, if that is less than scanBytes; zero: no such limit
+	query    protocol.PageQuery
+	from, to streamid.ID // both included
+	count    int64       // of rows that the visitor takes at most, without those that miss the filter; zero: unknown
+	bytes    int         // that wait to be merged, if that is less than scanBytes; zero: no such limit
 
 	ends    ends
 	cursors []*cursor // by partition
-	share   streams.PageSpan
+	share   protocol.PageSpan
 	taken   int64 // rows of count
 }
 
 // cursor is the position of a scan in one partition.
 type cursor struct {
 	partition int
-	rows      []streams.PageRow // read and not yet visited
-	data      []byte            // of rows
-	closed    streams.ID        // the partition gets no more entries up to here
-	growth    int               // the size of its next page, in shares
+	rows      []protocol.PageRow // read and not yet visited
+	data      []byte             // of rows
+	closed    streamid.ID        // the partition gets no more entries up to here
+	growth    int                // the size of its next page, in shares
 
-	more      bool       // whether there may be unread rows in the range
-	next      streams.ID // no unread row comes before it
-	nextBytes int        // of the row next; zero: unknown
-	reread    bool       // whether the partition was closed after its last page, which may lack rows therefore
+	more      bool        // whether there may be unread rows in the range
+	next      streamid.ID // no unread row comes before it
+	nextBytes int         // of the row next; zero: unknown
+	reread    bool        // whether the partition was closed after its last page, which may lack rows therefore
 }
 
 // head returns the ID of the cursor's next row, which may be unread.
-func (c *cursor) head() streams.ID {
+func (c *cursor) head() streamid.ID {
 	if len(c.rows) > 0 {
 		return c.rows[0].ID
 	}
@@ -64,7 +65,7 @@ func (c *cursor) head() streams.ID {
 }
 
 // A visitor takes a row and its bytes, which are valid during the call. It returns false to end the scan.
-type visitor func(row streams.PageRow, data []byte) bool
+type visitor func(row protocol.PageRow, data []byte) bool
 
 func (s *scan) run(visit visitor) error {
 	if err := s.begin(); err != nil {
@@ -89,7 +90,7 @@ func (s *scan) run(visit visitor) error {
 // begin reads the first pages, and fixes the end of the range.
 func (s *scan) begin() error {
 	n := s.r.Layout.Holders()
-	s.share = streams.PageSpan{Count: scanRows / n, Units: streams.FilterUnits / n}
+	s.share = protocol.PageSpan{Count: scanRows / n, Units: protocol.FilterUnits / n}
 	if s.count > 0 && s.count < scanRows {
 		mean := int(s.count) / n
 		s.share.Count = min(mean+mean/2+2, s.share.Count)
@@ -115,7 +116,7 @@ func (s *scan) begin() error {
 
 // closeTop makes the greatest row the end of a reverse scan. It closes the partitions that are behind it, and forgets their pages.
 func (s *scan) closeTop() error {
-	var top streams.ID
+	var top streamid.ID
 	for _, c := range s.cursors {
 		if (len(c.rows) > 0 || c.more) && top.Less(c.head()) {
 			top = c.head()
@@ -139,7 +140,7 @@ func (s *scan) closeTop() error {
 
 // merge visits rows until the scan is done or needs a round. open says that it needs to close partitions.
 func (s *scan) merge(visit visitor) (done, open bool) {
-	q, safe := cursorHeap{compare: s.compare}, streams.MaxID
+	q, safe := cursorHeap{compare: s.compare}, streamid.Max
 	exhausted := func(c *cursor) bool {
 		if len(c.rows) > 0 || c.more {
 			return false
@@ -187,7 +188,7 @@ func (s *scan) close() error {
 		}
 		if !c.more {
 			after, _ := c.closed.Succ() // it is below s.to
-			c.more, c.reread, c.next, c.nextBytes = true, true, slices.MaxFunc([]streams.ID{after, s.from}, streams.ID.Compare), 0
+			c.more, c.reread, c.next, c.nextBytes = true, true, slices.MaxFunc([]streamid.ID{after, s.from}, streamid.ID.Compare), 0
 		}
 		c.closed = s.ends.greatest
 	}
@@ -202,15 +203,15 @@ func (s *scan) needed() []*cursor {
 		return !c.more || !c.reread && (s.compare(horizon, c.next) < 0 || !s.low(c))
 	})
 	slices.SortFunc(needed, func(a, b *cursor) int { return s.compare(a.next, b.next) })
-	if len(needed) > 0 && (needed[0].nextBytes != streams.NextIsCold || s.hasRowBefore(needed[0].next)) {
+	if len(needed) > 0 && (needed[0].nextBytes != protocol.NextIsCold || s.hasRowBefore(needed[0].next)) {
 		// The scan may end before it comes to cold entries, and then it needs no bucket.
-		return slices.DeleteFunc(needed, func(c *cursor) bool { return c.nextBytes == streams.NextIsCold })
+		return slices.DeleteFunc(needed, func(c *cursor) bool { return c.nextBytes == protocol.NextIsCold })
 	}
 	return needed
 }
 
 // hasRowBefore reports whether a row that was read comes before id.
-func (s *scan) hasRowBefore(id streams.ID) bool {
+func (s *scan) hasRowBefore(id streamid.ID) bool {
 	return slices.ContainsFunc(s.cursors, func(c *cursor) bool { return len(c.rows) > 0 && s.compare(c.head(), id) < 0 })
 }
 
@@ -224,8 +225,8 @@ func (s *scan) low(c *cursor) bool {
 }
 
 // horizon returns an ID beyond which the scan needs no rows, judging by those that it has read.
-func (s *scan) horizon() streams.ID {
-	var ids []streams.ID
+func (s *scan) horizon() streamid.ID {
+	var ids []streamid.ID
 	if s.count > 0 {
 		for _, c := range s.cursors {
 			for _, row := range c.rows {
@@ -248,25 +249,25 @@ func (s *scan) horizon() streams.ID {
 // left returns the number of rows that a further page should have at most.
 func (s *scan) left() int {
 	if s.count == 0 {
-		return streams.MaxPageRows
+		return protocol.MaxPageRows
 	}
-	return int(min(max(s.count-s.taken, 1), streams.MaxPageRows))
+	return int(min(max(s.count-s.taken, 1), protocol.MaxPageRows))
 }
 
 // read reads the next page of some cursors. They share the free memory, and the first has room for its next row in any case.
 func (s *scan) read(cursors []*cursor) error {
-	free := min(s.r.replyRoom(streams.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
+	free := min(s.r.replyRoom(protocol.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
 	for _, c := range s.cursors {
 		free -= len(c.data)
 	}
-	spans := make(map[int]streams.PageSpan, len(cursors))
+	spans := make(map[int]protocol.PageSpan, len(cursors))
 	for i, c := range cursors {
-		span := streams.PageSpan{From: c.next, To: s.to, Count: s.share.Count, Units: s.share.Units, Bytes: max(free, 0) / (len(cursors) - i)}
+		span := protocol.PageSpan{From: c.next, To: s.to, Count: s.share.Count, Units: s.share.Units, Bytes: max(free, 0) / (len(cursors) - i)}
 		if s.query.Reverse {
 			span.From, span.To = s.from, c.next
 		}
 		if len(c.rows) == 0 {
-			span.Count, span.Units = span.Count*c.growth, min(span.Units*c.growth, streams.FilterUnits)
+			span.Count, span.Units = span.Count*c.growth, min(span.Units*c.growth, protocol.FilterUnits)
 		}
 		if i == 0 || c.nextBytes <= free {
 			span.Bytes = max(span.Bytes, c.nextBytes)
@@ -279,7 +280,7 @@ func (s *scan) read(cursors []*cursor) error {
 }
 
 // add appends a page to the rows of its partition. It copies the bytes, so that a cursor does not keep a shard's whole reply.
-func (s *scan) add(p int, page *streams.Page) {
+func (s *scan) add(p int, page *protocol.Page) {
 	if s.ends.pages < len(s.cursors) {
 		s.ends.add(page)
 	}
@@ -292,7 +293,7 @@ func (s *scan) add(p int, page *streams.Page) {
 }
 
 // compare orders IDs in the direction of the scan.
-func (s *scan) compare(a, b streams.ID) int {
+func (s *scan) compare(a, b streamid.ID) int {
 	if s.query.Reverse {
 		return b.Compare(a)
 	}
@@ -310,7 +311,7 @@ func errNoRoom(room int) error {
 // cursorHeap has the cursor with the first head on top. It implements heap.Interface, and never grows.
 type cursorHeap struct {
 	cursors []*cursor
-	compare func(a, b streams.ID) int
+	compare func(a, b streamid.ID) int
 }
 
 func (h *cursorHeap) Len() int { return len(h.cursors) }

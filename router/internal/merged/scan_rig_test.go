@@ -13,7 +13,8 @@ import (
 	"millrace/router/courier"
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // readRig is a partitioned stream s with the field k, and a reader that behaves like a router.
@@ -23,7 +24,7 @@ type readRig struct {
 	layout *partition.Layout
 	room   int // MaxReplyBytes
 	proto  uint8
-	added  []streams.ID
+	added  []streamid.ID
 
 	writes, calls, rows, largest int // of the reader; largest is the size of a shard's reply
 	before                       func()
@@ -42,7 +43,7 @@ func newReadRig(t *testing.T, shards, partitions int) *readRig {
 			r.writes++
 		} else if v, err := fanout.Decode(res); err == nil && string(partition.Inner(c.Cmds[0])[0]) == "_XPAGE" {
 			for i := 0; i < len(v.Elems); i += 2 {
-				page, _ := streams.DecodePage(v.Elems[i].Str, v.Elems[i+1].Str)
+				page, _ := protocol.DecodePage(v.Elems[i].Str, v.Elems[i+1].Str)
 				r.rows += len(page.Rows)
 			}
 		}
@@ -85,7 +86,7 @@ func (r *readRig) on(p, key int, line string) resp.Value {
 }
 
 // add appends an entry with a key, and further fields.
-func (r *readRig) add(key any, fields string) streams.ID {
+func (r *readRig) add(key any, fields string) streamid.ID {
 	id := idInBulk(r.on(r.layout.OfKey(fmt.Append(nil, key)), 1, fmt.Sprint("XADD s * k ", key, " ", fields)))
 	r.added = append(r.added, id)
 	return id
@@ -136,7 +137,7 @@ func readAsReply(r *Request) ([]byte, error) {
 	return resp.Encode(resp.Encoded(f.N, f.Entries), int(r.Proto)), err
 }
 
-func entryIDsOf(list resp.Value) (ids []streams.ID) {
+func entryIDsOf(list resp.Value) (ids []streamid.ID) {
 	for _, e := range list.Elems {
 		ids = append(ids, idInBulk(e.Elems[0]))
 	}

@@ -11,7 +11,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/internal/protocol/command"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/streamid"
 )
 
 // TestCursorsNeverSkip reads while clocks differ, and while writes and SCALEs come between any two calls. Each reply must agree with
@@ -27,8 +27,8 @@ func TestCursorsNeverSkip(t *testing.T) {
 // observed is a reply that claims to have all entries between two IDs.
 type observed struct {
 	line     string
-	from, to streams.ID
-	ids      []streams.ID
+	from, to streamid.ID
+	ids      []streamid.ID
 }
 
 func readAmongWrites(t *testing.T, seed uint64) error {
@@ -49,9 +49,9 @@ func readAmongWrites(t *testing.T, seed uint64) error {
 	}
 	var seen []observed
 	var ends []observed // each has all IDs that there were up to a cursor when it was returned
-	var cursor streams.ID
+	var cursor streamid.ID
 	for range 50 {
-		acked, count := slices.MaxFunc(append(r.added, streams.ID{}), streams.ID.Compare), 1+rnd.IntN(20)
+		acked, count := slices.MaxFunc(append(r.added, streamid.ID{}), streamid.ID.Compare), 1+rnd.IntN(20)
 		o := observed{}
 		o.from, _ = cursor.Succ()
 		switch rnd.IntN(6) {
@@ -62,11 +62,11 @@ func readAmongWrites(t *testing.T, seed uint64) error {
 			}
 		case 1:
 			o.line = fmt.Sprint("XREVRANGE s + - COUNT ", count)
-			o.ids, o.from = entryIDsOf(r.ask(o.line)), streams.ID{}
+			o.ids, o.from = entryIDsOf(r.ask(o.line)), streamid.ID{}
 			if slices.Reverse(o.ids); len(o.ids) == count {
 				o.from = o.ids[0]
 			}
-			o.to = slices.MaxFunc(append(slices.Clip(o.ids), acked), streams.ID.Compare)
+			o.to = slices.MaxFunc(append(slices.Clip(o.ids), acked), streamid.ID.Compare)
 			seen = append(seen, o)
 		default:
 			o.line = fmt.Sprintf([]string{"XRANGE s (%[2]v + COUNT %[1]d", "XREAD COUNT %d STREAMS s %v"}[rnd.IntN(2)], count, cursor)
@@ -78,7 +78,7 @@ func readAmongWrites(t *testing.T, seed uint64) error {
 			}
 			seen = append(seen, o)
 		}
-		ends = append(ends, observed{line: o.line, to: o.to, ids: between(r.added, streams.ID{}, o.to)})
+		ends = append(ends, observed{line: o.line, to: o.to, ids: between(r.added, streamid.ID{}, o.to)})
 	}
 	for _, o := range append(seen, ends...) {
 		if want := between(r.added, o.from, o.to); !slices.Equal(o.ids, want) {
@@ -88,9 +88,9 @@ func readAmongWrites(t *testing.T, seed uint64) error {
 	return nil
 }
 
-func between(ids []streams.ID, from, to streams.ID) []streams.ID {
-	ids = slices.DeleteFunc(slices.Clone(ids), func(id streams.ID) bool { return id.Less(from) || to.Less(id) })
-	slices.SortFunc(ids, streams.ID.Compare)
+func between(ids []streamid.ID, from, to streamid.ID) []streamid.ID {
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id streamid.ID) bool { return id.Less(from) || to.Less(id) })
+	slices.SortFunc(ids, streamid.ID.Compare)
 	return ids
 }
 
@@ -161,14 +161,14 @@ func TestLargeEntries(t *testing.T) {
 	if v := r.try("XRANGE s - +"); string(v.Str) != errNoRoom(r.room).Error() {
 		t.Errorf("XRANGE answers %.80v", v)
 	}
-	var all []streams.ID
-	for cursor := (streams.ID{}); len(all) < 100; cursor = all[len(all)-1] {
+	var all []streamid.ID
+	for cursor := (streamid.ID{}); len(all) < 100; cursor = all[len(all)-1] {
 		ids := entryIDsOf(r.ask(fmt.Sprint("XREAD STREAMS s ", cursor)))
 		if all = append(all, ids...); len(ids) == 0 || len(ids) > 9 {
 			t.Fatalf("XREAD answers %d entries", len(ids))
 		}
 	}
-	if !slices.Equal(all, between(r.added, streams.ID{}, streams.MaxID)) || r.largest > r.room/2 {
+	if !slices.Equal(all, between(r.added, streamid.ID{}, streamid.Max)) || r.largest > r.room/2 {
 		t.Errorf("read %v, with a page of %d bytes", all, r.largest)
 	}
 }
@@ -185,7 +185,7 @@ func TestFilterEndsWithACursor(t *testing.T) {
 	if len(first.Elems) != 1 || !first.Elems[0].Elems[1].IsNull() || !slices.Contains(r.added, entryIDsOf(first)[0]) {
 		t.Fatalf("got %v", first)
 	}
-	if ids := entryIDsOf(r.ask(fmt.Sprint("XREAD FILTER f.k=='it' STREAMS s ", entryIDsOf(first)[0]))); !slices.Equal(ids, []streams.ID{last}) {
+	if ids := entryIDsOf(r.ask(fmt.Sprint("XREAD FILTER f.k=='it' STREAMS s ", entryIDsOf(first)[0]))); !slices.Equal(ids, []streamid.ID{last}) {
 		t.Errorf("got %v, want %v", ids, last)
 	}
 }
@@ -249,7 +249,7 @@ func TestReadersOfACopyStopAtTheLowestWatermark(t *testing.T) {
 	r.Run("_MIRROR m following s host:1 c")
 	r.writes = 0
 	lowest, err := Greatest(&Request{Cluster: r, Layout: r.layout})
-	want := between(r.added, streams.ID{}, lowest)
+	want := between(r.added, streamid.ID{}, lowest)
 	if err != nil || len(want) < 30 || len(want) == 40 {
 		t.Fatalf("%d entries are up to %v: %v", len(want), lowest, err)
 	}

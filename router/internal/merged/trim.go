@@ -7,7 +7,8 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
-	"millrace/stream"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A PositionQuery reads how far the groups of a stream have come in each partition; see partition_minid.go in package streams.
@@ -29,8 +30,8 @@ func NewPositionQuery(c fanout.Cluster, l *partition.Layout) (*PositionQuery, er
 }
 
 // Positions decodes results, which begin with those of q.Calls.
-func (q *PositionQuery) Positions(results []call.Result) (*streams.Positions, error) {
-	positions := streams.NewPositions(q.holders)
+func (q *PositionQuery) Positions(results []call.Result) (*protocol.Positions, error) {
+	positions := protocol.NewPositions(q.holders)
 	for i, g := range q.shards {
 		v, err := fanout.Decode(results[i])
 		if err != nil {
@@ -49,7 +50,7 @@ func (q *PositionQuery) Positions(results []call.Result) (*streams.Positions, er
 }
 
 // Spare gives each part of an XADD or XTRIM with the MINID wanted the threshold of its partition.
-func Spare(parts []Part, positions *streams.Positions, wanted streams.ID) {
+func Spare(parts []Part, positions *protocol.Positions, wanted streamid.ID) {
 	for i := range parts {
 		p := &parts[i]
 		p.Argv = CapMinID(p.Argv, positions.Threshold(p.Partition, wanted))
@@ -57,13 +58,13 @@ func Spare(parts []Part, positions *streams.Positions, wanted streams.ID) {
 }
 
 // Early returns the part p of an XADD with a MINID of at most limit. Its partition still gets a trim of its own afterwards.
-func (p *Part) Early(limit streams.ID) Part {
+func (p *Part) Early(limit streamid.ID) Part {
 	return Part{Partition: p.Partition, Argv: CapMinID(p.Argv, limit), untrimmed: true}
 }
 
 // CapMinID returns an XADD or XTRIM in an envelope with a MINID of at most limit. It does not change wrapped.
-func CapMinID(wrapped [][]byte, limit streams.ID) [][]byte {
-	id, at, ok := streams.UncheckedMinID(wrapped[partition.EnvelopeWords:])
+func CapMinID(wrapped [][]byte, limit streamid.ID) [][]byte {
+	id, at, ok := protocol.UncheckedMinID(wrapped[partition.EnvelopeWords:])
 	if !ok || !limit.Less(id) {
 		return wrapped
 	}

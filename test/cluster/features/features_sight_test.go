@@ -132,7 +132,7 @@ func TestFeaturesAreComplete(t *testing.T) {
 	}
 	cluster.MustDo(t, cluster.AdminConn(t, source.Nodes[0]), "DEL", "{sets}numbers", "{sets}words", "{lists}waiting", "{lists}active")
 	stored := storedKinds(t, source)
-	for _, kind := range []byte(streams.Type.Kinds) {
+	for _, kind := range []byte(stream.Type.Kinds) {
 		if !stored[kind] {
 			t.Errorf("no feature stores a record of the kind %q", kind)
 		}

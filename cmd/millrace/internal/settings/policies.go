@@ -11,7 +11,7 @@ import (
 	"millrace/cmd/millrace/internal/cli"
 	"millrace/internal/base/textfile"
 	"millrace/node"
-	"millrace/stream"
+	"millrace/stream/protocol"
 )
 
 // maxPoliciesFileBytes limits a file of rules for stream-policies, with its comments.
@@ -60,7 +60,7 @@ func ReadPolicies(path string) (string, error) {
 
 // checkPolicies returns the first fault in the rules of a setting or a file.
 func checkPolicies(text string) error {
-	return cmp.Or(streams.CheckWrittenPolicies(text), node.CheckStreamPolicies(text))
+	return cmp.Or(protocol.CheckWrittenPolicies(text), node.CheckStreamPolicies(text))
 }
 
 func isComment(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") }

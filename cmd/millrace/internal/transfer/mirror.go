@@ -13,7 +13,7 @@ import (
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/internal/base/address"
 	"millrace/node/mirror"
-	"millrace/stream"
+	"millrace/stream/protocol"
 	"millrace/transfer/migrate"
 )
 
@@ -58,7 +58,7 @@ func printMirrors(o *cli.Operator, in *cli.Invocation) error {
 }
 
 func mirrorPrefixes(m admin.Mirror) []string {
-	return streams.Mirror{Prefix: m.Prefix, Tagged: m.Tagged}.Prefixes()
+	return protocol.Mirror{Prefix: m.Prefix, Tagged: m.Tagged}.Prefixes()
 }
 
 // omission returns a sentence about a stream that the mirror leaves out, or "".
@@ -88,7 +88,7 @@ func failBackLosses(s mirror.Stakes) string {
 		text += fmt.Sprintf(" One cluster is below feature level 7, so the streams lose their times to live, and %d delayed or repeating entries "+
 			"stay in the other cluster until its next promotion.", s.DelayedThere)
 	case s.DelayedHere > 0:
-		text += fmt.Sprintf(" Of the %d delayed or repeating entries here, those that the other cluster lacks move to %s*:delayed:*.", s.DelayedHere, streams.Unmirrored)
+		text += fmt.Sprintf(" Of the %d delayed or repeating entries here, those that the other cluster lacks move to %s*:delayed:*.", s.DelayedHere, protocol.Unmirrored)
 	}
 	return strings.TrimSpace(text)
 }
@@ -102,7 +102,7 @@ func mirrorCreateCommand() *cobra.Command {
 			return admin.Plan{}, cli.UsageError("--from is required, and --prefix is no pattern")
 		}
 		plan := admin.Plan{Words: []string{"MILLRACE", "MIRROR", "CREATE", in.Args[0], from, prefix}, Effect: mirrorEffect(prefix)}
-		if tag := streams.TagPrefix(prefix); exact {
+		if tag := protocol.TagPrefix(prefix); exact {
 			plan.Words = append(plan.Words, "EXACT")
 		} else if tag != "" {
 			plan.Effect += fmt.Sprintf(" From feature level 3 on, a new mirror has %v too.", admin.Text(tag+"*"))
@@ -116,7 +116,7 @@ func mirrorCreateCommand() *cobra.Command {
 }
 
 func mirrorEffect(prefix string) string {
-	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), streams.Unmirrored)
+	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), protocol.Unmirrored)
 }
 
 // withOther calls use with a connection to another cluster, as the same user and with the same certificates. It reconnects.
@@ -166,7 +166,7 @@ func mirrorVerifyCommand() *cobra.Command {
 		switch {
 		case found(mirror.Different):
 			err = cmp.Or(err, migrate.ErrDiffers)
-		case found(mirror.Behind) && m.State != streams.MirrorFollowing:
+		case found(mirror.Behind) && m.State != protocol.MirrorFollowing:
 			err = cmp.Or(err, cli.Incomplete("the copy is behind its source and does not catch up, because the mirror is "+m.State))
 		}
 		return cmp.Or(printCounts(&o, in.Out, t.Counts()), err)
@@ -195,7 +195,7 @@ func mirrorFailBackCommand() *cobra.Command {
 				return err
 			}
 			cli.NewProgress().End()
-			in.Cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.Addr, streams.Unmirrored, groupsGoBack)
+			in.Cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.Addr, protocol.Unmirrored, groupsGoBack)
 			return nil
 		})
 	}))

@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/protocol/call"
+	"millrace/stream/streamid"
 )
 
 const (
@@ -61,9 +62,9 @@ type upload struct {
 	lags   *lags
 	object string
 
-	blocks [][]byte // read and not yet written: one page at most
-	next   cold.ID  // where the next page begins
-	more   bool     // whether there is a next page
+	blocks [][]byte    // read and not yet written: one page at most
+	next   streamid.ID // where the next page begins
+	more   bool        // whether there is a next page
 	rows   []cold.Row
 	bytes  int64 // of rows
 }
@@ -122,7 +123,7 @@ func (u *upload) begin(grace time.Duration) (due bool, err error) {
 }
 
 // page reads the page that begins at from. It returns cold.ErrAbandoned if the upload is no longer that of its stream.
-func (u *upload) page(kind call.Kind, from cold.ID) (cold.Page, error) {
+func (u *upload) page(kind call.Kind, from streamid.ID) (cold.Page, error) {
 	v, err := u.Do(u.term.ctx, u.term.shard, kind, cold.ReadCommand([]byte(u.name), u.object, from))
 	if err != nil {
 		return cold.Page{}, fmt.Errorf("read the entries from %v on: %w", from, err)
@@ -138,7 +139,7 @@ func (u *upload) read() error {
 		if err != nil {
 			return err
 		}
-		u.blocks, u.next, u.more = p.Blocks, p.Next, p.Next != cold.ID{}
+		u.blocks, u.next, u.more = p.Blocks, p.Next, p.Next != streamid.ID{}
 	}
 	return nil
 }

@@ -1,0 +1,8 @@
+package dump
+
+import "millrace/internal/keyspace"
+
+// Commands are the commands of this package.
+var Commands = []*keyspace.Command{
+	&xadopt,
+}

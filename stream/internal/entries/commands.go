@@ -1,0 +1,8 @@
+package entries
+
+import "millrace/internal/keyspace"
+
+// Commands are the commands of this package.
+var Commands = []*keyspace.Command{
+	&XAdd, &XCfgSet, &xdel, &xdelex, &xfence, &xidmprecord, &xlen, &xrange, &xrevrange, &xsetid, &xsched, &outdatedCmd, &rezoneCmd,
+}

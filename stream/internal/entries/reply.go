@@ -1,0 +1,115 @@
+package entries
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"millrace/internal/keyspace"
+	"millrace/resp"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// EntryList is a reply [[id, [field, value, …]], …] that is encoded while it grows. As Values, an
+// entry of one field would take two allocations and three times the memory.
+type EntryList struct {
+	N        int // entries
+	B        []byte
+	expected uint64 // most entries that may come; zero: unknown
+	ahead    uint64 // most bytes to reserve for them
+}
+
+// These bound the memory that one list, and all lists of a reply, reserve for entries to come. Those may never come, because a
+// stream ends or reaches its share of the reply.
+const (
+	listAhead  = 64 << 10
+	replyAhead = 1 << 20
+)
+
+// MaxListBuf bounds the memory that reads on a view leave to later ones.
+const MaxListBuf = 64 << 10
+
+// NewList returns one of so many lists of a reply. At most expected entries will be added to it; zero: it is not known.
+func NewList(tx *store.Tx, expected uint64, lists int) EntryList {
+	l := EntryList{B: tx.ListBuf[:0], expected: expected, ahead: uint64(min(listAhead, replyAhead/lists))}
+	tx.ListBuf = nil
+	return l
+}
+
+// KeepList leaves the memory of l to the next command on the view. By then the reply was encoded.
+func KeepList(tx *store.Tx, l *EntryList) {
+	if tx.Notes != nil && cap(l.B) <= MaxListBuf {
+		tx.Notes.ListBuf = l.B
+	}
+}
+
+// Reply returns the list.
+func (l *EntryList) Reply() resp.Value { return resp.Encoded(l.N, l.B) }
+
+// Add appends the entry id with the value raw, which it copies.
+func (l *EntryList) Add(id streamid.ID, raw []byte) error {
+	b, err := AppendEntryReply(resp.AppendArrayLen(l.B, 2), id, raw)
+	if err != nil {
+		return err
+	}
+	if l.N++; l.N == 8 && l.expected > 8 { // the others are probably as long as these
+		b = slices.Grow(b, int(min(uint64(len(b))*(l.expected-8)/7, l.ahead)))
+	}
+	l.B = b
+	return nil
+}
+
+// AppendEntryReply appends the two elements of an entry's reply: the ID, and the array of fields and values.
+func AppendEntryReply(b []byte, id streamid.ID, raw []byte) ([]byte, error) {
+	r := keyspace.NewReader(raw)
+	pairs := r.Uvarint()
+	if pairs > uint64(len(raw)) {
+		return nil, fmt.Errorf("stream: entry %v of %d bytes claims %d fields", id, len(raw), pairs)
+	}
+	var text [41]byte
+	b = resp.AppendBulk(b, id.Append(text[:0]))
+	b = resp.AppendArrayLen(b, int(2*pairs))
+	for range 2 * pairs {
+		b = resp.AppendBulk(b, r.Bytes())
+	}
+	protocol.ReadEnd(&r)
+	if !r.Done() {
+		return nil, fmt.Errorf("stream: entry %v of %d bytes cannot be decoded", id, len(raw))
+	}
+	return b, nil
+}
+
+func ReplySize(tx *store.Tx) *store.ReplySize {
+	return &store.ReplySize{Left: tx.Room(keyspace.MaxReplyMemory)}
+}
+
+// SizedReply returns the reply v, or a refusal if err is keyspace.ErrReplySize.
+func SizedReply(tx *store.Tx, v resp.Value, err error) (resp.Value, error) {
+	if errors.Is(err, keyspace.ErrReplySize) {
+		return keyspace.Refused(tx.TooLarge(&errRangeTooLarge))
+	}
+	return v, err
+}
+
+var errRangeTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer entries with COUNT, if the command has it")
+
+func PrintEntry(value []byte) (string, error) {
+	words, err := protocol.EntryWords(value)
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	for i := 0; i < len(words); i += 2 {
+		if i > 0 {
+			b.WriteByte(' ')
+		}
+		fmt.Fprintf(&b, "%q=%q", words[i], words[i+1])
+	}
+	if atMS := store.EndOf(value); atMS != 0 {
+		fmt.Fprintf(&b, " endMS=%d", atMS)
+	}
+	return b.String(), nil
+}

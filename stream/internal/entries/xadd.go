@@ -1,0 +1,365 @@
+package entries
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/database"
+	"millrace/internal/format/detail"
+	"millrace/internal/format/partition"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/internal/retention"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
+// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] [IFLAST id] [FENCE n] [EX s | PX ms | EXAT unix-s | PXAT unix-ms]
+// [DELAY ms | AT unix-ms] * | id field value [field value …]: adds an entry, trims the stream, and answers the entry's ID. It answers null when the
+// stream is missing and NOMKSTREAM is given. When the idempotent ID is known already, XADD
+// adds nothing and answers the ID of the entry that was added with it. Only then it looks at IFLAST
+// and FENCE (fence.go), so that a writer may repeat an XADD whose outcome it does not know. With DELAY or AT it
+// answers a ticket, and the entry is added later (scheduled.go).
+var XAdd = keyspace.Command{
+	Command: command.Command{
+		Name: "xadd", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast,
+		Tips:  []string{"nondeterministic_output"},
+		Usage: "key [NOMKSTREAM] condition:[KEEPREF|DELREF|ACKED] idmp:[IDMPAUTO pid | IDMP idmp-ids:(pid iid)] trim:[strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]] [IFLAST last-id] [FENCE fence:int] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time] later:[DELAY delay | AT due:time] id_or_auto:(auto_id=*|id) field_value:(field value)...",
+		History: []string{
+			"6.2.0 `NOMKSTREAM`, `MINID` and `LIMIT` are new.",
+			"7.0.0 An ID can have its time only: `<ms>-*`.",
+			"8.2.0 `KEEPREF`, `DELREF`, `ACKED` are new.",
+			"8.6.0 `IDMP` and `IDMPAUTO` are new.",
+		},
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Categories: []string{"write", "stream", "fast"},
+		Since:      "5.0.0", Group: "stream",
+		Summary:    "Adds an entry to the end of a stream, which need not exist before.",
+		Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
+		Check:      func(argv [][]byte) *resp.Value { return checkAddAt(level.WrongUnitsAreRefused, argv) },
+		Resolve:    store.Resolver(resolveXAdd).Resolve,
+	},
+	CheckAt: checkAddAt,
+	Work:    retention.TrimWork,
+	Run:     store.WithTx(runXAdd),
+}
+
+// Refusals of XADD.
+var (
+	errAddSmall     = resp.Err("ERR The ID specified in XADD is equal or smaller than the target stream top item")
+	errAddExhausted = resp.Err("ERR The stream has exhausted the last possible ID, unable to add more items")
+	errAddTooLarge  = resp.Err("ERR Elements are too large to be stored")
+)
+
+// resolveXAdd makes the value of DELAY or AT plain. Only protocol.ParseAdd can tell these options from fields with the same names.
+func resolveXAdd(argv [][]byte) ([][]byte, *resp.Value) {
+	isDelay := func(word []byte) bool { return command.IsWord(word, "DELAY") || command.IsWord(word, "AT") }
+	if string(argv[2]) == "*" || !slices.ContainsFunc(argv[2:], isDelay) {
+		return argv, nil
+	}
+	if a, _ := protocol.ParseAdd(argv); a.Delay.Index != 0 {
+		return store.PlainOptions(argv, a.Delay.Index, a.Delay.Index+2)
+	}
+	return argv, nil
+}
+
+func checkXAdd(argv [][]byte) *resp.Value {
+	argv, refusal := resolveXAdd(argv)
+	if refusal == nil {
+		_, refusal = protocol.ParseAdd(argv)
+	}
+	return refusal
+}
+
+// nextID returns the ID for a new entry of a stream with the greatest ID last. For example,
+// after 5-7 at time 5, "*" and "5-*" both give 5-8. into is the partition that gets the entry, and nil for an ordinary stream.
+func nextID(a *protocol.AddArgs, into *store.Head, last streamid.ID, nowMS int64) (streamid.ID, *resp.Value) {
+	if last == streamid.Max {
+		return streamid.ID{}, &errAddExhausted
+	}
+	id := a.ID
+	switch {
+	case into != nil:
+		return into.NextPartitionID(nowMS), nil
+	case a.Auto:
+		id, _ = last.Next(uint64(max(nowMS, 0))) // no error, because last is not streamid.Max
+		return id, nil
+	case a.AutoSeq && id.MS == last.MS:
+		if last.Seq == math.MaxUint64 {
+			return streamid.ID{}, &errAddSmall
+		}
+		return streamid.ID{MS: last.MS, Seq: last.Seq + 1}, nil
+	}
+	if !last.Less(id) {
+		return streamid.ID{}, &errAddSmall
+	}
+	return id, nil
+}
+
+func runXAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	argv, noSpace := UnmarkNoSpace(tx, argv)
+	a, refusal := protocol.ParseAdd(argv)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	a.TimedIID = a.HasTimedIID(tx.Level)
+	h, refusal, err := tx.Stream(argv[1])
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if h == nil && a.NoMkStream {
+		return resp.Null(), nil
+	}
+	var into *store.Head
+	if h.IsPartition() && !tx.Mirroring {
+		if refusal := a.UnfitForPartitions(); refusal != nil {
+			return *refusal, nil
+		}
+		into = h
+	}
+	var last streamid.ID
+	if h != nil {
+		last = h.Last
+		if a.PID != nil {
+			if id, ok, err := knownIID(tx, h, &a); err != nil || ok {
+				return knownValue(tx, h, id), err
+			}
+		}
+	}
+	if refusal, err = refuseEntry(tx, h, &a); noSpace && err == nil && refusal == nil {
+		refusal, err = refuseGrowth(tx, h, &a)
+	}
+	if err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	if a.Delay.DueMS(tx.NowMS) > tx.NowMS {
+		return delay(tx, h, argv[1], &a)
+	}
+	id, refusal := PlaceEntry(&a, tx, into, last)
+	if refusal != nil {
+		return *refusal, nil
+	}
+	if h, err = Add(tx, h, argv[1], &a, id); err != nil {
+		return resp.Value{}, err
+	}
+	if a.PID != nil {
+		if err := rememberIID(tx, h, a.PID, a.IdempotentID(), id); err != nil {
+			return resp.Value{}, err
+		}
+	}
+	a.Trim.ByAdd = true
+	if _, err := retention.TrimOrLeave(tx, h, a.Trim); err != nil {
+		return resp.Value{}, err
+	}
+	return tx.NewID(id), nil
+}
+
+// refuseEntry returns the refusal of a new entry by the stream h, which may be missing, or nil.
+func refuseEntry(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, error) {
+	if h.IsPartition() && !tx.Mirroring {
+		if refusal := refuseAdd(h.Part, a, tx.NowMS, tx.Level); refusal != nil {
+			return refusal, nil
+		}
+	}
+	switch {
+	case tx.Mirroring:
+		return nil, nil
+	case h == nil:
+		return CheckCondition(&a.Cond, 0, streamid.ID{}), nil
+	}
+	if refusal := CheckCondition(&a.Cond, h.Fence, h.Last); refusal != nil || h.Policy == nil {
+		return refusal, nil
+	}
+	if a.End.Text != nil && h.Tiered() {
+		return &retention.ErrTierMixed, nil
+	}
+	return retention.FullFor(tx, h, a)
+}
+
+// PlaceEntry returns the ID under which the entry is added to a stream with this last ID, or the refusal. into is as in nextID.
+func PlaceEntry(a *protocol.AddArgs, tx *store.Tx, into *store.Head, last streamid.ID) (streamid.ID, *resp.Value) {
+	id, refusal := nextID(a, into, last, tx.PeakMS())
+	if refusal == nil && a.Size() > store.ListpackMaxBytes {
+		refusal = &errAddTooLarge
+	}
+	if refusal == nil {
+		a.EndMS, refusal = a.End.At(tx.NowMS)
+	}
+	return id, refusal
+}
+
+// Add adds the entry to the stream h under the ID that place has returned. A nil h is a missing stream,
+// which add creates at name.
+func Add(tx *store.Tx, h *store.Head, name []byte, a *protocol.AddArgs, id streamid.ID) (*store.Head, error) {
+	if h == nil {
+		var err error
+		if h, err = tx.CreateStream(name); err != nil {
+			return nil, err
+		}
+	}
+	h.Fence = max(h.Fence, a.Cond.Fence)
+	if tx.Mirroring { // a client cannot add a stray
+		noteStray(tx, h, id, a.Words)
+	}
+	countKeyless(tx, h, a.Words)
+	h.Rests.Spare(id)
+	tx.TouchKey(&h.Key)
+	err := tx.PutEntry(h, id, a.Words, a.Size(), a.EndMS)
+	switch c := &h.Compaction; {
+	case err != nil || c.Field == "":
+	case !tx.CompactionWaits(h) && !tx.Copying():
+		err = retention.Compact(tx, h, id, protocol.AppendEntry(nil, a.Words))
+	case !c.Walking || id.Less(c.Walk):
+		c.Walking, c.Walk = true, id
+	}
+	return h, err
+}
+
+// knownIID returns the ID of the entry that was added with the same idempotent ID before, and
+// counts the duplicate. ok is false when there is no such entry.
+func knownIID(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (id streamid.ID, ok bool, err error) {
+	rec, ok, err := findIID(tx, h, a.PID, a.IdempotentID())
+	if err == nil && !ok && a.TimedIID {
+		rec.ID, ok, err = PeekUntimedIID(tx, h, a)
+	}
+	if ok {
+		h.IDMP.Duplicates++
+		tx.Dirty(h)
+	}
+	return rec.ID, ok, err
+}
+
+// AppendOwn adds an entry that no XADD brings, under the next ID. A nil h is a missing stream, which is created
+// at name. Each KiB takes a unit, so that a _DUE writes about a MiB at most.
+func AppendOwn(tx *store.Tx, h *store.Head, name []byte, words [][]byte, endMS int64) error {
+	a, last := protocol.AddArgs{Auto: true, Words: words, EndMS: endMS}, streamid.ID{}
+	if h != nil {
+		last = h.Last
+	}
+	var into *store.Head
+	if h.IsPartition() {
+		into = h
+	}
+	id, _ := nextID(&a, into, last, tx.PeakMS()) // no refusal, because the caller has looked at h.Last
+	noteStray(tx, h, id, words)
+	_, err := Add(tx, h, name, &a, id)
+	return keyspace.FirstError(err, tx.Step(2+len(words)/64+int(a.Size()>>10)))
+}
+
+// checkAddAt is the Check of XADD at a feature level. A number in the wrong unit may be out of range too, and then the unit is named.
+func checkAddAt(featureLevel uint8, argv [][]byte) *resp.Value {
+	refusal := checkXAdd(argv)
+	if refusal == nil || featureLevel < level.WrongUnitsAreRefused {
+		return refusal
+	}
+	return cmp.Or(protocol.RefuseUnitsOfAdd(argv, 0), refusal)
+}
+
+// checkSchedSet is groups.checkGroupCfgSetAt for XSCHED SET. No script can run that, so it needs no level.
+func checkSchedSet(argv [][]byte) *resp.Value {
+	refusal := store.Resolver(resolveSchedSet).Check(argv)
+	outOfRange := refusal != nil && bytes.Equal(refusal.Str, errEvery.Str)
+	if !outOfRange {
+		return refusal
+	}
+	return cmp.Or(protocol.WrongUnit(protocol.CheckUnits(argv[4:6], nil, 0)), refusal)
+}
+
+// refuseTime attaches a time that is out of range to its refusal, with its unit.
+func refuseTime(refusal resp.Value, option string, unixMS int64, fault string) resp.Value {
+	return *detail.Attach(refusal, fmt.Sprintf("%s %d is %s; it counts milliseconds since 1970", option, unixMS, fault))
+}
+
+// noteStray notes a new entry of h, which may be nil, if h is a partition that no longer has its key; see FamilyHead.Stray.
+func noteStray(tx *store.Tx, h *store.Head, id streamid.ID, entry [][]byte) {
+	if h.IsPartition() && tx.Level >= level.Four && !h.Part.Holds(entry) {
+		h.Part.Family.Stray = id
+	}
+}
+
+var (
+	errForeignKey   = resp.Err("WRONGPART The key of the entry belongs to another partition")
+	errScalingDelay = resp.Err("TRYAGAIN The partitioned stream is being scaled, and takes no delayed entries meanwhile. The command was not done.")
+)
+
+// refuseAdd returns the refusal of a new entry by this partition at a feature level, or nil.
+func refuseAdd(p *store.PartHead, a *protocol.AddArgs, nowMS int64, at uint8) *resp.Value {
+	switch {
+	case !p.Holds(a.Words):
+		return &errForeignKey
+	case at < level.Four && p.Phase == store.PhaseScaling && a.Delay.DueMS(nowMS) > nowMS:
+		return &errScalingDelay
+	}
+	return nil
+}
+
+// An entry is keyless if it lacks the field of a partitioned stream, or of an ordered or fair group. All such entries share the
+// empty key, so they fill one partition and wait for each other. That is valid, but the usual cause is a misspelled field, so
+// they are counted. An entry that has the field with an empty value is not keyless.
+
+// countKeyless counts a new entry of h, if h is a partition and the entry lacks its field. The caller marks h as changed.
+func countKeyless(tx *store.Tx, h *store.Head, entry [][]byte) {
+	if !h.IsPartition() || tx.Level < level.KeylessAreCounted {
+		return
+	}
+	for i := 0; i < len(entry); i += 2 {
+		if bytes.Equal(entry[i], h.Part.Field) {
+			return
+		}
+	}
+	h.Part.Family.Keyless++
+}
+
+// WithKeyless adds the number of keyless entries to a policy in a reply, unless it is zero.
+func WithKeyless(policy resp.Value, n uint64) resp.Value {
+	if n > 0 {
+		policy.Elems = append(policy.Elems, resp.BulkString("keyless"), retention.CountValue(n))
+	}
+	return policy
+}
+
+// ParseDraftName returns the number of the partition that a draft is to become, or WholeStream.
+func ParseDraftName(name []byte) (p int, ok bool) {
+	if IsStreamDraftName(name) {
+		return WholeStream, true
+	}
+	tag := bytes.IndexByte(name, '{')
+	if tag < 0 || !bytes.HasPrefix(name, []byte(protocol.DraftPrefix)) {
+		return 0, false
+	}
+	_, p, ok = partition.ParseName(name[tag:])
+	return p, ok
+}
+
+// IsDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
+// but only _XLOAD sets the mark in its head.
+func IsDraft(h *store.Head) bool {
+	if h == nil || !h.Draft || h.Fence == 0 {
+		return false
+	}
+	_, named := ParseDraftName(h.Name)
+	return named && !h.UsesBucket() && h.Compaction.Field == ""
+}
+
+// WholeStream is the partition number of a draft that is to become an ordinary stream.
+const WholeStream = -1
+
+// IsStreamDraftName reports whether StreamDraftName may have made a name. It may be in a numbered database.
+func IsStreamDraftName(name []byte) bool {
+	name = database.Of(name).Name(name)
+	return bytes.HasPrefix(name, []byte(protocol.DraftPrefix)) && bytes.HasSuffix(name, []byte(protocol.WholeSuffix))
+}
+
+const MaxMirrors, MaxMirrorWord = 16, 1024
+
+// noteItems notes a change of the delayed entries or the idempotent IDs of h.
+func noteItems(tx *store.Tx, h *store.Head, section protocol.StateSection, from, to streamid.ID) {
+	tx.State.Journal.Add(h.Number, store.SpanChange{Section: section, From: from, To: to})
+}

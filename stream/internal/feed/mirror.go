@@ -1,0 +1,266 @@
+package feed
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"millrace/internal/base/level"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/internal/entries"
+	"millrace/stream/internal/partitions"
+	"millrace/stream/internal/retention"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+)
+
+// A mirror copies the streams with some prefix from another cluster, with their IDs. Package mirror does the copying, and
+// this family is its two ends in the state machine. The source keeps nothing for a mirror. It only answers reads that
+// describe its streams (feed.go), and the mirror compares them with the same reads of the copy.
+//
+// The receiving end has two problems. Clients must not write to a copy, or it would differ from its source. And a write of
+// the mirror may arrive twice, or late: after a change of leader, or after the copy was promoted for clients to use.
+//
+// So each shard stores the definitions of all mirrors, and partitions.RefuseMirrored refuses writes to their keys. The mirror
+// sends ordinary commands, but begins each call with the guard _MIRRORED. The guard compares the mirror's epoch and the
+// stream's last ID with those that the sender expects. If both match, it sets Tx.Mirroring for the rest of the call.
+// Otherwise the rest is not run. For example, a mirror with the epoch 77 has copied s up to 5-0:
+//
+//	call                                       result
+//	XADD s * f v, from a client                refused with MIRRORED
+//	_MIRRORED s 77 5-0 0, XADD s 6-0 f v       adds 6-0
+//	the same call again                        nothing, because the last ID is now 6-0
+//	_MIRROR m promoted                         the shard now takes writes of clients
+//	_MIRRORED s 77 6-0 0, XADD s 7-0 f v       nothing, because the mirror no longer follows
+//	XADD s * f v, from a client                adds an entry
+//
+// The code relies on these invariants:
+//
+//   - A stream never has both writers at once. The mirror's state is replicated with the shard, so one Raft record stops
+//     the mirror and admits the clients.
+//   - A copy takes all entries that its source has taken. With Tx.Mirroring, XADD ignores the fence and FULL-BYTES.
+//   - A copy does not change its entries or groups by itself. Of the tasks of _DUE, only uploads to the bucket and
+//     Tx.Reclaim run before the promotion; see stream.allDuties.
+//   - A copy has all the state of its source (state_page.go, state_install.go), but it outlives its deadline; see Tx.KeyRests.
+//   - Head.Origin names the value that a stream was copied from. So a stream that the source has deleted and created
+//     again is not taken for the old one.
+//   - After a promotion, XFENCE gives numbers above all that the source can have given (entries/fence.go).
+//
+// partition.go adds what a partitioned stream needs. docs/design/moving-data.md gives the reasons for the design.
+
+// _MIRROR name state [prefix from cluster [TAGGED]]: changes the state of a mirror. With the further words it creates the mirror, or gives it
+// other addresses. It may be repeated.
+//
+// _MIRROR name BEHIND ms: sets Mirror.BehindMS.
+var mirrorCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
+		Summary: "Creates or changes a mirror in one shard.",
+	},
+	Work: keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 4*maxWokenAtPromotion},
+	Run:  store.WithTx(runMirror),
+}
+
+func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	m := protocol.Mirror{Name: string(argv[1]), State: string(argv[2]), Epoch: uint64(max(tx.PeakMS(), 1))}
+	if tx.Level >= level.Three {
+		if len(argv) == 4 && command.IsWord(argv[2], "BEHIND") {
+			return noteBehind(tx, m.Name, argv[3])
+		}
+		if len(argv) == 7 && command.IsWord(argv[6], "TAGGED") {
+			argv, m.Tagged = argv[:6], protocol.TagPrefix(string(argv[3])) != ""
+		}
+	}
+	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State) ||
+		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > entries.MaxMirrorWord || !utf8.Valid(w) }) {
+		return command.ErrSyntax, nil
+	}
+	if len(argv) == 6 {
+		m.Prefix, m.From, m.Cluster = string(argv[3]), string(argv[4]), string(argv[5])
+	}
+	all, err := withMirror(slices.Clone(tx.State.Mirrors), m)
+	if err != nil {
+		return resp.Err("ERR " + err.Error()), nil
+	}
+	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() && tx.Level >= level.Three {
+		err = entries.RaiseFloors(tx.Batch, tx.FirstSlot, tx.PeakMS(), tx.State.Mirrors[i].Prefixes()...)
+		err = keyspace.FirstError(err, wakeCopies(tx))
+	}
+	return resp.OK, keyspace.FirstError(err, setMirrors(tx, all))
+}
+
+func setMirrors(tx *store.Tx, all []protocol.Mirror) error {
+	tx.State.Mirrors = all
+	b, err := json.Marshal(all)
+	return keyspace.FirstError(err, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemMirrors), b))
+}
+
+// holdingMirror returns the index of the mirror with a name, or -1 if there is none or it was promoted.
+func holdingMirror(tx *store.Tx, name string) int {
+	return slices.IndexFunc(tx.State.Mirrors, func(m protocol.Mirror) bool { return m.Name == name && m.Holds() })
+}
+
+func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
+	ms, ok := command.ParseInt(word)
+	i := holdingMirror(tx, name)
+	if !ok || ms < 0 || i < 0 {
+		return resp.Null(), nil
+	}
+	all := slices.Clone(tx.State.Mirrors)
+	all[i].BehindMS = ms
+	return resp.OK, setMirrors(tx, all)
+}
+
+// withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
+func withMirror(all []protocol.Mirror, m protocol.Mirror) ([]protocol.Mirror, error) {
+	var old protocol.Mirror
+	if i := slices.IndexFunc(all, func(o protocol.Mirror) bool { return o.Name == m.Name }); i >= 0 {
+		old = all[i]
+		all = slices.Delete(all, i, i+1)
+	}
+	switch {
+	case m.State == protocol.MirrorDropped:
+		return all, nil
+	case m.From == "" && !old.Holds() && old.State != m.State:
+		return nil, fmt.Errorf("there is no mirror %q, or it was promoted", m.Name)
+	case m.From == "":
+		old.State = m.State
+		return append(all, old), nil
+	case len(all) == entries.MaxMirrors:
+		return nil, fmt.Errorf("a cluster has at most %d mirrors", entries.MaxMirrors)
+	case !old.Holds():
+		m.Epoch = max(m.Epoch, old.Epoch+1)
+	case old.Prefix != m.Prefix || old.Cluster != m.Cluster:
+		return nil, fmt.Errorf("mirror %q has another prefix or another source", m.Name)
+	default:
+		m.Epoch, m.Tagged, m.BehindMS = old.Epoch, old.Tagged, old.BehindMS
+	}
+	for i, o := range all {
+		if !o.Holds() {
+			continue
+		}
+		if overlap(o.Prefix, m.Prefix) {
+			return nil, fmt.Errorf("mirror %q has some of these names", o.Name)
+		}
+		// A prefix that an operator has given comes before one that is implied.
+		m.Tagged = m.Tagged && !overlap(protocol.TagPrefix(m.Prefix), o.Prefix)
+		all[i].Tagged = o.Tagged && !overlap(protocol.TagPrefix(o.Prefix), m.Prefix)
+	}
+	return append(all, m), nil
+}
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
+
+// _MIRRORS: the mirrors of the shard, as JSON.
+var mirrorsCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrors", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Returns the mirrors of one shard.",
+	},
+	Run: store.WithTx(func(tx *store.Tx, _ [][]byte) (resp.Value, error) {
+		return jsonValue(store.LoadMirrors(tx.KV, tx.FirstSlot))
+	}),
+}
+
+// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed. It answers null, and they
+// are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the stream's origin.
+var mirrored = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Decides whether a write of a mirror is run.",
+	},
+	Work: keyspace.ValueWork,
+	Run:  store.WithTx(runMirrored),
+}
+
+func runMirrored(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	if tx.State.Sys.Partitioned {
+		if h, err := tx.LoadHead(argv[1]); err != nil || h != nil && h.Part != nil {
+			return resp.Null(), err
+		}
+	}
+	return admitMirror(tx, argv)
+}
+
+// admitMirror is _MIRRORED for any stream.
+func admitMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	epoch, _ := keyspace.ParseUnsigned(argv[2])
+	last, _ := protocol.ParseID(argv[3], 0)
+	number, _ := keyspace.ParseUnsigned(argv[4])
+	if m := retention.MirrorOf(tx, argv[1]); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch {
+		return resp.Null(), nil
+	}
+	h, refusal, err := tx.Stream(argv[1])
+	if h == nil && refusal == nil && err == nil && last.IsZero() {
+		h, err = tx.CreateStream(argv[1])
+	}
+	switch {
+	case err != nil || refusal != nil:
+		return keyspace.Refused(refusal, err)
+	case h == nil || h.Last != last:
+		return resp.Null(), nil
+	case number != 0:
+		h.SetOrigin(protocol.Origin{Epoch: epoch, Number: number})
+		tx.Dirty(h)
+	}
+	tx.Mirroring = true
+	if tx.Level >= level.Three {
+		err = putOff(tx, h)
+	}
+	return resp.OK, err
+}
+
+// putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
+func putOff(tx *store.Tx, h *store.Head) error {
+	if p := h.Policy; p != nil && len(p.Ages.Marks) > 2*store.AgeParts { // no trim drops them meanwhile
+		maxAgeMS, _ := p.MaxAgeMS.Get()
+		ageMS, _, err := retention.ApparentAge(tx, int64(maxAgeMS))
+		if err != nil {
+			return err
+		}
+		p.Ages.Keep(tx.NowMS - ageMS)
+		tx.Dirty(h)
+	}
+	if h.Compaction.Field == "" {
+		return nil
+	}
+	return tx.Wake(h, tx.NowMS+store.MirroredPauseMS) // to compact the new entries then
+}
+
+// RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
+func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
+	mirrored := func(name []byte) bool { return retention.MirrorOf(tx, name) != nil }
+	if all && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) || slices.ContainsFunc(names, mirrored) {
+		return &partitions.ErrFlushMirrored
+	}
+	return nil
+}
+
+// PauseMirrors pauses the mirrors of a shard that follow their source, and returns the names of all that are paused then.
+// It is for a state that no node uses.
+func PauseMirrors(b kv.Batch, firstSlot uint16) (paused []string, err error) {
+	all, err := store.LoadMirrors(b, firstSlot)
+	if err != nil {
+		return nil, err
+	}
+	for i := range all {
+		if all[i].Holds() {
+			all[i].State = protocol.MirrorPaused
+			paused = append(paused, all[i].Name)
+		}
+	}
+	if len(paused) == 0 {
+		return nil, nil
+	}
+	stored, err := json.Marshal(all)
+	if err != nil {
+		return nil, err
+	}
+	return paused, b.Set(kv.SystemKey(firstSlot, kv.SystemMirrors), stored)
+}

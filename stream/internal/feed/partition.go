@@ -1,0 +1,206 @@
+package feed
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/internal/partitions"
+	"millrace/stream/internal/retention"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/rdb"
+)
+
+// A mirror defines its copy of a partitioned stream by the changes that a client could make, so that the copy is
+// a working stream whenever it is promoted. Only entries, watermarks and the positions of groups go to the partitions directly.
+
+// feedPart describes the root or partition h.
+func feedPart(tx *store.Tx, h *store.Head) (*protocol.FeedPart, error) {
+	p := &protocol.FeedPart{Root: h.Part.Stamp.Number, Busy: h.Part.Phase == store.PhaseClosed}
+	if h.IsPartition() {
+		p.Closed, p.Cuts = h.ClosedUpTo(), h.Part.Family.Cuts
+		return p, nil
+	}
+	own := partitions.OptionsOf(h)
+	o := protocol.RetentionOf(&rdb.Stream{Policy: own.Rules.Append(nil), Compact: []byte(h.Compaction.Field)})
+	o["idmp-duration"], o["idmp-maxsize"] = strconv.FormatUint(own.IDMPSeconds, 10), strconv.FormatUint(own.IDMPSize, 10)
+	p.Options = o.ForFeed()
+	source, err := partitions.LetterSource(tx, h)
+	if source != nil {
+		p.Source = source.Name
+	}
+	if err == nil {
+		p.Layout, err = retention.LoadLayout(tx, h)
+	}
+	return p, err
+}
+
+// _HEAD key [STATE]: the FeedHead of one stream, without its cursor. Its Number is 0 if there is none.
+var headCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Describes one stream for a mirror.",
+	},
+	Run: store.WithTx(runHead),
+}
+
+func runHead(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	withState, ok := wantsState(tx, argv[2:])
+	if !ok {
+		return *command.WrongArity("_head"), nil
+	}
+	c := store.Walk{Tx: tx}
+	h, err := c.Stream(argv[1])
+	if err != nil || h == nil {
+		return jsonValue(protocol.FeedHead{}, err)
+	}
+	head, err := feedHead(&c, h, withState)
+	if err == nil && head.Part != nil {
+		var m *protocol.Mirror
+		if m, err = partitions.CopiedBy(tx, h); m != nil {
+			head.Part.Epoch = m.Epoch
+		}
+	}
+	return jsonValue(head, err)
+}
+
+// _MIRRORPART key epoch last origin number [watermark]: _MIRRORED for the partition with a value number, which it never creates. It
+// also sets the watermark, which may lower it.
+var mirrorPart = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Decides whether a write of a mirror to a partition is run.",
+	},
+	Work: keyspace.ValueWork,
+	Run:  store.WithTx(runMirrorPart),
+}
+
+func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	number, _ := keyspace.ParseUnsigned(argv[5])
+	watermark, refusal := store.ParseIDs(argv[6:])
+	if refusal != nil || len(watermark) > 1 || len(watermark) == 1 && watermark[0].MS > math.MaxInt64 {
+		return command.ErrSyntax, nil
+	}
+	h, err := tx.Head(argv[1])
+	if err != nil || !h.IsPartition() || h.Number != number || h.Part.Phase == store.PhaseClosed {
+		return resp.Null(), err
+	}
+	v, err := admitMirror(tx, argv)
+	if err == nil && !v.IsNull() && len(watermark) == 1 {
+		h.Part.Watermark = watermark[0]
+		tx.Dirty(h)
+	}
+	return v, err
+}
+
+// _MIRRORCHANGE name epoch number origin [word …]: runs _XCHANGE with the words for a mirror. It answers null unless the mirror follows and
+// the root has this value number; 0 means that the name is free. Only CONVERT takes an ordinary stream. An origin above 0 becomes that of the root.
+var mirrorChange = keyspace.Command{
+	Command: command.Command{
+		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Begins a change of a partitioned stream for a mirror.",
+	},
+	Work: partitions.ChangeWork,
+	Run:  store.WithTx(runMirrorChange),
+}
+
+func runMirrorChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	name, words := argv[1], argv[5:]
+	epoch, _ := keyspace.ParseUnsigned(argv[2])
+	number, _ := keyspace.ParseUnsigned(argv[3])
+	origin, _ := keyspace.ParseUnsigned(argv[4])
+	if m := retention.MirrorOf(tx, name); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch || tx.Level < level.Three {
+		return resp.Null(), nil
+	}
+	h, err := tx.Head(name)
+	converts := len(words) > 0 && command.IsWord(words[0], "CONVERT") && tx.Level >= level.Four
+	switch {
+	case err != nil:
+		return resp.Value{}, err
+	case h != nil && h.Type != keyspace.TypeStream:
+		return keyspace.ErrWrongType, nil
+	case (h == nil) != (number == 0) || h != nil && (h.IsRoot() == converts || h.Number != number):
+		return resp.Null(), nil
+	}
+	reply := resp.OK
+	if len(words) > 0 {
+		if linked, err := spreadsByLetters(tx, h, words[0]); linked || err != nil {
+			return resp.Null(), err
+		}
+		tx.Mirroring = true
+		reply, err = partitions.RunXChange(tx, slices.Concat(argv[:2], words))
+		if tx.Mirroring = false; err != nil || reply.IsErr() {
+			return reply, err
+		}
+	}
+	if h, err = tx.Head(name); h.IsRoot() && origin != 0 {
+		h.Origin = protocol.Origin{Epoch: epoch, Number: origin}
+		tx.Dirty(h)
+	}
+	return reply, err
+}
+
+// spreadsByLetters reports whether a change of the root h, which may be nil, would depend on a stream that DEAD-LETTER links with it. A
+// mirror copies each stream at its own pace, so it takes such links back first.
+func spreadsByLetters(tx *store.Tx, h *store.Head, change []byte) (bool, error) {
+	scales := command.IsWord(change, "SCALE")
+	if h == nil || !scales && !command.IsWord(change, "DEL") {
+		return false, nil
+	}
+	source, err := partitions.LetterSource(tx, h)
+	if err != nil || source != nil || !scales {
+		return source != nil, err
+	}
+	names, err := partitions.DeadNames(tx, h)
+	return len(names) > 0, err
+}
+
+// maxWokenAtPromotion bounds the names on the agenda that a promotion looks at. Further copies wait for store.MirroredPauseMS at most.
+const maxWokenAtPromotion = 1024
+
+// wakeCopies makes the streams due whose work has rested until the promotion. Below level.MirrorsCarryState these are only the
+// partitions that may have to release their children.
+func wakeCopies(tx *store.Tx) error {
+	all := tx.Level >= level.MirrorsCarryState
+	if !tx.State.Sys.Partitioned && !all {
+		return nil
+	}
+	var names [][]byte
+	left := maxWokenAtPromotion
+	err := tx.EachSection(func(sec *keyspace.Section) (bool, error) {
+		t := sec.Times(kv.SystemAgenda)
+		if !t.Due(tx.NowMS + store.MirroredPauseMS) {
+			return true, nil
+		}
+		lo, hi := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, t.FirstMS)
+		err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
+			atMS, name := keyspace.TimeOfKey(key)
+			if _, _, ok := partition.ParseName(name); ok || all {
+				names = append(names, slices.Clone(name))
+			}
+			left--
+			return left > 0 && atMS <= tx.NowMS+store.MirroredPauseMS, nil
+		})
+		return left > 0, err
+	})
+	for _, name := range names {
+		h, errHead := tx.LoadHead(name)
+		err = keyspace.FirstError(err, errHead)
+		isParent := h.IsPartition() && h.Part.Owes > 0
+		isCopy := all && h != nil && h.Origin.Epoch != 0
+		if err == nil && (isParent || isCopy) {
+			err = tx.Wake(h, tx.NowMS)
+		}
+	}
+	return err
+}

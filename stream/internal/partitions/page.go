@@ -1,0 +1,275 @@
+package partitions
+
+import (
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
+	"millrace/internal/keyspace"
+	"millrace/internal/lang/filter"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/internal/entries"
+	"millrace/stream/internal/groups"
+	"millrace/stream/internal/retention"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// _XPAGE query key [key …]: answers a [Page] for each of the partitions, as a [PageQuery] describes it.
+var xpage = keyspace.Command{
+	Command: command.Command{
+		Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO access"},
+		Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.Three,
+	},
+	Run: store.WithTx(runXPage),
+}
+
+func runXPage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	keys := argv[2:]
+	q, ok := decodePageQuery(argv[1], len(keys))
+	if !ok || len(keys) > partition.Max {
+		return command.ErrSyntax, nil
+	}
+	w := pageWriter{tx: tx, query: &q}
+	if len(q.Filter) > 0 {
+		var refusal *resp.Value
+		if w.filter, refusal = protocol.CompileFilter(string(q.Filter)); refusal != nil {
+			return *refusal, nil
+		}
+	}
+	out, size := make([]resp.Value, 0, 2*len(keys)), entries.ReplySize(tx)
+	for i, key := range keys {
+		h, err := tx.Head(key)
+		if err != nil || !h.IsPartition() {
+			return errNoPartition, err
+		}
+		if i == 0 {
+			var m *protocol.Mirror
+			m, err = CopiedBy(tx, h)
+			w.Copy = m != nil
+		}
+		if err = keyspace.FirstError(err, w.fill(h, q.Spans[i])); err == nil {
+			err = size.Take(len(w.Data))
+		}
+		if err != nil {
+			return entries.SizedReply(tx, resp.Value{}, err)
+		}
+		meta, data := w.Values()
+		out = append(out, meta, data)
+	}
+	return resp.Array(out...), nil
+}
+
+// pageWriter makes the pages of one _XPAGE.
+type pageWriter struct {
+	protocol.Page
+	tx     *store.Tx
+	query  *protocol.PageQuery
+	filter *filter.Filter
+	left   protocol.PageSpan // what the page may still take
+}
+
+// fill makes the page of h.
+func (w *pageWriter) fill(h *store.Head, span protocol.PageSpan) error {
+	w.Page, w.left = protocol.Page{Length: h.Length, Last: h.Last, Closed: h.ClosedUpTo(), Copy: w.Copy, Rows: w.Rows[:0]}, span
+	if w.query.Scheduled {
+		return retention.EachScheduled(w.tx, h, span.From, w.addScheduled)
+	}
+	err := w.tx.EachEntry(h, span.From, span.To, w.query.Reverse, w.addEntry)
+	if err != nil && w.tx.IsMiss(err) && w.endsBeforeCold(h, span) {
+		w.tx.Forgive(err)
+		return nil
+	}
+	return err
+}
+
+// endsBeforeCold ends a page that has missed its first cold entry, and reports whether it did. The other partitions may have
+// all the rows that the reader wants. If not, it asks again from that entry on, and then the page waits for the block.
+func (w *pageWriter) endsBeforeCold(h *store.Head, span protocol.PageSpan) bool {
+	if n := len(w.Rows); n > 0 && h.IsCold(w.Rows[n-1].ID) {
+		return false
+	}
+	c := w.tx.ColdIter(h, span.From, span.To)
+	switch {
+	case w.query.Reverse && c.BlockUpTo(span.To) && c.Gaps.Live.To.Less(span.To):
+		w.Next = c.Gaps.Live.To
+	case !w.query.Reverse && c.BlockFrom(span.From) && span.From.Less(streamid.Greater(c.Gaps.Live.From, h.First)):
+		w.Next = streamid.Greater(c.Gaps.Live.From, h.First)
+	default:
+		return false
+	}
+	w.More, w.NextBytes = true, protocol.NextIsCold
+	return true
+}
+
+// admits reports whether the page takes the row id with so many bytes. If not, the page ends before it.
+func (w *pageWriter) admits(id streamid.ID, size int) bool {
+	if w.left.Count > 0 && w.left.Units > 0 && size <= w.left.Bytes {
+		return true
+	}
+	w.More, w.Next, w.NextBytes = true, id, size
+	return false
+}
+
+// note counts a row whose bytes are in Data.
+func (w *pageWriter) note(row protocol.PageRow) {
+	w.Rows = append(w.Rows, row)
+	w.left.Count -= min(row.Size, 1)
+	w.left.Bytes -= row.Size
+	w.left.Units -= row.Units
+}
+
+func (w *pageWriter) addEntry(id streamid.ID, raw []byte) (more bool, err error) {
+	if !w.admits(id, 0) {
+		return false, nil
+	}
+	var limit protocol.ReadLimit
+	ok, err := groups.MatchesFilter(w.tx, w.filter, id, raw, &limit)
+	row := protocol.PageRow{ID: id}
+	if w.filter != nil {
+		row.Units = min(max(-limit.Skips, 1), protocol.FilterUnits)
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case !ok:
+		w.note(row)
+		return true, nil
+	case w.query.Fields != nil:
+		v, err := store.EntryValue(id, raw)
+		return err == nil && w.addValue(row, protocol.Project(v, w.query.Fields)), err
+	}
+	if row.Size = entryReplyLen(id, raw); !w.admits(id, row.Size) {
+		return false, nil
+	}
+	w.Data, err = entries.AppendEntryReply(resp.AppendArrayLen(w.Data, 2), id, raw)
+	w.note(row)
+	return true, err
+}
+
+func (w *pageWriter) addScheduled(ticket streamid.ID, record []byte) (more bool, err error) {
+	if w.left.To.Less(ticket) || !w.admits(ticket, 0) {
+		return false, nil
+	}
+	s, err := protocol.DecodeScheduled(record)
+	if err != nil {
+		return false, err
+	}
+	v, err := entries.ScheduledRow(w.tx, ticket, s, w.query.Full)
+	return err == nil && w.addValue(protocol.PageRow{ID: ticket}, v), err
+}
+
+// addValue adds v as a row, and reports whether it had room.
+func (w *pageWriter) addValue(row protocol.PageRow, v resp.Value) bool {
+	b := resp.AppendValue(w.Data, v, int(w.query.Proto))
+	if row.Size = len(b) - len(w.Data); !w.admits(row.ID, row.Size) {
+		return false
+	}
+	w.Data = b
+	w.note(row)
+	return true
+}
+
+// entryReplyLen returns the size of the reply [id, [field, value, …]] for the entry with the record raw.
+func entryReplyLen(id streamid.ID, raw []byte) int {
+	n, words := 0, uint64(0)
+	for field, value := range store.EntryFields(raw) {
+		n, words = n+protocol.BulkLen(len(field))+protocol.BulkLen(len(value)), words+2
+	}
+	return len("*2\r\n") + protocol.BulkLen(protocol.Digits(id.MS)+1+protocol.Digits(id.Seq)) + len("*\r\n") + protocol.Digits(words) + n
+}
+
+// _XSUMMARY count bytes key [key …]: answers a map for each of the partitions, with the fields of XINFO STREAM but no entries. With
+// a count of -1, "groups" is their number. Otherwise it is the list of FULL with that COUNT, and lists of more than so many bytes are refused.
+var xsummary = keyspace.Command{
+	Command: command.Command{
+		Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
+		Summary: "Describes partitions, without their entries.", Level: level.Three,
+	},
+	Run: store.WithTx(runXSummary),
+}
+
+func runXSummary(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	count, okCount := command.ParseInt(argv[1])
+	room, okRoom := command.ParseInt(argv[2])
+	if !okCount || !okRoom || len(argv[3:]) > partition.Max {
+		return command.ErrSyntax, nil
+	}
+	var out []resp.Value
+	size := entries.ReplySize(tx)
+	for _, key := range argv[3:] {
+		h, err := tx.Head(key)
+		if err != nil || !h.IsPartition() {
+			return errNoPartition, err
+		}
+		fields, err := groups.StreamFields(tx, h, max(groups.RadixSample(tx)/uint64(h.Part.Count), 1))
+		full := resp.Int(int64(h.GroupCount))
+		if err == nil && count >= 0 {
+			full, err = groups.FullGroups(tx, h, count)
+		}
+		if err = keyspace.FirstError(err, size.Add(&full)); err != nil {
+			return entries.SizedReply(tx, resp.Value{}, err)
+		}
+		if room -= int64(keyspace.ReplyMemory(&full)); room < 0 {
+			return *tx.Reworded(&errSummaryTooLarge, &ErrMergedTooLarge), nil
+		}
+		out = append(out, resp.Map(append(fields, resp.BulkString("groups"), full)...))
+	}
+	return resp.Array(out...), nil
+}
+
+var errSummaryTooLarge = resp.Err("ERR the reply of XINFO STREAM FULL is larger than the output limit of a client; ask for less with COUNT")
+
+// ErrMergedTooLarge is the wording of errSummaryTooLarge below feature level 4.
+var ErrMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
+
+// _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.
+var xstatus = keyspace.Command{
+	Command: command.Command{
+		Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.Three,
+	},
+	Run: store.WithTx(runXStatus),
+}
+
+func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	if len(argv[1:]) > partition.Max {
+		return command.ErrSyntax, nil
+	}
+	var out []resp.Value
+	for _, key := range argv[1:] {
+		h, err := tx.Head(key)
+		if err != nil || !h.IsPartition() {
+			return errNoPartition, err
+		}
+		groups, err := tx.ListGroups(h)
+		if err = keyspace.FirstError(err, tx.Step(len(groups))); err != nil {
+			return resp.Value{}, err
+		}
+		waiting := uint64(0)
+		for _, g := range groups {
+			if g.Waits() {
+				waiting++
+			}
+		}
+		out = append(out, retention.CountValue(h.Length), retention.CountValue(waiting))
+	}
+	return resp.Array(out...), nil
+}
+
+// decodePageQuery reads a query for so many keys.
+func decodePageQuery(b []byte, keys int) (q protocol.PageQuery, ok bool) {
+	r := keyspace.NewReader(b)
+	q = protocol.PageQuery{Reverse: r.Bool(), Scheduled: r.Bool(), Full: r.Bool(), Proto: r.U8(), Filter: r.Bytes()}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		q.Fields = append(q.Fields, r.Bytes())
+	}
+	q.Spans = make([]protocol.PageSpan, keys)
+	for i := range q.Spans {
+		q.Spans[i] = protocol.PageSpan{From: protocol.ReadShortID(&r), To: protocol.ReadShortID(&r), Count: protocol.ReadUpTo(&r, protocol.MaxPageRows), Bytes: protocol.ReadUpTo(&r, keyspace.MaxReplyMemory), Units: protocol.ReadUpTo(&r, protocol.FilterUnits)}
+	}
+	return q, r.Done()
+}

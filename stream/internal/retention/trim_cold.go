@@ -1,0 +1,254 @@
+package retention
+
+import (
+	"fmt"
+	"math"
+
+	"millrace/internal/keyspace"
+	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// Trims take cold entries by whole blocks, which needs only the chunks and the pending entries. So up to one block too
+// many remains. Only an exact XTRIM goes into the block in which it ends, and needs that one loaded.
+//
+// With DELREF, all pending and parked entries within the IDs of a block go with it, also those whose entries were deleted before.
+// With ACKED, a block stays whole while a group needs any of it, and the trim goes on behind it. MAXLEN counts such a block as
+// deleted, because otherwise its acknowledged entries would cost the stream as many of its newest.
+
+const (
+	// maxHeldBlocks bounds the blocks that one run of a trim with ACKED passes. An XTRIM goes on behind them. The trims of XADD
+	// and of policies come too often for that, so there the entries behind them wait until a group lets one of them go.
+	maxHeldBlocks = 64
+	// TrimBlockWork is the number of operations for the deletion of a cold block.
+	TrimBlockWork = 32
+	// referencesAtOnce is the number of pending or parked entries that a trim lists before it removes them.
+	referencesAtOnce = 128
+)
+
+// ChunkFrom returns the first chunk of h that ends at id or later, and whether there is one.
+func ChunkFrom(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
+	if h.Length == 0 || h.Tail.Last.Less(id) {
+		return c, false, nil
+	}
+	if _, err := tx.FrontChunk(h); err != nil { // so that chunkOf finds a chunk for an ID before all
+		return c, false, err
+	}
+	if h.Chunks == 1 {
+		return h.Tail, true, nil
+	}
+	if c, err = tx.ChunkOf(h, id); err != nil || !c.Last.Less(id) {
+		return c, err == nil, err
+	}
+	return chunkRecordFrom(tx, h, id)
+}
+
+// nextChunk is ChunkFrom for an id that follows the end of a chunk, which may be deleted. It never searches backward,
+// because a trim would cross the tombstones of all chunks that it has deleted, again for each further one.
+func nextChunk(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
+	if h.Length == 0 || h.Tail.Last.Less(id) {
+		return c, false, nil
+	}
+	if c, err = tx.FrontChunk(h); err != nil || !c.Last.Less(id) {
+		return c, err == nil, err
+	}
+	return chunkRecordFrom(tx, h, id)
+}
+
+// chunkRecordFrom returns the first chunk record of h at id or later, or else the last chunk.
+func chunkRecordFrom(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
+	if c = h.Tail; !id.Less(c.First) {
+		return c, true, nil
+	}
+	lo, hi := h.IDSpan(store.KindChunk, id, h.Tail.First)
+	err = tx.Scan(lo, hi[:len(hi)-1], func(key, value []byte) (_ bool, err error) {
+		c, err = store.DecodeChunk(store.IDOfKey(key), value)
+		return false, err
+	})
+	return c, err == nil, err
+}
+
+// eachColdChunk calls f on the cold chunks of h in order, until f returns false or an error. f may delete its chunk.
+// passed means that f has not ended the walk, and that hot entries follow.
+func eachColdChunk(tx *store.Tx, h *store.Head, f func(c store.Chunk) (bool, error)) (passed bool, err error) {
+	return eachColdChunkFrom(tx, h, h.First, f)
+}
+
+// eachColdChunkFrom is eachColdChunk for the chunks that end at an ID or later.
+func eachColdChunkFrom(tx *store.Tx, h *store.Head, from streamid.ID, f func(c store.Chunk) (bool, error)) (passed bool, err error) {
+	for find := ChunkFrom; ; find = nextChunk {
+		c, ok, err := find(tx, h, from)
+		if !ok || !h.IsCold(c.First) {
+			return ok, err
+		}
+		if more, err := f(c); !more || err != nil || c.Last == streamid.Max {
+			return false, err
+		}
+		if err := tx.Step(1); err != nil {
+			return false, err
+		}
+		from = streamid.Following(c.Last)
+	}
+}
+
+// references returns up to most IDs within the chunk c that are pending in g, or else parked there.
+func references(tx *store.Tx, h *store.Head, g *store.Group, c *store.Chunk, most int) (ids []streamid.ID, err error) {
+	from := streamid.Greater(c.First, h.First)
+	err = tx.EachPending(h, g, from, c.Last, func(id streamid.ID, _ store.PendingEntry) (bool, error) {
+		ids = append(ids, id)
+		return len(ids) < most, nil
+	})
+	if err != nil || len(ids) > 0 {
+		return ids, err
+	}
+	err = eachParkedWithin(tx, h, g, store.Span{From: from, To: c.Last}, func(id streamid.ID) bool {
+		ids = append(ids, id)
+		return len(ids) < most
+	})
+	return ids, err
+}
+
+// holdsAny reports whether an entry within the chunk c is pending or parked in a group.
+func (f *Finder) holdsAny(c *store.Chunk) (bool, error) {
+	for _, g := range f.Holders.Groups {
+		if ids, err := references(f.Tx, f.H, g, c, 1); err != nil || len(ids) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, f.Tx.Step(len(f.Holders.Groups) / GroupsUnit)
+}
+
+// trimCold trims the whole cold blocks. It returns the entries through which the trim goes on one by one: the hot ones, or
+// those of the cold block in which it ends. They are 0-0 if there are none.
+func (w *refTrim) trimCold() (rest store.Span, err error) {
+	tx, h, t, held := w.f.Tx, w.f.H, w.t, 0
+	maxLen, isBehindHeld := t.MaxLen, h.First.Less(t.Passed.Before)
+	t.MaxLen += t.Passed.Entries
+	passed, err := eachColdChunkFrom(tx, h, streamid.Greater(h.First, t.Passed.Before), func(c store.Chunk) (bool, error) {
+		first := streamid.Greater(c.First, h.First)
+		switch {
+		case trimsNothing(t, h) || t.By == protocol.TrimMinID && !first.Less(t.MinID) || w.unread.Less(first):
+			return false, nil
+		case w.deleted > 0 && c.Live > w.limit-w.deleted:
+			return false, nil
+		case held == maxHeldBlocks:
+			t.Stopped, t.Passed = true, protocol.PassedBlocks{Before: c.First, Entries: t.MaxLen - maxLen}
+			return false, nil
+		case w.done():
+			t.Stopped = true
+			return false, nil
+		case !takesWholeChunk(t, &c, h.Length) || w.unread.Less(c.Last):
+			if w.inBlock = !t.BlocksOnly(); w.inBlock {
+				rest = store.Span{From: first, To: c.Last}
+			}
+			return false, nil
+		case t.Refs == protocol.DelRef:
+			if all, err := w.dropAllReferences(&c); !all {
+				t.Stopped = true
+				return false, err
+			}
+		default:
+			if needed, err := w.f.holdsAny(&c); needed || err != nil {
+				held, t.MaxLen = held+1, t.MaxLen+c.Live
+				return true, err
+			}
+		}
+		w.deleted, w.blocks = w.deleted+c.Live, w.blocks+1
+		w.limit = max(w.limit, w.deleted)
+		if held > 0 || isBehindHeld {
+			return true, tx.DropColdBlock(h, c)
+		}
+		// A trim of the front leaves no gaps, for which the segment would be rewritten.
+		_, _, err := dropChunks(tx, h, c, &protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: h.Length - c.Live, Work: 1}, math.MaxUint64)
+		return true, err
+	})
+	if passed {
+		rest = store.Span{From: h.HotFrom(), To: h.LastEntry}
+	}
+	return rest, err
+}
+
+// dropAllReferences removes the entries within the chunk c from all groups. all is false if the trim has reached its bound before.
+func (w *refTrim) dropAllReferences(c *store.Chunk) (all bool, err error) {
+	f := w.f
+	if err := f.ListHolders(); err != nil { // for its units
+		return false, err
+	}
+	for _, g := range f.Holders.Groups {
+		for {
+			ids, err := references(f.Tx, f.H, g, c, referencesAtOnce)
+			if err != nil || len(ids) > 0 && w.done() {
+				return false, err
+			}
+			if len(ids) == 0 {
+				break
+			}
+			for _, id := range ids {
+				if err := keyspace.FirstError(f.dropReference(g, id), f.Tx.Step(1)); err != nil {
+					return false, err
+				}
+			}
+		}
+	}
+	return true, nil
+}
+
+// coldEntriesOver returns the entries in the first cold blocks of h that together have at most so many bytes. It looks at
+// twice maxHeldBlocks, so that a trim with ACKED gets past the held ones; the caller comes again for more.
+func coldEntriesOver(tx *store.Tx, h *store.Head, overBytes uint64) (n uint64, err error) {
+	blocks := 0
+	_, err = eachColdChunk(tx, h, func(c store.Chunk) (bool, error) {
+		if c.Size() > overBytes {
+			return false, nil
+		}
+		n, overBytes, blocks = n+c.Live, overBytes-c.Size(), blocks+1
+		return blocks < 2*maxHeldBlocks, nil
+	})
+	return n, err
+}
+
+// trimCold is room.trim for the cold entries, and reports whether the trim goes on behind them. Entries beyond MAXLEN count
+// although they stay until their whole block goes. Otherwise a full stream would never get there. So FULL-BYTES can be exceeded by a block.
+func (r *room) trimCold(f *Finder, t *protocol.TrimArgs) (passed bool, err error) {
+	tx, h, blocks := r.tx, r.h, 0
+	coldEntries := ColdPart(h).Entries
+	if h.First.Less(r.from) {
+		coldEntries -= h.Spared.Count
+	}
+	takesAll := t.By == protocol.TrimMaxLen && r.length >= t.MaxLen+coldEntries || t.By == protocol.TrimMinID && !t.MinID.Less(h.HotFrom())
+	if r.onDisk && t.Refs == protocol.KeepRef && takesAll { // the blocks free nothing, so none needs a look, however many they are
+		r.length -= coldEntries
+		return true, nil
+	}
+	return eachColdChunkFrom(tx, h, r.from, func(c store.Chunk) (bool, error) {
+		if blocks++; blocks > maxHeldBlocks || r.enough() || t.By == protocol.TrimMaxLen && r.length <= t.MaxLen {
+			return false, nil
+		}
+		whole, n := takesWholeChunk(t, &c, r.length), c.Live
+		switch {
+		case !whole && t.By == protocol.TrimMinID:
+			return false, nil
+		case !whole:
+			n = r.length - t.MaxLen
+		}
+		if t.Refs == protocol.AckedRef {
+			if err := f.ListHolders(); err != nil || f.Holders.unread.Less(c.Last) {
+				return false, err
+			}
+			if needed, err := f.holdsAny(&c); needed || err != nil {
+				t.MaxLen += c.Live
+				return whole, err
+			}
+		}
+		it := tx.ColdIter(h, c.First, c.Last)
+		if !it.BlockFrom(c.First) {
+			return false, keyspace.FirstError(it.Err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
+		}
+		if !r.onDisk {
+			r.freed += store.ShareOf(uint64(it.Ref().Plain), n, uint64(it.Ref().Count))
+		}
+		r.length -= n
+		return whole, nil
+	})
+}

@@ -1,0 +1,65 @@
+package retention
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/internal/base/level"
+	"millrace/internal/keyspace"
+	"millrace/stream/internal/store"
+	"millrace/stream/streamid"
+)
+
+// maxTrimmed is the number of trimmed entries that are deleted whatever the length of the stream.
+const maxTrimmed = 1024
+
+// leaveEntries takes the first count entries from h, which are those before the chunk next. From level 3 on,
+// Head.First is exact afterwards. Below, it is the start of next, and so only a bound if that entry is deleted.
+func leaveEntries(tx *store.Tx, h *store.Head, count uint64, next *store.Chunk) error {
+	h.Ahead = slices.Delete(h.Ahead, 0, int(min(count, uint64(len(h.Ahead)))))
+	if next.BeginsLive() && !h.IsCold(next.First) {
+		return leaveBefore(tx, h, count, next.First)
+	}
+	it, err := tx.EntryIter(h, next.First, streamid.Max)
+	if err != nil {
+		return err
+	}
+	first, ok := it.FirstID()
+	if !ok {
+		return keyspace.FirstError(it.Close(), fmt.Errorf("stream: the chunk %v of %q has no entries", next.First, h.Name))
+	}
+	if err := it.Close(); err != nil {
+		return err
+	}
+	if tx.Level < level.Three && first != next.First {
+		first = next.First
+		h.Ahead = h.Ahead[:0]
+		tx.Unsettle(h, store.FirstEnd)
+	}
+	return leaveBefore(tx, h, count, first)
+}
+
+// leaveBefore takes the first count entries from h, which are those before first, the new Head.First. It deletes them
+// only if too many are stored.
+func leaveBefore(tx *store.Tx, h *store.Head, count uint64, first streamid.ID) error {
+	if h.HasCold() {
+		if count = tx.LeaveCold(h, count); count == 0 {
+			h.First = first
+			tx.Modify(&h.Key)
+			return nil
+		}
+	}
+	if h.Trimmed.Count == 0 {
+		h.Trimmed.From = h.First
+	}
+	h.Trimmed.Count += count
+	h.Length -= count
+	h.First = first
+	tx.Modify(&h.Key)
+	if h.Trimmed.Count >= min(maxTrimmed, h.Length/2) {
+		if err := tx.DropTrimmed(h, tx.RangeMin()); err != nil || h.Span.None() {
+			return err
+		}
+	}
+	return tx.ReclaimLater(h)
+}

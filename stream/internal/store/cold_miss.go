@@ -1,0 +1,269 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"millrace/internal/format/cold"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// A command never waits for the bucket. A write sees only the loaded blocks (cold_load.go), which are the same on all
+// replicas. If it needs another, it is undone and refused, the leader loads the block, and the caller repeats the
+// command. A read also sees the blocks of its view, and returns a *cold.Miss.
+
+// ErrCold is the refusal of a call that needs blocks which are not loaded.
+// [State.Missed] names the blocks.
+var ErrCold = resp.Err("TRYAGAIN the command needs cold entries, which are being loaded")
+
+var (
+	errTooCold      = resp.Err(fmt.Sprintf("%s: a write may load %d blocks, of %d MiB together", protocol.TextTooCold, maxCallColdBlocks, maxCallColdBytes>>20))
+	errColdAtLevel3 = resp.Err(protocol.TextTooCold)
+)
+
+// IsTooCold reports whether a refusal of [Tx.RefuseMiss] is for too many blocks.
+func IsTooCold(refusal *resp.Value) bool {
+	return refusal == &errTooCold || refusal == &errColdAtLevel3
+}
+
+const (
+	// maxCallColdBytes and maxCallColdBlocks bound the blocks of a call that misses. They are half of what a shard keeps
+	// loaded, so that the last load does not drop the first.
+	maxCallColdBytes  = maxLoadedBytes / 2
+	maxCallColdBlocks = MaxLoadedBlocks / 2
+	// wishBytes is how far the leader loads ahead of a group, in plain bytes.
+	wishBytes = 2 << 20
+	// maxWishes bounds the wishes of a State. Further ones are dropped, and their commands miss.
+	maxWishes = 256
+)
+
+// Missed returns the blocks that the last write needs if its refusal was ErrCold, and otherwise nil.
+func (s *State) Missed() *cold.Miss { return s.missed }
+
+// Wishes returns and forgets the blocks that commands will need soon. Only the goroutine that applies may call it.
+func (s *State) Wishes() []cold.Ref {
+	wishes := s.wishes
+	s.wishes = nil
+	return wishes
+}
+
+// coldBlock returns a block, or nil if it is not at hand.
+func (tx *Tx) coldBlock(ref cold.Ref) (b *cold.Block, err error) {
+	if tx.State != nil {
+		b, err = tx.loadedBlock(ref)
+	} else {
+		b, err = tx.viewedBlock(ref)
+	}
+	if b != nil && !tx.ColdUsed[ref] {
+		if tx.ColdUsed == nil {
+			tx.ColdUsed = make(map[cold.Ref]bool)
+		}
+		tx.ColdUsed[ref] = true
+		tx.ColdBytes += int(ref.Plain)
+		tx.blockBytes += int(ref.Plain)
+	}
+	return b, err
+}
+
+// Forgive reports whether err is a miss, and if so lets the call go on. In a write the leader will load the blocks.
+// The caller must not have left a change half done.
+func (tx *Tx) Forgive(err error) bool {
+	m, ok := errors.AsType[*cold.Miss](err)
+	if !ok {
+		return false
+	}
+	tx.Missing = nil
+	for _, ref := range m.Need {
+		tx.wish(ref)
+	}
+	return true
+}
+
+func (tx *Tx) wish(ref cold.Ref) {
+	if s := tx.State; s != nil && len(s.wishes) < maxWishes && !slices.Contains(s.wishes, ref) {
+		s.wishes = append(s.wishes, ref)
+	}
+}
+
+// wishAhead asks the leader to load the first blocks of h with entries from id on. It does nothing in a read.
+func (tx *Tx) wishAhead(h *Head, id streamid.ID) error {
+	if tx.State == nil || !h.IsCold(id) {
+		return nil
+	}
+	loaded, err := tx.Loaded()
+	c := tx.ColdIter(h, id, streamid.Max)
+	if err != nil || !c.BlockFrom(id) {
+		return keyspace.FirstError(err, c.Err)
+	}
+	for _, ref := range append([]cold.Ref{*c.Ref()}, c.further(+1, wishBytes)...) {
+		if !loaded.Has[ref] {
+			tx.wish(ref)
+		}
+	}
+	return c.Err
+}
+
+// MayMiss reports whether the only command of a call needs a savepoint, because it may need a cold block. A savepoint
+// ends the open blocks, so XADD must do without one: its trims take whole cold blocks.
+func (tx *Tx) MayMiss(in *keyspace.Invocation) (bool, error) {
+	switch c := in.Cmd; {
+	case c == nil || in.Malformed != nil || c.Name == "xadd":
+		return false, nil
+	case c.Is(command.Internal) || c.Name == "xreplay":
+		return c.Name != "_tierload", nil
+	}
+	for _, i := range in.Cmd.KeyIndexes(in.Args) {
+		if h, err := tx.LoadHead(in.Args[i]); err != nil || h != nil && h.HasCold() {
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// NeedsRehearsal is MayMiss, but false for a command that names only local entries. A rehearsal costs a record and the shard's caches.
+func (tx *Tx) NeedsRehearsal(in *keyspace.Invocation) (bool, error) {
+	if may, err := tx.MayMiss(in); !may || err != nil || !namesEntries(in.Cmd) || in.Cmd.Is(command.Internal) {
+		return may, err
+	}
+	h, err := tx.LoadHead(in.Args[1])
+	if err != nil {
+		return false, err
+	}
+	ids := in.Cmd.IDs(in.Args)
+	return slices.ContainsFunc(in.Args[ids.From:ids.To], func(word []byte) bool {
+		id, ok := protocol.ParseID(word, 0)
+		return ok && h.IsCold(id)
+	}), nil
+}
+
+// Miss returns the blocks without which the call must not succeed, or nil.
+func (tx *Tx) Miss() *cold.Miss { return tx.Missing }
+
+// CompleteMiss adds the blocks of the IDs among the arguments of a command to its miss, if the command needs each of these
+// entries. So one repetition is enough.
+func (tx *Tx) CompleteMiss(c *keyspace.Command, argv [][]byte) error {
+	if !namesEntries(c) {
+		return nil
+	}
+	return tx.missNamed(argv)
+}
+
+// namesEntries reports whether c needs exactly the entries whose IDs are among its arguments. c may be nil.
+func namesEntries(c *keyspace.Command) bool {
+	return c != nil && slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name)
+}
+
+func (tx *Tx) missNamed(argv [][]byte) error {
+	h, m := tx.missHead, tx.Missing
+	var ids []streamid.ID
+	for _, word := range argv[2:] {
+		if id, ok := protocol.ParseID(word, 0); ok && slices.Contains(word, '-') && h.IsCold(id) && !id.Less(h.First) {
+			ids = append(ids, id)
+		}
+	}
+	loaded, err := tx.Loaded()
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	slices.SortFunc(ids, streamid.ID.Compare)
+	c := tx.ColdIter(h, streamid.ID{}, streamid.Max)
+	for _, id := range ids {
+		if len(m.Need) > maxCallColdBlocks || !c.RowFrom(id) {
+			break
+		}
+		if ref := *c.Ref(); !c.Gaps.Has(id) && !loaded.Has[ref] && ref != m.Need[0] && ref != m.Need[len(m.Need)-1] {
+			m.Need = append(m.Need, ref)
+		}
+	}
+	return c.Err
+}
+
+// RefuseMiss returns the refusal of a call that has missed: ErrCold, or one for which IsTooCold holds. The caller undoes the call.
+func (tx *Tx) RefuseMiss() (*resp.Value, error) {
+	blocks, bytes := len(tx.ColdUsed)+len(tx.Missing.Need), tx.ColdBytes
+	for _, ref := range tx.Missing.Need {
+		bytes += int(ref.Plain)
+	}
+	if blocks > maxCallColdBlocks || bytes > maxCallColdBytes {
+		return tx.Reworded(&errTooCold, &errColdAtLevel3), tx.closeSearches()
+	}
+	tx.State.missed = tx.Missing
+	return &ErrCold, tx.closeSearches()
+}
+
+// IsMiss reports whether a command that has returned err has missed, and nothing worse.
+func (tx *Tx) IsMiss(err error) bool {
+	if tx.Missing == nil {
+		return false
+	}
+	_, ok := errors.AsType[*cold.Miss](err)
+	return ok || err == nil || errors.Is(err, keyspace.ErrOverspent)
+}
+
+// A walk of a group can meet a cold block that is not loaded. If the call has something to answer, the walk ends there, and
+// the leader loads the block for the next call. Otherwise the call is undone, and repeated after the load. For example, the
+// entries 1-0 to 3-0 are in a loaded block, and 4-0 is in an absent one:
+//
+//	XREADGROUP … COUNT 5 … >    answers 1-0 to 3-0, and wishes the next blocks
+//	XREADGROUP … COUNT 5 … >    if these are still absent: ErrCold, load, and the same call again
+//
+// Counts and bounds, such as the lag, never wait for a block. Without it they err on the side of more work for the group.
+
+// MaxColdPassed is the size of the cold blocks after which a walk ends at an absent block although it has nothing to answer.
+// Otherwise a filter that passes over many entries could need more blocks than a call may have, and would never move on.
+const MaxColdPassed = 4 << 20
+
+// ColdWeight returns the bytes of the cold blocks that the call has used. Small blocks weigh more, because a call's number
+// of blocks is bounded too.
+func (tx *Tx) ColdWeight() int {
+	return max(tx.ColdBytes, len(tx.ColdUsed)*(maxCallColdBytes/maxCallColdBlocks))
+}
+
+// EndsAtMiss reports whether err is a miss at which a walk ends with the work that it has done. answers says whether the
+// reply has an entry. In a read it is always false, because a read can wait for its blocks.
+func (tx *Tx) EndsAtMiss(err error, answers bool) bool {
+	return err != nil && tx.Batch != nil && (answers || tx.ColdWeight() >= MaxColdPassed) && tx.Forgive(err)
+}
+
+// CutAt returns err, unless it is a miss at which the read of this stream ends. Then it sets r.cut.
+func (tx *Tx) CutAt(r *GroupRead, limit *protocol.ReadLimit, err error) error {
+	if !tx.EndsAtMiss(err, limit.Entries > 0) {
+		return err
+	}
+	r.Cut = true
+	if limit.Entries == 0 {
+		tx.TouchKey(&r.H.Key) // so that a blocked call goes on where this one had to end
+	}
+	return nil
+}
+
+// WishUnread asks for the cold blocks that g reads next.
+func (tx *Tx) WishUnread(h *Head, g *Group) error {
+	if !h.HasCold() || g.Withholds() || !g.Delivered.Less(h.LastEntry) {
+		return nil
+	}
+	return tx.wishAhead(h, streamid.Greater(streamid.Following(g.Delivered), h.First))
+}
+
+// ColdFrom reports whether a walk over the entries of h from id on begins among cold ones.
+func (h *Head) ColdFrom(id streamid.ID) bool {
+	return h.HasCold() && h.IsCold(streamid.Greater(id, h.First))
+}
+
+// FirstBetween returns the first entry of h from one ID to another, and whether there is one. It needs no cold block: without
+// the block it returns the least ID that the entry could have.
+func (tx *Tx) FirstBetween(h *Head, from, to streamid.ID) (first streamid.ID, ok bool, err error) {
+	err = tx.WalkEntries(h, from, to, false, func(id streamid.ID, _ []byte) (bool, error) {
+		first, ok = id, true
+		return false, nil
+	})
+	if tx.Forgive(err) {
+		return streamid.Greater(from, h.First), true, nil
+	}
+	return first, ok, err
+}

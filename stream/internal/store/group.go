@@ -1,0 +1,379 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/internal/base/mutant"
+	"millrace/internal/base/wire"
+	"millrace/internal/format/cold"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/resp"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// A consumer group hands each entry of a stream to one of its consumers, and remembers the entry until a consumer
+// acknowledges it. A stream may have thousands of groups, so an XADD must not touch them, and a group must not copy entries.
+//
+// A group is therefore a position and a set of exceptions. The position, Group.Delivered, divides the stream: the entries
+// after it are new. The exceptions are the pending entries, which were delivered and not yet acknowledged (pending.go).
+// The group is done with all other entries, and stores nothing about them. For example, a stream has the entries 1-0 to
+// 4-0, and the group g has the consumers a and b:
+//
+//	command                           position   pending for a   pending for b   lag
+//	XGROUP CREATE s g 0               0-0                                        4
+//	XREADGROUP GROUP g a COUNT 2 … >  2-0        1-0 2-0                         2
+//	XREADGROUP GROUP g b COUNT 1 … >  3-0        1-0 2-0         3-0             1
+//	XACK s g 1-0                      3-0        2-0             3-0             1
+//	XCLAIM s g b 0 2-0                3-0                        2-0 3-0         1
+//
+// groups.deliver (groups/xreadgroup.go) is the centre of the family. It answers ">" from up to three sources, in this order:
+//
+//  1. Pending entries that are due again, by a retry policy (retry.go) or by the option CLAIM.
+//  2. In an ordered group, parked entries whose keys have become free (ordered.go).
+//  3. New entries. The position moves over each one, also if the group's filter rejects it (groups/filter.go).
+//
+// The limits of a group may end the reply early (groups/limits.go), and the last two sources take turns (groups/ordered_turns.go).
+//
+// No command waits. A blocked XREADGROUP is kept by the shard, which asks Blocked.Ready when a command has touched the
+// stream (stream/blocked.go). So a change that may give a blocked consumer an entry calls Tx.TouchKey.
+//
+// The code relies on these invariants:
+//
+//   - The decoded groups and consumers in a Head may be newer than their records (group_cache.go). Code that changes one
+//     calls Tx.ChangedGroup or Tx.ChangedConsumer, or else the change is never written.
+//   - A pending entry is only an ID. XDEL or a trim may have deleted the entry itself, so each reader checks for that.
+//   - A pending ID may lie after the position, because XGROUP SETID can move a group back. A new delivery then replaces
+//     the pending entry.
+//   - Group.Pending leaves out the entries of deleted consumers that _CLEANUP has yet to remove, and Head.Pending includes
+//     them (groups/consumers_deleted.go).
+
+// Group is a consumer group. Its name is in the key.
+//
+//	+---------+-----------------------------------------------------------------------+
+//	| version | gid uvarint | delivered 16 | entriesRead varint | pending uvarint        |
+//	| u8 = 3  | consumers uvarint | NextCID uvarint | released uvarint                   |
+//	|         | MinPending 16 | MaxPending 16 | MinDue uvarint | MinDueID 16             |
+//	|         | loose uvarint | ClaimFrom: due uvarint, and ID 16 if due is not 0        |
+//	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,       |
+//	|         | from 16                                                               |
+//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (retry.go)           |
+//	| + 16    | the same, and then: ordering (ordered_format.go)                      |
+//	+---------+-----------------------------------------------------------------------+
+//
+// 32 is added to the version if a GroupWait (partitions/wait.go) follows, 64 if localBounds (groups/cold_pass.go) follow that, 128 if
+// KeyTurns (groups/ordered_turns.go) follow those, and 8 if a MissCount (group_missed.go) follows at the end.
+type Group struct {
+	Name        []byte
+	GID         uint64
+	Delivered   streamid.ID // last-delivered-id
+	EntriesRead int64       // -1: not known
+	Pending     uint64      // number of pending entries
+	Consumers   uint64      // number of consumers
+	NextCID     uint64      // number of the next new consumer
+	Released    uint64      // entries ever released by XNACK
+
+	// MinPending is a lower bound of the runs by their starts, and MinDue with MinDueID is
+	// one by order of claims. It needs the ID, because entries that were delivered in the same
+	// millisecond have the same due. Scans start there, because before the bounds lie only
+	// tombstones of acknowledged entries. MaxPending is an upper bound: no greater ID is
+	// pending. loose counts the deletions since the lower bounds were last exact; see
+	// keyspace.MaxLoose.
+	MinPending streamid.ID
+	MaxPending streamid.ID
+	MinDue     uint64
+	MinDueID   streamid.ID
+	Loose      uint64
+
+	ClaimFrom ClaimPlace // no entry before it can be claimed by XREADGROUP; see pending_claimable.go
+
+	Leftovers []Leftover // of deleted consumers, by number; see groups/consumers_deleted.go
+
+	Retry *RetryPolicy // nil: as in Redis, only claims deliver entries again; see retry.go
+	Order *Ordering    // nil: entries with the same key do not wait for each other; see ordered.go
+
+	Wait  GroupWait   // zero unless the stream is a partition that has seen a SCALE; see partitions/wait.go
+	Local localBounds // see groups/cold_pass.go
+
+	Misses MissCount // see group_missed.go
+
+	Runs        []*Run      // the runs in memory, by start; see pending_run_cache.go
+	changedRuns []*Run      // runs that flush has to write
+	search      kv.Iterator // over the stored runs; nil: not open
+
+	Members map[string]*Consumer // the decoded consumers, by name; not always all
+	ByCID   map[uint64]*Consumer // the same, by number
+	changed []*Consumer          // consumers that flush has to write
+	dirty   bool                 // whether flush has to write the group itself
+	Gone    bool                 // destroyed: flush must not write it again
+}
+
+// Consumer is a member of a group.
+//
+//	+---------+-------------------------------------------------------------------+
+//	| version | cid uvarint | SeenMS varint | ActiveMS varint | pending uvarint     |
+//	| u8 = 1  | MinOwned 16 | loose uvarint | name: length uvarint, bytes            |
+//	+---------+-------------------------------------------------------------------+
+//
+// 16 is added to the version if ReadResults (group_results.go) follow, and 32 if a hand (group_hand.go) ends the record.
+type Consumer struct {
+	Name     []byte
+	CID      uint64
+	SeenMS   int64       // its last attempt to read or claim
+	ActiveMS int64       // its last successful read or claim; -1: never
+	Pending  uint64      // number of pending entries that it owns
+	MinOwned streamid.ID // lower bound of their runs
+	Loose    uint64      // deletions of such runs since MinOwned was last exact; see keyspace.MaxLoose
+	dirty    bool        // whether flush has to write it
+	gone     bool        // deleted: flush must not write it again
+
+	Results ReadResults // of its latest reads
+	Hand    hand
+}
+
+// PendingEntry describes an entry that was delivered and is not yet acknowledged. Entries with
+// the same description can share a run; see pending_run_format.go.
+type PendingEntry struct {
+	CID           uint64 // number of the owner; zero: XNACK released it, and it has none
+	Time          uint64 // last delivery, in ms; of a released entry: its number among the released
+	Deliveries    uint64
+	protocol.Turn // zero unless the group has a retry policy
+}
+
+// The versions of the records. Groups with a retry policy, and their runs, have greater ones.
+const (
+	groupVersion, groupVersionMore = 3, 4
+	consumerVersion                = 1
+	runVersion, runVersionMore     = 2, 3
+)
+
+// more reports whether g has something that only groupVersionMore can store.
+func (g *Group) more() bool { return g.Retry != nil }
+
+func (g *Group) Encode() []byte {
+	b := make([]byte, 0, 128)
+	if g.more() {
+		b = append(b, groupVersionMore)
+	} else {
+		b = append(b, groupVersion)
+	}
+	b = binary.AppendUvarint(b, g.GID)
+	b = g.Delivered.AppendBytes(b)
+	b = binary.AppendVarint(b, g.EntriesRead)
+	b = binary.AppendUvarint(b, g.Pending)
+	b = binary.AppendUvarint(b, g.Consumers)
+	b = binary.AppendUvarint(b, g.NextCID)
+	b = binary.AppendUvarint(b, g.Released)
+	b = g.MinPending.AppendBytes(b)
+	b = g.MaxPending.AppendBytes(b)
+	b = g.MinDueID.AppendBytes(binary.AppendUvarint(b, g.MinDue))
+	b = binary.AppendUvarint(b, g.Loose)
+	b = binary.AppendUvarint(b, g.ClaimFrom.Due)
+	if g.ClaimFrom.Due > 0 {
+		b = g.ClaimFrom.ID.AppendBytes(b)
+	}
+	b = binary.AppendUvarint(b, uint64(len(g.Leftovers)))
+	for _, l := range g.Leftovers {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, l.CID), l.Count)
+		b = l.From.AppendBytes(b)
+	}
+	if g.more() {
+		b = wire.AppendBytes(b, g.Retry.append(nil))
+	}
+	if g.Ordered() {
+		b[0] |= groupOrdered
+		b = g.Order.append(b)
+	}
+	if g.Wait != (GroupWait{}) {
+		b[0] |= groupWaits
+		b = g.Wait.append(b)
+	}
+	if g.Local != (localBounds{}) {
+		b[0] |= groupLocal
+		b = g.Local.append(b)
+	}
+	if g.Ordered() && g.Order.Turns != (KeyTurns{}) {
+		b[0] |= groupTurns
+		b = g.Order.Turns.append(b)
+	}
+	if g.Misses.Kept {
+		b[0] |= groupMisses
+		b = g.Misses.append(b)
+	}
+	return b
+}
+
+func DecodeGroup(name, b []byte) (*Group, error) {
+	r := keyspace.NewReader(b)
+	v := r.U8()
+	v, ordered := v&^groupOrdered, v&groupOrdered != 0
+	v, waits := v&^groupWaits, v&groupWaits != 0
+	v, local := v&^groupLocal, v&groupLocal != 0
+	v, turns := v&^groupTurns, v&groupTurns != 0
+	v, counts := v&^groupMisses, v&groupMisses != 0
+	if v != groupVersion && v != groupVersionMore || turns && !ordered {
+		return nil, fmt.Errorf("stream: group %q has version %d: not known here", name, v)
+	}
+	g := &Group{Name: append([]byte(nil), name...), GID: r.Uvarint(), Delivered: protocol.ReadID(&r), EntriesRead: r.Varint()}
+	g.Pending, g.Consumers, g.NextCID, g.Released = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	g.MinPending, g.MaxPending, g.MinDue, g.MinDueID, g.Loose = protocol.ReadID(&r), protocol.ReadID(&r), r.Uvarint(), protocol.ReadID(&r), r.Uvarint()
+	if g.ClaimFrom.Due = r.Uvarint(); g.ClaimFrom.Due > 0 {
+		g.ClaimFrom.ID = protocol.ReadID(&r)
+	}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		g.Leftovers = append(g.Leftovers, Leftover{CID: r.Uvarint(), Count: r.Uvarint(), From: protocol.ReadID(&r)})
+	}
+	var err error
+	if v == groupVersionMore {
+		g.Retry, err = readRetryPolicy(r.Bytes())
+		if mutant.RateForgotten && g.Retry != nil {
+			g.Retry.Usage.Window = nil
+		}
+	}
+	if ordered {
+		g.Order = readOrdering(&r)
+	}
+	if waits {
+		g.Wait = readWait(&r)
+	}
+	if local {
+		g.Local = readLocalBounds(&r)
+	}
+	if turns {
+		g.Order.Turns = readKeyTurns(&r)
+	}
+	if counts {
+		g.Misses = readMissCount(&r)
+	}
+	return g, keyspace.FirstError(err, r.Err("group", name))
+}
+
+func (c *Consumer) Encode() []byte {
+	b := make([]byte, 0, 64+len(c.Name)+c.Results.size())
+	b = append(b, consumerVersion)
+	b = binary.AppendUvarint(b, c.CID)
+	b = binary.AppendVarint(b, c.SeenMS)
+	b = binary.AppendVarint(b, c.ActiveMS)
+	b = binary.AppendUvarint(b, c.Pending)
+	b = c.MinOwned.AppendBytes(b)
+	b = binary.AppendUvarint(b, c.Loose)
+	b = wire.AppendBytes(b, c.Name)
+	if !c.Results.IsZero() {
+		b[0] |= consumerResults
+		b = c.Results.append(b)
+	}
+	if c.Hand != (hand{}) {
+		b[0] |= consumerHand
+		b = c.Hand.append(b)
+	}
+	return b
+}
+
+func DecodeConsumer(b []byte) (*Consumer, error) {
+	r := keyspace.NewReader(b)
+	v := r.U8()
+	if v&^(consumerResults|consumerHand) != consumerVersion {
+		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
+	}
+	c := &Consumer{CID: r.Uvarint(), SeenMS: r.Varint(), ActiveMS: r.Varint(), Pending: r.Uvarint(), MinOwned: protocol.ReadID(&r), Loose: r.Uvarint()}
+	c.Name = append([]byte(nil), r.Bytes()...)
+	if v&consumerResults != 0 {
+		c.Results = readReadResults(&r)
+	}
+	if v&consumerHand != 0 {
+		c.Hand = readHand(&r)
+	}
+	return c, r.Err("consumer", c.Name)
+}
+
+// flush writes the changed runs and consumers of g, and g itself when it was changed, into b.
+func (g *Group) flush(b kv.Batch, prefix []byte) error {
+	if !g.Gone {
+		if err := keyspace.FirstError(g.flushRuns(b, prefix), g.flushTable(b, prefix)); err != nil {
+			return err
+		}
+	}
+	var key []byte
+	for _, c := range g.changed {
+		c.dirty = false
+		if c.gone || g.Gone {
+			continue
+		}
+		key = AppendConsumerKey(key[:0], prefix, g.GID, c.CID)
+		if err := b.Set(key, c.Encode()); err != nil {
+			return err
+		}
+	}
+	clear(g.changed)
+	g.changed = g.changed[:0]
+	if !g.dirty || g.Gone {
+		return nil
+	}
+	g.dirty = false
+	return b.Set(AppendGroupKey(key[:0], prefix, g.Name), g.Encode())
+}
+
+// GroupRead is one stream of an XREADGROUP.
+type GroupRead struct {
+	H     *Head
+	G     *Group
+	Fresh bool        // whether the ID is ">", which asks for new entries
+	After streamid.ID // otherwise the history is read after this ID
+	Owned bool        // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
+	Cut   bool        // whether the read has ended at an absent cold block; see cold_miss.go
+
+	Unfinished bool // whether a history has stopped before a last delivery, or at its share of the work
+
+	Claims  bool         // whether CLAIM holds for this stream
+	Begun   bool         // whether the reply has come to this stream
+	Entries []resp.Value // its entries so far
+	Listed  SpanList     // their IDs, if the result is stored; see groups/recall.go
+
+	Absent  []cold.Ref           // the blocks whose entries it passes over; see groups/cold_pass.go
+	Retried map[streamid.ID]bool // the retries in the reply that are after the position of the group
+}
+
+// HasNew reports whether the stream has entries after the position of the group, and the position may move.
+func (r *GroupRead) HasNew() bool {
+	return r.H.Length > 0 && r.G.Delivered.Less(r.H.LastEntry) && !r.G.Order.Stopped() && !r.G.Rewinding()
+}
+
+// CountFresh returns the number of new and ready entries of g. If that is not known, it counts all entries of h as new.
+func (g *Group) CountFresh(h *Head) int {
+	fresh := g.ReadyParked(h)
+	if g.Refilters() {
+		fresh++
+	}
+	if (&GroupRead{H: h, G: g}).HasNew() {
+		n, ok := g.Unread(h)
+		if !ok {
+			n = int64(h.Length)
+		}
+		fresh += int(max(n, 1))
+	}
+	return fresh
+}
+
+// CopiedExactly reports whether a mirror copies the pending entries of g. Without retries nothing would take them from the workers
+// that are lost with the source. So the copy of such a group has none, and stands before the oldest one.
+func (g *Group) CopiedExactly() bool {
+	p := g.Retry
+	return p != nil && (p.AckTimeoutMS > 0 || len(p.BackoffMS) > 0 || p.MaxDeliveries > 0)
+}
+
+// Standing returns the time until the next turn of p, or -1 if it has none, and the name of its state.
+func (g *Group) Standing(p PendingEntry, nowMS int64) (inMS int64, state string) {
+	switch inMS = int64(p.At) - nowMS; {
+	case p.Spent(nowMS):
+		return -1, "spent"
+	case p.State == protocol.TurnKept, p.State == protocol.TurnNone && p.CID != 0:
+		return -1, "taken"
+	case inMS <= 0:
+		return 0, "ready"
+	case g.Retry.Waits(p, nowMS):
+		return inMS, "waiting"
+	}
+	return inMS, "taken"
+}

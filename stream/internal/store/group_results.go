@@ -1,0 +1,179 @@
+package store
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"millrace/internal/base/wire"
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/stream/streamid"
+)
+
+// Spans above maxSmallSpans bytes count toward groups.maxLargeSpans, which is above those of any one read.
+const maxSmallSpans = 256
+
+// consumerResults is the bit in the version of a consumer's record that says that ReadResults follow. It needs level.RecalledReads.
+const consumerResults = 16
+
+// ReadResults is what the latest reads of a consumer have delivered from one stream; see groups/recall.go. The next attempt of a session
+// replaces its result, so a consumer with one connection mostly has one.
+//
+//	+-------------------+------------------+----------------+---------+
+//	| forgotten uvarint | ExpiredMS varint | number uvarint | results |
+//	+-------------------+------------------+----------------+---------+
+//
+//	a result:  session u64 | serial u64 | AtMS varint | count uvarint | spans: length uvarint, bytes
+type ReadResults struct {
+	List       []ReadResult // by session; a session has several only if its attempt has named the stream several times
+	Forgotten  uint64       // the greatest serial of a result with entries that was dropped before its session went on
+	ExpiredMS  int64        // when expire has last gone through the list
+	LargeBytes int          // the sum over the list; not stored
+}
+
+// ReadResult is the entries that one attempt has delivered.
+type ReadResult struct {
+	Attempt command.Attempt
+	AtMS    int64
+	Count   uint64 // of the entries; zero: the result only fences the attempt
+	Spans   []byte // see SpanList; empty if they were dropped
+}
+
+func (r *ReadResult) LargeBytes() int {
+	if len(r.Spans) <= maxSmallSpans {
+		return 0
+	}
+	return len(r.Spans)
+}
+
+func (l *ReadResults) IsZero() bool { return len(l.List) == 0 && l.Forgotten == 0 }
+
+// ofSession returns the indexes [from, to) of a session's results.
+func (l *ReadResults) ofSession(session uint64) (from, to int) {
+	from, _ = slices.BinarySearchFunc(l.List, session, func(r ReadResult, s uint64) int { return cmp.Compare(r.Attempt.Session, s) })
+	to = from
+	for to < len(l.List) && l.List[to].Attempt.Session == session {
+		to++
+	}
+	return from, to
+}
+
+// Has reports whether an attempt has a result.
+func (l *ReadResults) Has(a command.Attempt) bool {
+	results, _ := l.Of(a)
+	return len(results) > 0
+}
+
+// Of returns the results of an attempt. known is false if it may have had some that are forgotten.
+func (l *ReadResults) Of(a command.Attempt) (results []ReadResult, known bool) {
+	from, to := l.ofSession(a.Session)
+	if from == to {
+		return nil, a.Serial > l.Forgotten
+	}
+	serial := l.List[from].Attempt.Serial
+	if serial == a.Serial {
+		return l.List[from:to], true
+	}
+	return nil, serial < a.Serial // a result of a would have replaced that one
+}
+
+// Supersede replaces the results of the earlier attempts in the session of a.
+func (l *ReadResults) Supersede(a command.Attempt, with ...ReadResult) {
+	from, to := l.ofSession(a.Session)
+	if from < to && l.List[from].Attempt == a {
+		from = to
+	}
+	for i := from; i < to; i++ {
+		l.LargeBytes -= l.List[i].LargeBytes()
+	}
+	l.List = slices.Replace(l.List, from, to, with...)
+}
+
+// Forget drops the results for which f is true.
+func (l *ReadResults) Forget(f func(*ReadResult) bool) {
+	kept := l.List[:0]
+	for i := range l.List {
+		r := &l.List[i]
+		if !f(r) {
+			kept = append(kept, *r)
+			continue
+		}
+		l.LargeBytes -= r.LargeBytes()
+		if r.Count > 0 {
+			l.Forgotten = max(l.Forgotten, r.Attempt.Serial)
+		}
+	}
+	clear(l.List[len(kept):])
+	l.List = kept
+}
+
+// size returns about the bytes that append adds.
+func (l *ReadResults) size() int { return 56*len(l.List) + l.LargeBytes }
+
+func (l *ReadResults) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, l.Forgotten)
+	b = binary.AppendVarint(b, l.ExpiredMS)
+	b = binary.AppendUvarint(b, uint64(len(l.List)))
+	for i := range l.List {
+		r := &l.List[i]
+		b = r.Attempt.Append(b)
+		b = binary.AppendVarint(b, r.AtMS)
+		b = binary.AppendUvarint(b, r.Count)
+		b = wire.AppendBytes(b, r.Spans)
+	}
+	return b
+}
+
+func readReadResults(r *keyspace.Reader) ReadResults {
+	l := ReadResults{Forgotten: r.Uvarint(), ExpiredMS: r.Varint()}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		result := ReadResult{Attempt: command.Attempt{Session: r.U64(), Serial: r.U64()}, AtMS: r.Varint(), Count: r.Uvarint()}
+		result.Spans = append([]byte(nil), r.Bytes()...)
+		l.List = append(l.List, result)
+		l.LargeBytes += result.LargeBytes()
+	}
+	return l
+}
+
+// IDSpan is a part of a reply: all entries of the stream from first to last.
+type IDSpan struct {
+	First, Last streamid.ID
+	Again       bool // it is one entry that was pending before
+	// IdleMS and deliveries are the columns that CLAIM adds. They are zero unless again is set.
+	IdleMS, Deliveries int64
+}
+
+// SpanList encodes the entries of a reply, in their order. A batch of consecutive new entries is one span.
+//
+//	+-------+----------------+-----------+------------------------------------+-----------------------------------+
+//	| kind  | first: ms      | first:    | only groups.spanRange: last: ms uvarint   | only groups.spanAgain: idleMS varint,    |
+//	| u8    | varint         | seq uvar. | after first's, seq uvarint         | deliveries varint                 |
+//	+-------+----------------+-----------+------------------------------------+-----------------------------------+
+//
+// The ms of first is the difference from that of the span before.
+type SpanList struct {
+	Count    int    // of the entries
+	Open     IDSpan // the last span, which is not in b
+	B        []byte
+	BeforeMS uint64
+}
+
+// dropLargeResult forgets the spans of the result to which p belongs, if they are many. p has just ended, so its reply has most
+// likely arrived. Otherwise each further XACK would write these spans again.
+func (tx *Tx) dropLargeResult(h *Head, g *Group, p PendingEntry) error {
+	if p.CID == 0 {
+		return nil
+	}
+	c, err := tx.ConsumerByCID(h, g, p.CID)
+	if err != nil || c.Results.LargeBytes == 0 {
+		return err
+	}
+	belongs := func(r ReadResult) bool { return r.LargeBytes() > 0 && r.AtMS == int64(p.Time) }
+	if i := slices.IndexFunc(c.Results.List, belongs); i >= 0 {
+		c.Results.LargeBytes -= c.Results.List[i].LargeBytes()
+		c.Results.List[i].Spans = nil
+		tx.ChangedConsumer(h, g, c)
+	}
+	return nil
+}

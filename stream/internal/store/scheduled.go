@@ -1,0 +1,39 @@
+package store
+
+import (
+	"millrace/internal/keyspace"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
+)
+
+// SchedHead is the part of a head about scheduled entries.
+//
+//	+-------------------------------------------------------+-----------------+
+//	| last, count, repeating, bytes, StuckUntilMS: uvarints | first: short ID |
+//	+-------------------------------------------------------+-----------------+
+type SchedHead struct {
+	Last      uint64 // the number of the newest ticket
+	Count     uint64 // scheduled entries, the repeating ones included
+	Repeating uint64
+	Bytes     uint64      // of their fields and values, as they are stored
+	First     streamid.ID // no ticket is before it
+	// No entry is added before this time, because the disks were full at the last try. Zero: they were not.
+	StuckUntilMS uint64
+}
+
+func (s *SchedHead) append(b []byte) []byte {
+	return s.First.AppendShort(keyspace.AppendUvarints(b, s.Last, s.Count, s.Repeating, s.Bytes, s.StuckUntilMS))
+}
+
+func readSched(r *keyspace.Reader) SchedHead {
+	return SchedHead{Last: r.Uvarint(), Count: r.Uvarint(), Repeating: r.Uvarint(), Bytes: r.Uvarint(), StuckUntilMS: r.Uvarint(), First: protocol.ReadShortID(r)}
+}
+
+func (h *Head) NewTicket(dueMS int64) streamid.ID {
+	if h.IsPartition() {
+		h.Sched.Last = h.Part.nextSeq(h.Sched.Last)
+	} else {
+		h.Sched.Last++
+	}
+	return streamid.ID{MS: uint64(dueMS), Seq: h.Sched.Last}
+}

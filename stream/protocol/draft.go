@@ -1,0 +1,40 @@
+package protocol
+
+import (
+	"crypto/sha256"
+	"fmt"
+
+	"millrace/internal/kv"
+	"millrace/stream/rdb"
+)
+
+// WholeSuffix ends the name of such a draft. It follows a hash tag, where no partition has it.
+const WholeSuffix = "}:whole"
+
+// StreamDraftName returns the name of the draft of the ordinary stream key. token is as for DraftName.
+func StreamDraftName(token string, key []byte) []byte {
+	sum := sha256.Sum256(key)
+	for i, slot := 0, kv.Slot(key); ; i++ { // every slot comes up within six digits
+		if kv.Slot(fmt.Append(nil, i)) == slot {
+			return DraftName(token, fmt.Appendf(nil, ":%x{%d%s", sum[:16], i, WholeSuffix))
+		}
+	}
+}
+
+// DraftOptions returns the argument of XPART ADOPT with the options of s that a draft cannot have.
+func DraftOptions(s *rdb.Stream) []byte {
+	return rdb.EncodeStream(&rdb.Stream{Fence: s.Fence, Policy: s.Policy, Compact: s.Compact})
+}
+
+// DraftLifeMS is the time for which a draft outlives its last piece.
+const DraftLifeMS = 3600_000
+
+const (
+	DraftPrefix   = "millrace-import:draft:"
+	maxDraftToken = 64
+)
+
+// DraftName returns the name of the draft of a partition. token tells imports apart, and must not have a "{".
+func DraftName(token string, partitionName []byte) []byte {
+	return append([]byte(DraftPrefix+token), partitionName...)
+}

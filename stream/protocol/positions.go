@@ -1,0 +1,117 @@
+package protocol
+
+import (
+	"encoding/binary"
+
+	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/streamid"
+)
+
+// deliverySkewMS is how far the clock of a delivery may be behind that of an ID in another shard.
+const deliverySkewMS = 1000
+
+// PartPositions is the answer of one partition.
+//
+//	+----------------+-----------------------------------------------------------------------------+
+//	| last: short ID | of each group: hash uvarint | delivered, pending: short IDs | AtMS uvarint  |
+//	+----------------+-----------------------------------------------------------------------------+
+type PartPositions struct {
+	Last   streamid.ID // Head.Last
+	Groups []GroupPosition
+}
+
+type GroupPosition struct {
+	Hash      uint64 // of the group's name. If two names collide, a trim only spares more
+	Delivered streamid.ID
+	Pending   streamid.ID // the first pending entry that no trim has taken; 0-0: there is none that may stay
+	AtMS      uint64      // its last delivery
+}
+
+func (p *PartPositions) Encode() []byte {
+	b := p.Last.AppendShort(nil)
+	for _, g := range p.Groups {
+		b = binary.AppendUvarint(b, g.Hash)
+		b = g.Delivered.AppendShort(b)
+		b = g.Pending.AppendShort(b)
+		b = binary.AppendUvarint(b, g.AtMS)
+	}
+	return b
+}
+
+func decodePositions(b []byte) (p PartPositions, ok bool) {
+	r := keyspace.NewReader(b)
+	p.Last = ReadShortID(&r)
+	for len(r.Rest) > 0 && !r.Bad {
+		p.Groups = append(p.Groups, GroupPosition{Hash: r.Uvarint(), Delivered: ReadShortID(&r), Pending: ReadShortID(&r), AtMS: r.Uvarint()})
+	}
+	return p, r.Done()
+}
+
+// Positions says how far the groups of a partitioned stream have come in each partition.
+type Positions struct {
+	partitions []PartPositions
+	furthest   map[uint64]streamid.ID // the greatest position of each group, by the hash of its name
+}
+
+// NewPositions returns empty positions for so many partitions, with the origin.
+func NewPositions(partitions int) *Positions {
+	return &Positions{partitions: make([]PartPositions, partitions), furthest: make(map[uint64]streamid.ID)}
+}
+
+// Add takes the answer of partition p to _XPOSITIONS, and reports whether it is well-formed.
+func (s *Positions) Add(p int, answer []byte) (ok bool) {
+	s.partitions[p], ok = decodePositions(answer)
+	for _, g := range s.partitions[p].Groups {
+		s.furthest[g.Hash] = streamid.Greater(s.furthest[g.Hash], g.Delivered)
+	}
+	return ok
+}
+
+// Threshold returns the MINID that partition p gets in place of the one for the whole stream. All partitions must have been added.
+func (s *Positions) Threshold(p int, wanted streamid.ID) streamid.ID {
+	threshold := wanted
+	for _, g := range s.partitions[p].Groups {
+		if isByAge := streamid.Following(s.furthest[g.Hash]).Less(wanted); isByAge {
+			continue
+		}
+		threshold = streamid.Lesser(threshold, streamid.Following(g.Delivered))
+		if mayBeLate := !g.Pending.IsZero() && g.AtMS+deliverySkewMS >= wanted.MS; mayBeLate {
+			threshold = streamid.Lesser(threshold, g.Pending)
+		}
+	}
+	return threshold
+}
+
+// Doomed returns the ID before which a trim with the MINID wanted gives up all entries of partition p. Unlike the threshold, it is
+// below all future entries. So later trims may go as far without asking.
+func (s *Positions) Doomed(p int, wanted streamid.ID) streamid.ID {
+	return streamid.Lesser(s.Threshold(p, wanted), streamid.Following(s.partitions[p].Last))
+}
+
+// UncheckedMinID returns the MINID of an XADD or an XTRIM, and its index in argv. ok is false for other commands, and for a trim that
+// cannot take an entry from a group, because it has ACKED or the MINID 0-0.
+func UncheckedMinID(argv [][]byte) (id streamid.ID, at int, ok bool) {
+	var t TrimArgs
+	var refusal *resp.Value
+	switch {
+	case command.IsWord(argv[0], "XADD") && string(argv[2]) != "*":
+		var a AddArgs
+		a, refusal = ParseAdd(argv)
+		t = a.Trim
+	case command.IsWord(argv[0], "XTRIM") && string(argv[len(argv)-1]) == OfAddMark:
+		t, refusal = ParseTrim(argv[:len(argv)-1])
+	case command.IsWord(argv[0], "XTRIM"):
+		t, refusal = ParseTrim(argv)
+	}
+	if refusal != nil || t.By != TrimMinID || t.Refs == AckedRef || t.MinID.IsZero() {
+		return streamid.ID{}, 0, false
+	}
+	for at = 2; !command.IsWord(argv[at], "MINID"); at++ {
+		last, _ := new(AddArgs).idempotency(argv, at) // a producer may be named MINID
+		at = max(at, last)
+	}
+	at, _ = new(TrimArgs).option(argv, at)
+	return t.MinID, at, true
+}
