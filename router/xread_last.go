@@ -123,7 +123,7 @@ func (x *xread) mustStayAlone(e *loneEntry, end int64) bool {
 	holder := e.key
 	argv := op.XAlone(e.key, x.Group, e.id)
 	if l := e.layout; l != nil {
-		id, _ := protocol.ParseEntryID(e.id)
+		id, _ := protocol.ParseID(e.id, 0)
 		p := l.OfID(id.MS, id.Seq)
 		holder = l.NameOf(p)
 		argv = l.For(p, argv, 1)

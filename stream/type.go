@@ -36,7 +36,7 @@ var Type = keyspace.DataType{
 	CheckRecord: inspect.CheckValueRecord,
 	Restorer: &keyspace.Restorer{
 		Holds: func(v *rdb.Value) bool { return v.Stream != nil },
-		Check: func(v *rdb.Value, _ int) *resp.Value { return dump.CheckRestoredStream(v.Stream) },
+		Check: func(v *rdb.Value, _ int) *resp.Value { return dump.CheckRestored(v.Stream) },
 		Admit: func(tx *keyspace.Tx, name []byte, v *rdb.Value, checked *resp.Value) (*resp.Value, error) {
 			return dump.AdmitRestored(store.TxOf(tx), name, v.Stream, checked)
 		},
@@ -67,7 +67,7 @@ func (c content) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	if c.h.HasCold() {
 		return nil, entries.NotWithCold("DUMP"), nil
 	}
-	s, err := dump.DumpStream(store.TxOf(tx), c.h)
+	s, err := dump.Stream(store.TxOf(tx), c.h)
 	if err != nil {
 		return nil, nil, err
 	}

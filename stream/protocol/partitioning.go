@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 
@@ -112,7 +113,7 @@ func DecodeDefinition(b []byte) (l *partition.Layout, t StreamTemplate, words []
 	}
 	if o := l.Origin; o != nil {
 		inSlot := kv.Slot(l.OriginName()) == kv.Slot(l.Name)
-		r.Require(inSlot && !o.Gone && o.CutMS < MaxInt64 && o.Tickets <= MaxOriginTickets)
+		r.Require(inSlot && !o.Gone && o.CutMS < math.MaxInt64 && o.Tickets <= MaxOriginTickets)
 	}
 	t = ReadTemplate(&r)
 	r.Require(!t.Options.Rules.HasLocal())
@@ -165,7 +166,7 @@ func DecodeAdoption(b []byte, l *partition.Layout, p int) (a Adoption, ok bool) 
 		scales = 1
 		r.Require(slices.Equal(cuts, []streamid.ID{CutIn(l)}))
 	}
-	r.Require(len(a.Token) <= maxDraftToken && !strings.Contains(a.Token, "{") && len(a.Waits) == WaitsBytes && a.Watermark.MS <= MaxInt64)
+	r.Require(len(a.Token) <= maxDraftToken && !strings.Contains(a.Token, "{") && len(a.Waits) == WaitsBytes && a.Watermark.MS <= math.MaxInt64)
 	r.Require(len(cuts) == scales && slices.IsSortedFunc(append(slices.Clone(cuts), a.Watermark), streamid.ID.Compare))
 	return a, r.Done()
 }

@@ -71,7 +71,7 @@ func SetRetention(s *rdb.Stream, o Options) error {
 	if len(o) == 0 {
 		return nil
 	}
-	seconds, size, change, refusal := ParseCfg(o.argv())
+	seconds, size, change, refusal := ParseCfgSet(o.argv())
 	if refusal != nil {
 		return refusalError(refusal)
 	}
@@ -211,15 +211,15 @@ func (s Schedule) Record() ([]byte, error) {
 // The turns of the other pending entries follow from the rules.
 const DumpedPolicyVersion = 1
 
-// dumpedPolicy is the part of a group's retry policy that a payload holds.
-type dumpedPolicy struct {
+// DumpedPolicy is the part of a group's retry policy that a payload holds.
+type DumpedPolicy struct {
 	GroupRules
 	Redeliveries, DeadLetters, DeadRun uint64
 }
 
 // ReadDumpedPolicy reads the policy of a group in a payload, and the turns of its entries without an owner. It reports whether
 // commands could have led to them. Without a policy, the result is empty.
-func ReadDumpedPolicy(g *rdb.Group) (p dumpedPolicy, turns map[streamid.ID]Turn, ok bool) {
+func ReadDumpedPolicy(g *rdb.Group) (p DumpedPolicy, turns map[streamid.ID]Turn, ok bool) {
 	if g.Policy == nil {
 		return p, nil, true
 	}

@@ -31,15 +31,15 @@ var (
 	ErrAutoMemory  = resp.Err("ERR Insufficient memory, failed allocating transient memory, COUNT too high.")
 )
 
-// autoClaimArgs holds the arguments of XAUTOCLAIM after the consumer.
-type autoClaimArgs struct {
+// AutoClaimArgs holds the arguments of XAUTOCLAIM after the consumer.
+type AutoClaimArgs struct {
 	MinIdleMS int64
 	Start     streamid.ID
 	Count     int64
 	JustID    bool
 }
 
-func ParseAutoClaimArgs(argv [][]byte) (a autoClaimArgs, refusal *resp.Value) {
+func ParseAutoClaimArgs(argv [][]byte) (a AutoClaimArgs, refusal *resp.Value) {
 	var ok bool
 	if a.MinIdleMS, ok = command.ParseInt(argv[4]); !ok {
 		return a, &errAutoMinIdle
@@ -75,7 +75,7 @@ type PendingArgs struct {
 	ByOne     bool // only entries of consumer
 }
 
-func ParseXPending(argv [][]byte) (a PendingArgs, refusal *resp.Value) {
+func ParsePendingArgs(argv [][]byte) (a PendingArgs, refusal *resp.Value) {
 	at := 3 // of RETRY
 	if len(argv) > at && command.IsWord(argv[at], "IDLE") {
 		at += 2

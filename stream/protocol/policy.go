@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"strings"
 
@@ -89,7 +90,7 @@ func ParseRules(b []byte) (s RuleSet, ok bool) {
 	r := keyspace.NewReader(b)
 	s = ReadRules(&r, r.U8())
 	for _, o := range LimitOptions {
-		if n, set := o.Field(&s).Get(); set && (n > MaxInt64 || int64(n) < o.min || int64(n) > o.max) {
+		if n, set := o.Field(&s).Get(); set && (n > math.MaxInt64 || int64(n) < o.min || int64(n) > o.max) {
 			return s, false
 		}
 	}
@@ -120,8 +121,6 @@ type policyOption struct {
 	Field    func(*RuleSet) *limit
 }
 
-const MaxInt64 = 1<<63 - 1
-
 // The bounds of TRIM-MAXAGE.
 const (
 	minAgeMS = 1000
@@ -129,10 +128,10 @@ const (
 )
 
 var PolicyOptions = []policyOption{
-	{"TRIM-MAXLEN", command.ParseInt, 0, MaxInt64 - 2, "an integer >= 0", func(s *RuleSet) *limit { return &s.MaxLen }},
-	{"TRIM-MAXBYTES", command.ParseMemory, 1024, MaxInt64 - 2, "at least 1024 bytes", func(s *RuleSet) *limit { return &s.MaxBytes }},
+	{"TRIM-MAXLEN", command.ParseInt, 0, math.MaxInt64 - 2, "an integer >= 0", func(s *RuleSet) *limit { return &s.MaxLen }},
+	{"TRIM-MAXBYTES", command.ParseMemory, 1024, math.MaxInt64 - 2, "at least 1024 bytes", func(s *RuleSet) *limit { return &s.MaxBytes }},
 	{"TRIM-MAXAGE", ParseDuration, minAgeMS, maxAgeMS, "between 1 second and 10 years", func(s *RuleSet) *limit { return &s.MaxAgeMS }},
-	{"FULL-BYTES", command.ParseMemory, 1024, MaxInt64 - 2, "at least 1024 bytes", func(s *RuleSet) *limit { return &s.FullBytes }},
+	{"FULL-BYTES", command.ParseMemory, 1024, math.MaxInt64 - 2, "at least 1024 bytes", func(s *RuleSet) *limit { return &s.FullBytes }},
 }
 
 // LimitOptions are all options with a number.
@@ -219,7 +218,7 @@ func (c *PolicyChange) Apply(s *RuleSet) {
 const MinLocalBytes = 1 << 20
 
 var LocalOptions = []policyOption{
-	{"LOCAL-MAXBYTES", command.ParseMemory, MinLocalBytes, MaxInt64 - 2, "at least 1048576 bytes", func(s *RuleSet) *limit { return &s.LocalBytes }},
+	{"LOCAL-MAXBYTES", command.ParseMemory, MinLocalBytes, math.MaxInt64 - 2, "at least 1048576 bytes", func(s *RuleSet) *limit { return &s.LocalBytes }},
 	{"LOCAL-MAXAGE", ParseDuration, minAgeMS, maxAgeMS, "between 1 second and 10 years", func(s *RuleSet) *limit { return &s.LocalAgeMS }},
 }
 
@@ -299,9 +298,9 @@ var (
 	errCfgSizeTwice     = resp.Err("ERR IDMP-MAXSIZE specified multiple times")
 )
 
-// ParseCfg reads the options. A zero result means that the option is not given. Check does not
+// ParseCfgSet reads the options. A zero result means that the option is not given. Check does not
 // call it, because Redis looks at the key before the options.
-func ParseCfg(opts [][]byte) (seconds, size int64, change PolicyChange, refusal *resp.Value) {
+func ParseCfgSet(opts [][]byte) (seconds, size int64, change PolicyChange, refusal *resp.Value) {
 	if len(opts) == 0 {
 		return 0, 0, change, &errCfgNone
 	}

@@ -32,13 +32,13 @@ func parseFull(argv [][]byte) (full bool, count int64, refusal *resp.Value) {
 	return true, count, nil
 }
 
-// rangeArgs holds the arguments of XRANGE and XREVRANGE.
-type rangeArgs struct {
+// RangeArgs holds the arguments of XRANGE and XREVRANGE.
+type RangeArgs struct {
 	Start, End streamid.ID
 	Count      int64 // -1 when there is no COUNT
 }
 
-func ParseRangeArgs(argv [][]byte, reverse bool) (a rangeArgs, refusal *resp.Value) {
+func ParseRange(argv [][]byte, reverse bool) (a RangeArgs, refusal *resp.Value) {
 	first, last := argv[2], argv[3]
 	if reverse {
 		first, last = last, first

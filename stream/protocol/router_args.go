@@ -13,12 +13,6 @@ import (
 
 // The router answers some reads of a partitioned stream itself. These functions give it the parsers of the commands.
 
-// ParseRange reads the words of XRANGE, or of XREVRANGE if reverse is set. count is -1 without COUNT.
-func ParseRange(argv [][]byte, reverse bool) (start, end streamid.ID, count int64, refusal *resp.Value) {
-	a, refusal := ParseRangeArgs(argv, reverse)
-	return a.Start, a.End, a.Count, refusal
-}
-
 // ParseReadID reads an ID of XREAD other than "$" and "+".
 func ParseReadID(word []byte) (streamid.ID, *resp.Value) {
 	id, _ := ParseID(word, 0)
@@ -40,8 +34,8 @@ func ParseStreamInfo(argv [][]byte) (a StreamInfoArgs, refusal *resp.Value) {
 	return a, refusal
 }
 
-// SchedListArgs holds the options of XSCHED LIST.
-type SchedListArgs struct {
+// SchedListQuery holds the options of XSCHED LIST.
+type SchedListQuery struct {
 	Count int64
 	After streamid.ID
 	Full  bool
@@ -51,12 +45,12 @@ type SchedListArgs struct {
 }
 
 // ParseSchedList reads the words of XSCHED LIST, by the rules of feature level 3.
-func ParseSchedList(argv [][]byte) (SchedListArgs, *resp.Value) {
+func ParseSchedList(argv [][]byte) (SchedListQuery, *resp.Value) {
 	a, refusal := ParseSchedListAt(level.Three, argv[3:])
 	if refusal != nil {
-		return SchedListArgs{}, new(detail.Shown(refusal))
+		return SchedListQuery{}, new(detail.Shown(refusal))
 	}
-	out := SchedListArgs{Count: a.Count, After: a.After, Full: a.Full, Only: a.Only != nil}
+	out := SchedListQuery{Count: a.Count, After: a.After, Full: a.Full, Only: a.Only != nil}
 	if ticket, ok := ParseTicket(a.Only); ok {
 		out.Ticket = ticket
 	}
@@ -75,7 +69,7 @@ type PendingQuery struct {
 
 // ParsePending reads the words of XPENDING.
 func ParsePending(argv [][]byte) (PendingQuery, *resp.Value) {
-	a, refusal := ParseXPending(argv)
+	a, refusal := ParsePendingArgs(argv)
 	q := PendingQuery{Summary: a.Summary, From: a.From, Count: a.Count, argv: argv, start: 3}
 	if len(argv) > q.start && command.IsWord(argv[q.start], "IDLE") {
 		q.start += 2
@@ -112,9 +106,6 @@ func ParseAutoClaim(argv [][]byte) (AutoClaim, *resp.Value) {
 }
 
 // The router reads these parts of a command to find its partitions.
-
-// ParseEntryID reads an entry's ID as XACK does, and reports whether word is one.
-func ParseEntryID(word []byte) (streamid.ID, bool) { return ParseID(word, 0) }
 
 // EntryOf returns the fields and values of an XADD, and whether it has IDMP or IDMPAUTO. The entry is nil if the
 // command is malformed.
@@ -154,9 +145,6 @@ func MinIDTrimOf(argv [][]byte) *MinIDTrim {
 	}
 	return &MinIDTrim{t.MinID, t.Approx, append(words, []byte(OfAddMark))}
 }
-
-// MaxTickets is the greatest number of tickets and names in one XSCHED CANCEL.
-const MaxTickets = MaxSchedCount
 
 // AddsUnconditionally reports whether an XADD has no condition that depends on the stream.
 func AddsUnconditionally(argv [][]byte) bool {

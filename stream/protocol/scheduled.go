@@ -3,6 +3,7 @@ package protocol
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"strconv"
 
 	"millrace/internal/base/level"
@@ -59,7 +60,7 @@ func (s *Scheduled) Repeats() bool { return len(s.Name) > 0 }
 func (s *Scheduled) Valid() bool {
 	words, err := EntryWords(s.Entry)
 	switch {
-	case err != nil || len(words) == 0 || len(words) > 2*MaxEntryFields || max(s.TTLMS, s.EndMS, s.UntilMS) > MaxInt64:
+	case err != nil || len(words) == 0 || len(words) > 2*MaxEntryFields || max(s.TTLMS, s.EndMS, s.UntilMS) > math.MaxInt64:
 		return false
 	case !s.Repeats():
 		return true
@@ -73,7 +74,7 @@ func (s *Scheduled) Valid() bool {
 // Runs returns the last time of a repeating entry from DueMS to nowMS, and the first one after nowMS; zero if none comes.
 // With EVERY 10s, a ticket for 20 s and nowMS at 47 s, they are 40 s and 50 s.
 func (s *Scheduled) Runs(dueMS, nowMS int64) (lastMS, nextMS int64, err error) {
-	until := int64(MaxInt64)
+	until := int64(math.MaxInt64)
 	if s.UntilMS != 0 {
 		until = int64(s.UntilMS)
 	}
@@ -182,8 +183,8 @@ var (
 	errTicket     = resp.Err("ERR AFTER needs a ticket, such as @1733000060000-7")
 )
 
-// schedListArgs holds the options of XSCHED LIST.
-type schedListArgs struct {
+// SchedListArgs holds the options of XSCHED LIST.
+type SchedListArgs struct {
 	Count int64
 	After streamid.ID
 	Only  []byte // a ticket or a name; nil: all entries
@@ -191,7 +192,7 @@ type schedListArgs struct {
 }
 
 // ParseSchedListAt reads the options of XSCHED LIST. ONLY and FULL exist from level 3 on.
-func ParseSchedListAt(active uint8, words [][]byte) (a schedListArgs, refusal *resp.Value) {
+func ParseSchedListAt(active uint8, words [][]byte) (a SchedListArgs, refusal *resp.Value) {
 	a.Count = defaultSchedCount
 	for len(words) > 0 {
 		var ok bool

@@ -203,7 +203,7 @@ func (p *StatePage) WellFormed() bool {
 		return false
 	}
 	for _, producer := range s.IDMP.Producers {
-		if slices.ContainsFunc(producer.IIDs, func(iid rdb.IID) bool { return iid.Number == 0 || iid.Number > MaxInt64 }) {
+		if slices.ContainsFunc(producer.IIDs, func(iid rdb.IID) bool { return iid.Number == 0 || iid.Number > math.MaxInt64 }) {
 			return false
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +53,7 @@ func ParseDuration(b []byte) (ms int64, ok bool) {
 	for _, u := range durationUnits {
 		if command.IsWord(unit, u.name) {
 			n, ok := command.ParseInt(b[:len(b)-len(unit)])
-			return n * u.worth, ok && n <= MaxInt64/u.worth
+			return n * u.worth, ok && n <= math.MaxInt64/u.worth
 		}
 	}
 	return 0, false

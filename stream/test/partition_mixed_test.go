@@ -43,7 +43,7 @@ func (m *mixedRun) read(p int) (n int) {
 	}
 	for _, e := range v.Elems[1].Elems {
 		word, key := string(e.Elems[0].Str), string(e.Elems[1].Elems[1].Str)
-		id, _ := protocol.ParseEntryID([]byte(word))
+		id, _ := protocol.ParseID([]byte(word), 0)
 		if !m.rewinds && id.Less(m.delivered[key]) {
 			m.t.Fatalf("%s of %s comes after %v", word, key, m.delivered[key])
 		}

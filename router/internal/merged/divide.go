@@ -50,7 +50,7 @@ var idLists = map[string]idList{
 	"xackdel":       {key: 1, from: 3, counted: true},
 	"xdelex":        {key: 1, from: 2, counted: true},
 	"xnack":         {key: 1, from: 4, counted: true},
-	"xsched|cancel": {key: 2, from: 3, tickets: true, most: protocol.MaxTickets},
+	"xsched|cancel": {key: 2, from: 3, tickets: true, most: protocol.MaxSchedCount},
 }
 
 // Divides reports whether [Divide] knows cmd.
@@ -164,7 +164,7 @@ func (list idList) find(argv [][]byte) (from, to int) {
 	switch {
 	case list.options:
 		for to = from; to < len(argv); to++ {
-			if _, ok := protocol.ParseEntryID(argv[to]); !ok {
+			if _, ok := protocol.ParseID(argv[to], 0); !ok {
 				break
 			}
 		}
@@ -224,7 +224,7 @@ func (list idList) partitionOf(l *partition.Layout, word []byte) (p int, ok bool
 		ticket, _ := protocol.ParseTicket(word)
 		return l.OfTicket(ticket.Seq), true
 	}
-	id, ok := protocol.ParseEntryID(word)
+	id, ok := protocol.ParseID(word, 0)
 	return l.OfID(id.MS, id.Seq), ok
 }
 

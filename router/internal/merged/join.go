@@ -124,7 +124,7 @@ func beginsWithID(b, word []byte) bool {
 		return false
 	}
 	v, _, err := resp.ParseValue(b)
-	got, ok := protocol.ParseEntryID(v.Str)
-	want, _ := protocol.ParseEntryID(word)
+	got, ok := protocol.ParseID(v.Str, 0)
+	want, _ := protocol.ParseID(word, 0)
 	return err == nil && ok && got == want
 }

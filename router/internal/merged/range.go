@@ -15,7 +15,8 @@ func init() {
 
 // xrange answers XRANGE, or XREVRANGE.
 func xrange(r *Request, reverse bool) ([]byte, error) {
-	start, end, count, refusal := protocol.ParseRange(r.Argv, reverse)
+	args, refusal := protocol.ParseRange(r.Argv, reverse)
+	start, end, count := args.Start, args.End, args.Count
 	if refusal != nil {
 		return nil, fanout.Refusal(refusal.Str)
 	}

@@ -37,7 +37,7 @@ import (
 // rdb.Stream is the one definition of the state of a stream. These ways lead through the family:
 //
 //	way       start             size                              cold entries   partitioned stream
-//	DUMP      DumpStream     up to 64 MiB of memory            refused        refused
+//	DUMP      Stream     up to 64 MiB of memory            refused        refused
 //	RESTORE   RestoreStream  the same, and 100,000 records
 //	export    exportStream   any; one chunk at a time          read           merged, or by partition
 //	load      Load           any; one chunk at a time
@@ -49,7 +49,7 @@ import (
 //
 // The code relies on these invariants:
 //
-//   - RESTORE checks the whole payload before it writes (CheckRestoredStream). It refuses a stream that commands could not
+//   - RESTORE checks the whole payload before it writes (CheckRestored). It refuses a stream that commands could not
 //     have made, so the rest of the package may trust a restored stream like any other.
 //   - DUMP keeps the borders of the chunks, so that a trim with "~" cuts a restored stream at the same entries.
 //   - A payload grants no rights. RESTORE drops DEAD-LETTER, because nobody has checked that the user may write there.
@@ -71,9 +71,9 @@ type Dumper struct {
 	producer  map[string]int   // the index of each producer in out
 }
 
-// DumpStream returns the whole stream of h. It returns rdb.ErrTooLarge when the stream
+// Stream returns the whole stream of h. It returns rdb.ErrTooLarge when the stream
 // exceeds the budget.
-func DumpStream(tx *store.Tx, h *store.Head) (*rdb.Stream, error) {
+func Stream(tx *store.Tx, h *store.Head) (*rdb.Stream, error) {
 	d := NewDumper(tx, h, tx.DumpBudget(h.Name))
 	if tx.Level >= level.Three && d.Out.Policy == nil && h.CountsLags() && h.Compaction.Field == "" && h.HasGaps() { // so that RESTORE notes them too
 		d.Out.Policy = new(protocol.RuleSet).Append(nil)

@@ -19,8 +19,8 @@ import (
 
 var errRestoreRecords = resp.Err(fmt.Sprintf("ERR the stream has more than %d entries and pending entries, too many for one RESTORE", keyspace.MaxRestoreRecords))
 
-// CheckRestoredStream refuses a stream that commands could not have made, or that is too many records for one step.
-func CheckRestoredStream(s *rdb.Stream) *resp.Value {
+// CheckRestored refuses a stream that commands could not have made, or that is too many records for one step.
+func CheckRestored(s *rdb.Stream) *resp.Value {
 	if !Restorable(s) {
 		return &keyspace.ErrRestoreFormat
 	}

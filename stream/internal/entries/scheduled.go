@@ -3,6 +3,7 @@ package entries
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"millrace/internal/base/level"
@@ -245,7 +246,7 @@ func PromoteOne(tx *store.Tx, h *store.Head, ticket streamid.ID, record []byte) 
 func AppendScheduled(tx *store.Tx, h *store.Head, s *protocol.Scheduled, words [][]byte) error {
 	endMS := s.EndMS
 	if s.TTLMS != 0 {
-		endMS = min(uint64(tx.NowMS)+s.TTLMS, protocol.MaxInt64)
+		endMS = min(uint64(tx.NowMS)+s.TTLMS, math.MaxInt64)
 	}
 	tx.Count(protocol.Promoted, 1)
 	return AppendOwn(tx, h, h.Name, words, int64(endMS))

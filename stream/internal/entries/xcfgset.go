@@ -43,7 +43,7 @@ func runXCfgSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case h == nil:
 		return keyspace.ErrNoSuchKey, nil
 	}
-	seconds, size, change, refusal := protocol.ParseCfg(argv[2:])
+	seconds, size, change, refusal := protocol.ParseCfgSet(argv[2:])
 	if refusal != nil {
 		return *refusal, nil
 	}

@@ -46,12 +46,12 @@ var xrevrange = keyspace.Command{
 }
 
 func checkRange(argv [][]byte, reverse bool) *resp.Value {
-	_, refusal := protocol.ParseRangeArgs(argv, reverse)
+	_, refusal := protocol.ParseRange(argv, reverse)
 	return refusal
 }
 
 func runRange(tx *store.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
-	a, refusal := protocol.ParseRangeArgs(argv, reverse)
+	a, refusal := protocol.ParseRange(argv, reverse)
 	if refusal != nil {
 		return *refusal, nil
 	}

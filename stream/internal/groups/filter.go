@@ -3,6 +3,7 @@ package groups
 import (
 	"errors"
 	"iter"
+	"math"
 
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
@@ -75,7 +76,7 @@ type matcher func(idMS int64, fields iter.Seq2[[]byte, []byte]) (ok bool, cost i
 
 // evaluate runs a filter on an entry. failure says why it has no result for it, for example because a field is missing.
 func evaluate(tx *store.Tx, match matcher, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (ok bool, failure, err error) {
-	ok, cost, failure := match(int64(min(id.MS, protocol.MaxInt64)), store.EntryFields(raw))
+	ok, cost, failure := match(int64(min(id.MS, math.MaxInt64)), store.EntryFields(raw))
 	if failure != nil {
 		tx.Count(protocol.FilterFailed, 1)
 	}

@@ -32,7 +32,7 @@ var xpending = keyspace.Command{
 		Complexity: "O(N) for N consumers in a summary, or N entries in a list. With IDLE, N also counts " +
 			"the entries that are looked at and left out.",
 		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := protocol.ParseXPending(argv)
+			_, refusal := protocol.ParsePendingArgs(argv)
 			return refusal
 		},
 	},
@@ -40,7 +40,7 @@ var xpending = keyspace.Command{
 }
 
 func runXPending(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	a, refusal := protocol.ParseXPending(argv)
+	a, refusal := protocol.ParsePendingArgs(argv)
 	if refusal != nil {
 		return *refusal, nil
 	}

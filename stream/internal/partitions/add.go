@@ -1,6 +1,8 @@
 package partitions
 
 import (
+	"math"
+
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
@@ -86,7 +88,7 @@ var xclose = keyspace.Command{
 
 func runXClose(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	id, ok := protocol.ParseID(argv[1], 0)
-	if !ok || id.MS > protocol.MaxInt64 { // so IDs never run out
+	if !ok || id.MS > math.MaxInt64 { // so IDs never run out
 		return protocol.ErrInvalidID, nil
 	}
 	heads := make([]*store.Head, len(argv)-2)

@@ -294,7 +294,7 @@ func refuseOnRoot(h *store.Head, cmd *keyspace.Command, words [][]byte) *resp.Va
 	case size > maxChangeBytes:
 		return &errChangeBytes
 	case cmd == &entries.XCfgSet:
-		if _, _, c, refusal := protocol.ParseCfg(words[2:]); refusal == nil && c.Compact != nil && *c.Compact != "" && *c.Compact != string(h.Part.Field) {
+		if _, _, c, refusal := protocol.ParseCfgSet(words[2:]); refusal == nil && c.Compact != nil && *c.Compact != "" && *c.Compact != string(h.Part.Field) {
 			return detail.Got(errCompactByOther, *c.Compact)
 		}
 	case cmd == &groups.XGroupCreate && len(words[3]) > partition.MaxNameBytes:

@@ -22,7 +22,7 @@ var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream ha
 
 // dependsOnEntries reports whether an XCFGSET needs the step CHECK. A mirror repeats what its source has accepted.
 func dependsOnEntries(tx *store.Tx, words [][]byte) bool {
-	_, _, c, refusal := protocol.ParseCfg(words[2:])
+	_, _, c, refusal := protocol.ParseCfgSet(words[2:])
 	if refusal != nil || tx.Level < level.Four || tx.Mirroring {
 		return false
 	}
@@ -40,7 +40,7 @@ func applyCheck(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	if !checkedCommand(tx, c) {
 		return command.ErrSyntax, nil
 	}
-	_, _, options, refusal := protocol.ParseCfg(c.words[2:])
+	_, _, options, refusal := protocol.ParseCfgSet(c.words[2:])
 	h, err := partitionAt(tx, c.layout(), p)
 	if h == nil || refusal != nil {
 		return resp.OK, err

@@ -3,6 +3,7 @@ package partitions
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 
 	"millrace/internal/base/level"
@@ -101,7 +102,7 @@ func parseOrigin(words [][]byte) *partition.Origin {
 	}
 	cut, isID := protocol.ParseID(words[0], 0)
 	tickets, isNumber := keyspace.ParseUnsigned(words[1])
-	if !isID || !isNumber || cut.MS >= protocol.MaxInt64 || tickets > protocol.MaxOriginTickets {
+	if !isID || !isNumber || cut.MS >= math.MaxInt64 || tickets > protocol.MaxOriginTickets {
 		return nil
 	}
 	return &partition.Origin{CutMS: cut.MS, CutSeq: cut.Seq, Tickets: tickets}
@@ -238,7 +239,7 @@ func obstacleIn(tx *store.Tx, h *store.Head, l *partition.Layout) (string, error
 			return "has the group '" + keyspace.InText(g.Name) + "', whose MAX-PENDING or RATE is below the number of partitions", nil
 		}
 	}
-	if cutOf(h, all).MS >= protocol.MaxInt64 || h.Sched.Last > protocol.MaxOriginTickets {
+	if cutOf(h, all).MS >= math.MaxInt64 || h.Sched.Last > protocol.MaxOriginTickets {
 		return "has IDs too great for partitions to follow them", err
 	}
 	return "", err

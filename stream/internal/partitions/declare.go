@@ -31,7 +31,7 @@ func declaresAgain(tx *store.Tx, h *store.Head, cmd *keyspace.Command, words [][
 	case tx.Level < level.DeclarationsAreNoChanges || tx.Mirroring:
 		return false, nil
 	case cmd == &entries.XCfgSet:
-		seconds, size, c, refusal := protocol.ParseCfg(words[2:])
+		seconds, size, c, refusal := protocol.ParseCfgSet(words[2:])
 		o := OptionsOf(h)
 		next := o.Rules
 		c.Apply(&next)
@@ -65,7 +65,7 @@ func answerRepeat(tx *store.Tx, h *store.Head, l *partition.Layout, cmd *keyspac
 // refused expiring entries since it got that limit.
 func resumes(cmd *keyspace.Command, words [][]byte) bool {
 	if cmd == &entries.XCfgSet {
-		_, _, c, refusal := protocol.ParseCfg(words[2:])
+		_, _, c, refusal := protocol.ParseCfgSet(words[2:])
 		return refusal == nil && c.HasLocal() && !protocol.OptionsNeedTier(words[2:])
 	}
 	rules := protocol.GroupRules{Paused: true}

@@ -83,7 +83,7 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if errDecode != nil || s == nil || groups.LacksLevelFor(tx, s) {
 		return keyspace.ErrRestoreFormat, nil
 	}
-	if refusal, err := dump.CheckRestoredStream(s), tx.Step(dump.FiltersCost(s)); refusal != nil || err != nil {
+	if refusal, err := dump.CheckRestored(s), tx.Step(dump.FiltersCost(s)); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
 	fits := OfPartition(s, p)
@@ -118,13 +118,13 @@ func OfPartition(s *rdb.Stream, p int) bool {
 	}
 	if p == partition.OriginNumber {
 		repeats := func(e rdb.Scheduled) bool {
-			one, _ := protocol.DecodeScheduled(e.Record) // dump.CheckRestoredStream has decoded it
+			one, _ := protocol.DecodeScheduled(e.Record) // dump.CheckRestored has decoded it
 			return one.Repeats()
 		}
-		return s.Last.MS <= protocol.MaxInt64 && len(s.Compact) == 0 && !slices.ContainsFunc(s.Scheduled, repeats)
+		return s.Last.MS <= math.MaxInt64 && len(s.Compact) == 0 && !slices.ContainsFunc(s.Scheduled, repeats)
 	}
 	foreign := func(e rdb.Entry) bool { return partition.OfSeq(e.ID.Seq) != p || e.ID.Seq >= partition.MaxSeq }
-	return s.Last.MS <= protocol.MaxInt64 && len(s.Compact) == 0 &&
+	return s.Last.MS <= math.MaxInt64 && len(s.Compact) == 0 &&
 		!slices.ContainsFunc(s.Chunks, func(c rdb.Chunk) bool { return slices.ContainsFunc(c.Entries, foreign) }) &&
 		!slices.ContainsFunc(s.Scheduled, func(e rdb.Scheduled) bool { return partition.OfSeq(e.Ticket.Seq) != p })
 }
@@ -151,7 +151,7 @@ func continuesDraft(tx *store.Tx, h *store.Head, s *rdb.Stream) (fits bool, err 
 	repeating := h.Sched.Repeating
 	for _, e := range s.Scheduled {
 		lacks(tx.IDKey(h, store.KindScheduled, e.Ticket))
-		if one, _ := protocol.DecodeScheduled(e.Record); one.Repeats() { // dump.CheckRestoredStream has decoded it
+		if one, _ := protocol.DecodeScheduled(e.Record); one.Repeats() { // dump.CheckRestored has decoded it
 			lacks(h.NamedKey(store.KindRepeating, one.Name))
 			repeating++
 		}

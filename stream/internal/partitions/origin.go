@@ -2,6 +2,7 @@ package partitions
 
 import (
 	"cmp"
+	"math"
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
@@ -199,14 +200,14 @@ func applyInherit(tx *store.Tx, c *change, p int, word []byte) (resp.Value, erro
 		}
 		ofGroup[name] = row
 	}
-	if !r.Done() || last.MS > protocol.MaxInt64 || last.Less(maxDeleted) {
+	if !r.Done() || last.MS > math.MaxInt64 || last.Less(maxDeleted) {
 		return command.ErrSyntax, nil
 	}
 	h, err := partitionAt(tx, c.layout(), p)
 	if h == nil {
 		return resp.OK, err
 	}
-	added = min(added, protocol.MaxInt64-min(h.Added, protocol.MaxInt64)) // XSETID can set any number
+	added = min(added, math.MaxInt64-min(h.Added, math.MaxInt64)) // XSETID can set any number
 	h.Last, h.MaxDeleted, h.Added = streamid.Greater(h.Last, last), streamid.Greater(h.MaxDeleted, maxDeleted), h.Added+added
 	h.IDMP.Added, h.IDMP.Duplicates = h.IDMP.Added+iids, h.IDMP.Duplicates+duplicates
 	if p := h.Policy; p != nil {
