@@ -7,7 +7,7 @@ import (
 )
 
 // Records describes the system records of streams to the dump tool and to the consistency check.
-var Records = inspect.Records
+var Records = inspect.SystemRecords
 
 // Check compares the system records of streams with the streams of one shard.
 type Check = inspect.Check

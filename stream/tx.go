@@ -50,7 +50,7 @@ func (tx *Tx) ReadChecked(in *keyspace.Invocation, run func() (resp.Value, error
 
 // RefuseMirrored returns the refusal of a write to a key that a mirror writes, or nil.
 func (tx *Tx) RefuseMirrored(c *keyspace.Command, argv [][]byte) *resp.Value {
-	return partitions.RefuseMirrored(&tx.Tx, c, argv)
+	return feed.RefuseMirrored(&tx.Tx, c, argv)
 }
 
 // RefuseFlush returns the refusal of a flush of some names, or of all, if a mirror writes one of them.

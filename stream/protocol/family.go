@@ -27,7 +27,7 @@ type FamilyHead struct {
 	Cuts []streamid.ID // of a partition: one for each SCALE since it exists, the oldest first
 	// Removed is the number of entries that had left the partition when partitions.WatchCuts last looked.
 	Removed uint64
-	// Source is the root that has last named this root as DEAD-LETTER, and empty if there is none; see partitions.LetterSource.
+	// Source is the root that has last named this root as DEAD-LETTER, and empty if there is none; see partitions.DeadLetterSource.
 	Source string
 	// Stray is the last entry that the partition has added although a SCALE had moved its key: the dead letter of an old
 	// entry, or such an entry again after XREPLAY with READD. 0-0: there was none.

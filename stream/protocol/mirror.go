@@ -2,7 +2,10 @@ package protocol
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
+
+	"millrace/resp"
 )
 
 // Mirror says that the streams whose names begin with Prefix are copies from another cluster. Each shard stores
@@ -63,6 +66,11 @@ type Origin struct {
 
 // Holds reports whether m keeps clients from writing.
 func (m Mirror) Holds() bool { return m.State == MirrorFollowing || m.State == MirrorPaused }
+
+// RefuseWrite returns the reply to a client's write to a key that m writes.
+func (m Mirror) RefuseWrite(key []byte) *resp.Value {
+	return new(resp.Err(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", key, m.Name)))
+}
 
 func MirrorsName(prefix string, name []byte) bool {
 	return bytes.HasPrefix(name, []byte(prefix)) && !bytes.HasPrefix(name, []byte(Unmirrored))

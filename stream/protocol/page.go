@@ -59,6 +59,23 @@ func (q *PageQuery) Append(b []byte) []byte {
 	return b
 }
 
+// DecodePageQuery reads a query for so many keys.
+func DecodePageQuery(b []byte, keys int) (q PageQuery, ok bool) {
+	r := keyspace.NewReader(b)
+	q = PageQuery{Reverse: r.Bool(), Scheduled: r.Bool(), Full: r.Bool(), Proto: r.U8(), Filter: r.Bytes()}
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		q.Fields = append(q.Fields, r.Bytes())
+	}
+	q.Spans = make([]PageSpan, keys)
+	for i := range q.Spans {
+		q.Spans[i] = PageSpan{
+			From: ReadShortID(&r), To: ReadShortID(&r),
+			Count: ReadUpTo(&r, MaxPageRows), Bytes: ReadUpTo(&r, keyspace.MaxReplyMemory), Units: ReadUpTo(&r, FilterUnits),
+		}
+	}
+	return q, r.Done()
+}
+
 // ReadUpTo returns a uvarint that must not be above most.
 func ReadUpTo(r *keyspace.Reader, most int) int {
 	n := r.Uvarint()

@@ -244,6 +244,43 @@ func RestoreGroup(tx *store.Tx, h *store.Head, from *rdb.Group) error {
 	return nil
 }
 
+// AddToGroup adds the consumers and the pending and parked entries of from to its group, which it creates if needed.
+func AddToGroup(tx *store.Tx, h *store.Head, from *rdb.Group) error {
+	g, err := tx.Group(h, from.Name)
+	if err != nil {
+		return err
+	}
+	if g == nil {
+		return RestoreGroup(tx, h, from)
+	}
+	members := make([]*store.Consumer, len(from.Consumers))
+	for i, c := range from.Consumers {
+		if members[i], err = tx.Consumer(h, g, c.Name); err == nil && members[i] == nil {
+			members[i], err = RestoreConsumer(tx, h, g, c)
+		} else if err == nil && tx.Mirroring {
+			members[i].SeenMS, members[i].ActiveMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
+			tx.ChangedConsumer(h, g, members[i])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	// A piece numbers its own consumers and released entries.
+	_, turns, _ := groups.RestoredPolicy(from)
+	for i := range from.Pending {
+		e := &from.Pending[i]
+		if !tx.Mirroring { // a StatePage has the places of the whole group
+			e.Place += g.Released
+		}
+		if t := turns[e.ID]; t.Owner > 0 && t.Owner <= uint64(len(members)) {
+			t.Owner = members[t.Owner-1].CID
+			turns[e.ID] = t
+		}
+	}
+	tx.ChangedGroup(h, g)
+	return RestorePending(tx, h, g, from, members, turns)
+}
+
 func RestoreConsumer(tx *store.Tx, h *store.Head, g *store.Group, from rdb.Consumer) (*store.Consumer, error) {
 	c, err := tx.CreateConsumer(h, g, from.Name)
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"unicode/utf8"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/partitions"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -26,7 +26,7 @@ import (
 // The receiving end has two problems. Clients must not write to a copy, or it would differ from its source. And a write of
 // the mirror may arrive twice, or late: after a change of leader, or after the copy was promoted for clients to use.
 //
-// So each shard stores the definitions of all mirrors, and partitions.RefuseMirrored refuses writes to their keys. The mirror
+// So each shard stores the definitions of all mirrors, and RefuseMirrored refuses writes to their keys. The mirror
 // sends ordinary commands, but begins each call with the guard _MIRRORED. The guard compares the mirror's epoch and the
 // stream's last ID with those that the sender expects. If both match, it sets Tx.Mirroring for the rest of the call.
 // Otherwise the rest is not run. For example, a mirror with the epoch 77 has copied s up to 5-0:
@@ -233,11 +233,58 @@ func putOff(tx *store.Tx, h *store.Head) error {
 	return tx.Wake(h, tx.NowMS+store.MirroredPauseMS) // to compact the new entries then
 }
 
+var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
+
+// RefuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
+func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
+	if tx.Mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
+		return nil
+	}
+	switch c.Name {
+	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
+		return nil
+	}
+	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // the stream's own delayed entries may be in the mirror's way
+		if h, _ := tx.LoadHead(argv[2]); h == nil || !h.Carried { // XSCHED meets the same error
+			return nil
+		}
+	}
+	if c.Group == keyspace.ScriptGroup { // the commands of a script come here one by one
+		return nil
+	}
+	if c.Name == "_flush" && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) {
+		return &errFlushMirrored
+	}
+	for _, i := range c.KeyIndexes(argv) {
+		m := mirrorOfKey(tx, c, argv[i])
+		if m != nil && c.Name == "del" { // a value of another type is in the mirror's way
+			if h, _ := tx.LoadHead(argv[i]); h == nil || h.Type != keyspace.TypeStream { // DEL meets the same error
+				continue
+			}
+		}
+		if m != nil {
+			return m.RefuseWrite(argv[i])
+		}
+	}
+	return nil
+}
+
+// mirrorOfKey is retention.MirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
+func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirror {
+	root, p, ok := partition.ParseName(name)
+	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
+		if h, err := tx.LoadHead(name); err == nil && h == nil {
+			name = root
+		}
+	}
+	return retention.MirrorOf(tx, name)
+}
+
 // RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
 func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
 	mirrored := func(name []byte) bool { return retention.MirrorOf(tx, name) != nil }
 	if all && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) || slices.ContainsFunc(names, mirrored) {
-		return &partitions.ErrFlushMirrored
+		return &errFlushMirrored
 	}
 	return nil
 }

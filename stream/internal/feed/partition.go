@@ -32,7 +32,7 @@ func feedPart(tx *store.Tx, h *store.Head) (*protocol.FeedPart, error) {
 	o := protocol.RetentionOf(&rdb.Stream{Policy: own.Rules.Append(nil), Compact: []byte(h.Compaction.Field)})
 	o["idmp-duration"], o["idmp-maxsize"] = strconv.FormatUint(own.IDMPSeconds, 10), strconv.FormatUint(own.IDMPSize, 10)
 	p.Options = o.ForFeed()
-	source, err := partitions.LetterSource(tx, h)
+	source, err := partitions.DeadLetterSource(tx, h)
 	if source != nil {
 		p.Source = source.Name
 	}
@@ -157,11 +157,11 @@ func spreadsByLetters(tx *store.Tx, h *store.Head, change []byte) (bool, error) 
 	if h == nil || !scales && !command.IsWord(change, "DEL") {
 		return false, nil
 	}
-	source, err := partitions.LetterSource(tx, h)
+	source, err := partitions.DeadLetterSource(tx, h)
 	if err != nil || source != nil || !scales {
 		return source != nil, err
 	}
-	names, err := partitions.DeadNames(tx, h)
+	names, err := partitions.DeadLetterNames(tx, h)
 	return len(names) > 0, err
 }
 

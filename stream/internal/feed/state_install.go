@@ -112,7 +112,7 @@ func fitsPage(h *store.Head, page *protocol.StatePage) bool {
 		return true
 	}
 	tickets := rdb.Stream{Scheduled: page.Base.Stream.Scheduled}
-	return page.Base.ExpireAtMS == 0 && partitions.OfPartition(&tickets, h.Part.Index)
+	return page.Base.ExpireAtMS == 0 && partitions.CanHaveAssigned(&tickets, h.Part.Index)
 }
 
 // installer installs one page.
@@ -213,7 +213,7 @@ func (in *installer) options() error {
 	o, own := protocol.StreamOptions{IDMPSeconds: in.s.IDMP.Seconds, IDMPSize: in.s.IDMP.MaxSize}, partitions.OptionsOf(h).Rules
 	o.Rules, _ = protocol.ParseRules(s.Policy)
 	o.Rules.LocalBytes, o.Rules.LocalAgeMS = own.LocalBytes, own.LocalAgeMS
-	if err := partitions.SetOptionsBy(tx, h, o, string(s.Compact)); err != nil {
+	if err := partitions.SetStreamOptions(tx, h, o, string(s.Compact)); err != nil {
 		return err
 	}
 	return tx.SetDeadline(&h.Key, in.page.Base.ExpireAtMS)
@@ -497,7 +497,7 @@ func (in *installer) exactGroup(g *store.Group, from *rdb.Group, want protocol.H
 			return err
 		}
 	}
-	if err := partitions.AddToGroup(tx, h, from); err != nil {
+	if err := dump.AddToGroup(tx, h, from); err != nil {
 		return err
 	}
 	if len(in.spans(protocol.SectionConsumers, from.Name)) > 0 {

@@ -65,7 +65,7 @@ func NewCheck(firstSlot uint16) *Check {
 	return &Check{firstSlot: firstSlot, tier: newTierCheck(), cleanups: make(map[string]bool)}
 }
 
-// Add takes a system key with one of the tags of [Records].
+// Add takes a system key with one of the tags of [SystemRecords].
 func (c *Check) Add(key, value []byte) error {
 	if key[4] != kv.SystemCleanup {
 		return c.tier.add(key, value)

@@ -7,19 +7,19 @@ import (
 
 	"millrace/internal/base/wire"
 	"millrace/internal/format/cold"
+	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/partitions"
 	"millrace/stream/internal/store"
 	"millrace/stream/internal/tier"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
-// Records describes the system keys of cleanups and of tiered storage.
-var Records = keyspace.SystemRecords{
+// SystemRecords describes the system keys of cleanups and of tiered storage.
+var SystemRecords = keyspace.SystemRecords{
 	Tags:     []byte{kv.SystemCleanup, kv.SystemSegment, kv.SystemGarbage, kv.SystemOrphans, kv.SystemTierHint, kv.SystemLoaded, kv.SystemBlock},
 	PrintKey: store.PrintKey,
 	PrintValue: func(key, value []byte) (string, error) {
@@ -44,7 +44,7 @@ func PrintValueRecord(kind byte, rest, value []byte) (string, error) {
 	case store.KindIID, store.KindIIDOrder, store.KindIIDAge, store.KindProducer:
 		return entries.PrintIDMPRecord(&store.Head{}, kind, value)
 	case store.KindLayout:
-		return partitions.PrintLayout(value)
+		return printLayout(value)
 	case store.KindRetry:
 		if len(value) != 0 {
 			return "", fmt.Errorf("stream: the key of a retry policy has a value")
@@ -135,6 +135,19 @@ func printEntries(rest, value []byte) (string, error) {
 		texts[i] = id.String() + " " + text
 	}
 	return strings.Join(texts, "; "), nil
+}
+
+// printLayout describes the layout of a partitioned stream.
+func printLayout(value []byte) (string, error) {
+	l, err := partition.DecodeLayout(value)
+	if err != nil {
+		return "", err
+	}
+	text := fmt.Sprintf("%q field=%q number=%d version=%d salts=%v earlier=%v", l.Name, l.Field, l.Number, l.Version, l.Salts, l.Earlier)
+	if o := l.Origin; o != nil {
+		text += fmt.Sprintf(" origin=[salt=%d cut=%v tickets=%d gone=%t]", o.Salt, protocol.CutIn(l), o.Tickets, o.Gone)
+	}
+	return text, nil
 }
 
 // printTierValue describes the value of a system key of tiered storage.

@@ -214,7 +214,7 @@ func addRoot(tx *store.Tx, c *change, name, field []byte, salts []uint32) (*stor
 // cannot create it again when the next letter is due.
 func changeDelete(tx *store.Tx, h *store.Head, l *partition.Layout) (resp.Value, error) {
 	c := &change{reply: resp.Int(1)}
-	source, err := LetterSource(tx, h)
+	source, err := DeadLetterSource(tx, h)
 	if err != nil {
 		return resp.Value{}, err
 	}

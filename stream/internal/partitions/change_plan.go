@@ -204,11 +204,11 @@ func setOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions) error {
 	if o.Compacts {
 		field = string(h.Part.Field)
 	}
-	return SetOptionsBy(tx, h, o, field)
+	return SetStreamOptions(tx, h, o, field)
 }
 
-// SetOptionsBy is setOptions for any stream, which is to be compacted by a field, or not if that is empty.
-func SetOptionsBy(tx *store.Tx, h *store.Head, o protocol.StreamOptions, field string) error {
+// SetStreamOptions is setOptions for any stream, which is to be compacted by a field, or not if that is empty.
+func SetStreamOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions, field string) error {
 	err := retention.CompactBy(tx, h, field)
 	if err == nil && OptionsOf(h).Rules != o.Rules {
 		p := h.Policy

@@ -139,7 +139,7 @@ func convertibleFamily(tx *store.Tx, l *partition.Layout) (family []convertee, r
 		if templateBytes += len(t.Append(nil)); templateBytes > maxTemplateBytes {
 			return nil, notConvertible(l.Name, fmt.Sprintf("has more than %d KiB of group names and options", maxTemplateBytes>>10)), nil
 		}
-		names, err := DeadNames(tx, h)
+		names, err := DeadLetterNames(tx, h)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -276,7 +276,7 @@ func refuseOtherSources(tx *store.Tx, family []convertee) (*resp.Value, error) {
 			continue
 		}
 		left -= h.GroupCount
-		names, err := DeadNames(tx, h)
+		names, err := DeadLetterNames(tx, h)
 		if err != nil {
 			return nil, err
 		}
@@ -429,7 +429,7 @@ func appendWaits(tx *store.Tx, b []byte, origin *store.Head) ([]byte, error) {
 // linkFamily tells each of some new roots which of them is its source.
 func linkFamily(tx *store.Tx, roots []*store.Head) error {
 	for _, source := range roots {
-		names, err := DeadNames(tx, source)
+		names, err := DeadLetterNames(tx, source)
 		if err != nil {
 			return err
 		}

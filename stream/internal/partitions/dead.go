@@ -90,8 +90,8 @@ func alignSalts(tx *store.Tx, name, field []byte, salts []uint32, kept int) ([]u
 	return salts, nil
 }
 
-// DeadNames returns the names of the streams to which the groups of h send letters.
-func DeadNames(tx *store.Tx, h *store.Head) (names []string, err error) {
+// DeadLetterNames returns the names of the streams to which the groups of h send letters.
+func DeadLetterNames(tx *store.Tx, h *store.Head) (names []string, err error) {
 	groups, err := tx.ListGroups(h)
 	for _, g := range groups {
 		if g.Retry != nil && g.Retry.DeadLetter != "" && !slices.Contains(names, g.Retry.DeadLetter) {
@@ -101,8 +101,8 @@ func DeadNames(tx *store.Tx, h *store.Head) (names []string, err error) {
 	return names, err
 }
 
-// LetterSource returns the root that sends its letters to the root h, or nil.
-func LetterSource(tx *store.Tx, h *store.Head) (*store.Head, error) {
+// DeadLetterSource returns the root that sends its letters to the root h, or nil.
+func DeadLetterSource(tx *store.Tx, h *store.Head) (*store.Head, error) {
 	if h.Part.Family.Source == "" {
 		return nil, nil
 	}
@@ -110,7 +110,7 @@ func LetterSource(tx *store.Tx, h *store.Head) (*store.Head, error) {
 	if err != nil || !source.IsRoot() {
 		return nil, err
 	}
-	names, err := DeadNames(tx, source)
+	names, err := DeadLetterNames(tx, source)
 	if err != nil || !slices.Contains(names, string(h.Name)) {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func setSource(tx *store.Tx, h, source *store.Head) {
 func familyOf(tx *store.Tx, h *store.Head) ([]*store.Head, error) {
 	family := []*store.Head{h}
 	for i := 0; i < len(family); i++ {
-		names, err := DeadNames(tx, family[i])
+		names, err := DeadLetterNames(tx, family[i])
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +151,7 @@ func changeDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, words []
 	if refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	if refusal := RefuseMirrored(tx, &groups.XGroupCfgSet, words); refusal != nil {
+	if refusal := refuseMirroredLink(tx, words); refusal != nil {
 		return *refusal, nil
 	}
 	if len(name) > partition.MaxNameBytes {
@@ -187,6 +187,20 @@ func changeDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, words []
 	return beginStep(tx, c, stepCreate, nil)
 }
 
+// refuseMirroredLink returns the refusal of a client's XGROUP CFGSET if a mirror writes one of its keys, or nil. The call was checked
+// only as an _XCHANGE, whose keys do not include the dead-letter stream.
+func refuseMirroredLink(tx *store.Tx, words [][]byte) *resp.Value {
+	if tx.Mirroring {
+		return nil
+	}
+	for _, i := range groups.XGroupCfgSet.KeyIndexes(words) {
+		if m := retention.MirrorOf(tx, words[i]); m != nil {
+			return m.RefuseWrite(words[i])
+		}
+	}
+	return nil
+}
+
 // refuseDeadLetter returns the refusal to send the letters of h to dead, which is nil if it is to be created.
 func refuseDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, dead *store.Head) (*resp.Value, error) {
 	if dead == nil {
@@ -199,7 +213,7 @@ func refuseDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, dead *st
 	if err != nil {
 		return nil, err
 	}
-	source, err := LetterSource(tx, dead)
+	source, err := DeadLetterSource(tx, dead)
 	switch {
 	case err != nil || source == h:
 		return nil, err
@@ -231,7 +245,7 @@ func refuseLink(tx *store.Tx, h *store.Head, joining []*store.Head) (*resp.Value
 	}
 	top := h
 	for range maxFamily {
-		source, err := LetterSource(tx, top)
+		source, err := DeadLetterSource(tx, top)
 		if err != nil {
 			return nil, err
 		}

@@ -86,7 +86,7 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal, err := dump.CheckRestored(s), tx.Step(dump.FiltersCost(s)); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	fits := OfPartition(s, p)
+	fits := CanHaveAssigned(s, p)
 	if fits && h != nil {
 		fits, err = continuesDraft(tx, h, s)
 	}
@@ -110,9 +110,9 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, tx.SetDeadline(&h.Key, tx.NowMS+protocol.DraftLifeMS)
 }
 
-// OfPartition reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
+// CanHaveAssigned reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
 // only its definition has the cut, so the import checks them.
-func OfPartition(s *rdb.Stream, p int) bool {
+func CanHaveAssigned(s *rdb.Stream, p int) bool {
 	if p == entries.WholeStream {
 		return len(s.Compact) == 0
 	}
@@ -216,7 +216,7 @@ func addPiece(tx *store.Tx, h *store.Head, s *rdb.Stream) (err error) {
 	}
 	h.Length += s.Length
 	if err == nil && len(s.Groups) > 0 {
-		err = AddToGroup(tx, h, &s.Groups[0])
+		err = dump.AddToGroup(tx, h, &s.Groups[0])
 	}
 	if err == nil && s.IDMP != nil && len(s.IDMP.Producers) > 0 {
 		err = dump.RestoreIDMP(tx, h, s.IDMP)
@@ -225,41 +225,4 @@ func addPiece(tx *store.Tx, h *store.Head, s *rdb.Stream) (err error) {
 		return err
 	}
 	return dump.RestoreQueue(tx, h, s)
-}
-
-// AddToGroup adds the consumers and the pending and parked entries of from to its group, which it creates if needed.
-func AddToGroup(tx *store.Tx, h *store.Head, from *rdb.Group) error {
-	g, err := tx.Group(h, from.Name)
-	if err != nil {
-		return err
-	}
-	if g == nil {
-		return dump.RestoreGroup(tx, h, from)
-	}
-	members := make([]*store.Consumer, len(from.Consumers))
-	for i, c := range from.Consumers {
-		if members[i], err = tx.Consumer(h, g, c.Name); err == nil && members[i] == nil {
-			members[i], err = dump.RestoreConsumer(tx, h, g, c)
-		} else if err == nil && tx.Mirroring {
-			members[i].SeenMS, members[i].ActiveMS = min(c.SeenMS, tx.NowMS), min(c.ActiveMS, tx.NowMS)
-			tx.ChangedConsumer(h, g, members[i])
-		}
-		if err != nil {
-			return err
-		}
-	}
-	// A piece numbers its own consumers and released entries.
-	_, turns, _ := groups.RestoredPolicy(from)
-	for i := range from.Pending {
-		e := &from.Pending[i]
-		if !tx.Mirroring { // a StatePage has the places of the whole group
-			e.Place += g.Released
-		}
-		if t := turns[e.ID]; t.Owner > 0 && t.Owner <= uint64(len(members)) {
-			t.Owner = members[t.Owner-1].CID
-			turns[e.ID] = t
-		}
-	}
-	tx.ChangedGroup(h, g)
-	return dump.RestorePending(tx, h, g, from, members, turns)
 }

@@ -149,7 +149,7 @@ func originNeeded(tx *store.Tx, h, root *store.Head) (bool, error) {
 			return true, err
 		}
 	}
-	names, err := DeadNames(tx, h)
+	names, err := DeadLetterNames(tx, h)
 	for _, name := range names {
 		if dead, err := tx.LoadHead(h.Beside(name)); dead.IsOrigin() && dead.Length > 0 || err != nil {
 			return true, err

@@ -27,7 +27,7 @@ var xpage = keyspace.Command{
 
 func runXPage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	keys := argv[2:]
-	q, ok := decodePageQuery(argv[1], len(keys))
+	q, ok := protocol.DecodePageQuery(argv[1], len(keys))
 	if !ok || len(keys) > partition.Max {
 		return command.ErrSyntax, nil
 	}
@@ -258,18 +258,4 @@ func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		out = append(out, retention.CountValue(h.Length), retention.CountValue(waiting))
 	}
 	return resp.Array(out...), nil
-}
-
-// decodePageQuery reads a query for so many keys.
-func decodePageQuery(b []byte, keys int) (q protocol.PageQuery, ok bool) {
-	r := keyspace.NewReader(b)
-	q = protocol.PageQuery{Reverse: r.Bool(), Scheduled: r.Bool(), Full: r.Bool(), Proto: r.U8(), Filter: r.Bytes()}
-	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
-		q.Fields = append(q.Fields, r.Bytes())
-	}
-	q.Spans = make([]protocol.PageSpan, keys)
-	for i := range q.Spans {
-		q.Spans[i] = protocol.PageSpan{From: protocol.ReadShortID(&r), To: protocol.ReadShortID(&r), Count: protocol.ReadUpTo(&r, protocol.MaxPageRows), Bytes: protocol.ReadUpTo(&r, keyspace.MaxReplyMemory), Units: protocol.ReadUpTo(&r, protocol.FilterUnits)}
-	}
-	return q, r.Done()
 }

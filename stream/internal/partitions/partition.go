@@ -1,7 +1,7 @@
 package partitions
 
 import (
-	"fmt"
+	"slices"
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
@@ -47,6 +47,15 @@ func SetLayout(tx *store.Tx, h *store.Head, l *partition.Layout) error {
 	return tx.Batch.Set(h.NamedKey(store.KindLayout, nil), l.Append(nil))
 }
 
+// CopiedBy returns the mirror that writes the root or partition h, or nil. Unlike retention.MirrorOf, it also works in a read.
+func CopiedBy(tx *store.Tx, h *store.Head) (*protocol.Mirror, error) {
+	all, err := store.LoadMirrors(tx.KV, tx.FirstSlot)
+	if i := slices.IndexFunc(all, func(m protocol.Mirror) bool { return m.Holds() && m.Covers(h.RootName()) }); i >= 0 {
+		return &all[i], err
+	}
+	return nil, err
+}
+
 // _XLAYOUT name: the layout of a partitioned stream, and 1 if a change is under way, otherwise 0. It answers null if
 // name is no root, and a busy redirect while commands must wait.
 var xlayout = keyspace.Command{
@@ -75,16 +84,4 @@ func runXLayout(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		changing = 0
 	}
 	return resp.Array(resp.Bulk(o.Redirect.Layout.Append(nil)), resp.Int(changing)), nil
-}
-
-func PrintLayout(value []byte) (string, error) {
-	l, err := partition.DecodeLayout(value)
-	if err != nil {
-		return "", err
-	}
-	text := fmt.Sprintf("%q field=%q number=%d version=%d salts=%v earlier=%v", l.Name, l.Field, l.Number, l.Version, l.Salts, l.Earlier)
-	if o := l.Origin; o != nil {
-		text += fmt.Sprintf(" origin=[salt=%d cut=%v tickets=%d gone=%t]", o.Salt, protocol.CutIn(l), o.Tickets, o.Gone)
-	}
-	return text, nil
 }

@@ -124,7 +124,7 @@ func afterInspect(tx *store.Tx, c *change, replies []resp.Value) (resp.Value, er
 	theirs := r.layout
 	if old.IsRoot() {
 		if theirs, err = retention.LoadLayout(tx, old); err == nil {
-			source, err = LetterSource(tx, old)
+			source, err = DeadLetterSource(tx, old)
 		}
 	}
 	lacksOrigin := false

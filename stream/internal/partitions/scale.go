@@ -93,7 +93,7 @@ func changeScale(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byt
 
 // scalableFamily returns the roots that scale with h, or the refusal of its SCALE.
 func scalableFamily(tx *store.Tx, h *store.Head, l *partition.Layout) (family []*store.Head, refusal *resp.Value, err error) {
-	source, err := LetterSource(tx, h)
+	source, err := DeadLetterSource(tx, h)
 	if err != nil {
 		return nil, nil, err
 	}

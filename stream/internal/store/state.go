@@ -62,7 +62,7 @@ func (s *State) Load(r kv.Reader) (err error) {
 	return s.Store.Load(r)
 }
 
-// HasMirrors reports whether the shard knows any mirror. Otherwise no command needs [partitions.RefuseMirrored].
+// HasMirrors reports whether the shard knows any mirror. Otherwise no command needs [feed.RefuseMirrored].
 func (s *State) HasMirrors() bool { return len(s.Mirrors) > 0 }
 
 // BeginCall forgets the last call.
