@@ -9,6 +9,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/store"
 )
@@ -63,8 +64,8 @@ func (b *Blocked) Ready(tx *Tx) (ready bool, err error) {
 		return true, nil // so that it is answered with the refusal
 	case b.Args.Filter != nil:
 		ready, err = b.readyFiltered(&tx.Tx)
-	case b.in.Cmd == &groups.XRead:
-		ready, err = groups.ReadyXRead(&tx.Tx, &b.Args)
+	case b.in.Cmd == &entries.XRead:
+		ready, err = entries.ReadyXRead(&tx.Tx, &b.Args)
 	default:
 		ready, err = groups.ReadyXReadGroup(&tx.Tx, &b.Args)
 	}
@@ -78,16 +79,16 @@ func (b *Blocked) Ready(tx *Tx) (ready bool, err error) {
 // Read runs an XREAD that was found Ready after it had waited. A key of another type does not end it, because Redis
 // checks types only when a call is made.
 func (b *Blocked) Read(tx *Tx) (resp.Value, error) {
-	if b.in.Cmd != &groups.XRead || b.refusal != nil {
+	if b.in.Cmd != &entries.XRead || b.refusal != nil {
 		return resp.Value{}, errors.New("stream: a blocked command that cannot be read was served")
 	}
-	tx.DB, tx.Waited, tx.Within = b.in.DB, true, groups.WaitedBytes
+	tx.DB, tx.Waited, tx.Within = b.in.DB, true, entries.WaitedBytes
 	out, _, err := tx.ReadChecked(&b.in, func() (resp.Value, error) {
 		a, err := b.rest(&tx.Tx)
 		if err != nil {
 			return resp.Value{}, err
 		}
-		return groups.ServeXRead(&tx.Tx, &a)
+		return entries.ServeXRead(&tx.Tx, &a)
 	})
 	if err != nil {
 		return resp.Value{}, fmt.Errorf("stream: xread: %w", err)
@@ -103,7 +104,7 @@ func (b *Blocked) readyFiltered(tx *store.Tx) (bool, error) {
 		return false, err
 	}
 	a.MaxCount, tx.Waited = 1, true
-	v, reads, err := groups.XReadSelected(tx, &a)
+	v, reads, err := entries.XReadSelected(tx, &a)
 	if err != nil || !v.IsNull() {
 		return true, err
 	}

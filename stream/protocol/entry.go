@@ -90,10 +90,10 @@ type ReadLimit struct {
 	MaxSize  int64 // zero: no limit
 	Memory   int   // bytes of memory that the reply may still take
 	Skips    int   // units for entries that the call may still pass over, and for filters
-	Examined int   // entries of ordered groups so far; see groups.maxExamined
+	Examined int   // entries of ordered groups so far; see entries.MaxExamined
 	Probed   int   // units of their probes so far; see groups.probeUnits
 
-	HeldExamined, HeldSkips int // the parts of groups.maxExamined and of the skips that are kept for other streams; see groups/reply_shares.go
+	HeldExamined, HeldSkips int // the parts of entries.MaxExamined and of the skips that are kept for other streams; see entries/read_shares.go
 
 	Joined bool // whether the router joins the reply with other entries; see groups/retry_last.go
 	single bool // whether the first entry ends the reply

@@ -69,7 +69,7 @@ var errReadGreater = resp.Err("ERR The > ID can be specified only when calling X
 // reaches it, and the caller continues after that entry. With the largest entry, it is below a client's output limit.
 const MaxReadBytes = 32 << 20
 
-// The bounds of one XREADGROUP. Its streams share them (groups/reply_shares.go), and the next call gets the rest.
+// The bounds of one XREADGROUP. Its streams share them (entries/read_shares.go), and the next call gets the rest.
 const MaxReadGroupBytes = 1 << 20 // in a record, because nothing else runs in the shard meanwhile
 
 var (

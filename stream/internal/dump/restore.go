@@ -32,7 +32,7 @@ func CheckRestored(s *rdb.Stream) *resp.Value {
 	}
 	for i := range s.Chunks {
 		for _, e := range s.Chunks[i].Entries {
-			if len(groups.OwnWords(e.Words)) > 2*protocol.MaxEntryFields {
+			if len(groups.WithoutLetterFields(e.Words)) > 2*protocol.MaxEntryFields {
 				return &protocol.ErrEntryFields
 			}
 		}

@@ -449,7 +449,7 @@ func (in *installer) rules(g *store.Group, policy *store.RetryPolicy) error {
 		in.receipt.Waits = true
 		return nil
 	}
-	return groups.SetGroupRules(tx, h, g, policy.GroupRules)
+	return groups.SetRules(tx, h, g, policy.GroupRules)
 }
 
 // emptyGroup takes from a group without retries the entries that it holds from earlier times. It will read them again instead.

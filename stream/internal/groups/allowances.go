@@ -26,11 +26,11 @@ func wantsInVain(tx *store.Tx, g *store.Group, k protocol.LimitKind) bool {
 	return a.Told.Wanted > a.Allowed || AwaitsAllowance(tx, g)
 }
 
-// NeedsOf returns what g has to tell the root now.
-func NeedsOf(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.LimitKinds]quota.Need, err error) {
+// LedgerNeeds returns what g has to tell the root now.
+func LedgerNeeds(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.LimitKinds]quota.Need, err error) {
 	var waiting uint64
 	if !g.Paused() {
-		retries, err := CountReady(tx, h, g)
+		retries, err := CountDueRetries(tx, h, g)
 		if err != nil {
 			return needs, err
 		}
@@ -64,8 +64,8 @@ func AwaitsAllowance(tx *store.Tx, g *store.Group) bool {
 	return askedMS != 0 && tx.NowMS < askedMS+askAgainMS
 }
 
-// MustAsk reports whether g has news for the ledger, and if so returns them.
-func MustAsk(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.LimitKinds]quota.Need, must bool, err error) {
+// MustAskLedger reports whether g has news for the ledger, and if so returns them.
+func MustAskLedger(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.LimitKinds]quota.Need, must bool, err error) {
 	if !tx.HasAllowances(h, g) || g.Gone || AwaitsAllowance(tx, g) {
 		return needs, false, nil
 	}
@@ -78,7 +78,7 @@ func MustAsk(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.Limit
 	if atEase {
 		return needs, false, nil
 	}
-	needs, err = NeedsOf(tx, h, g)
+	needs, err = LedgerNeeds(tx, h, g)
 	if movesTokens(tx, g) && all[protocol.OfRate].Told.Over == 0 { // it has handed its excess over, or a new ledger will ask for it
 		needs[protocol.OfRate].Over = 0
 	}

@@ -6,6 +6,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -116,7 +117,7 @@ func missUnanswered(tx *store.Tx, reads []store.GroupRead, limit *protocol.ReadL
 	if limit.Passed == nil || limit.Entries > 0 {
 		return nil
 	}
-	if limit.Skips > 0 && limit.Examined < maxExamined && !limit.Dropped && tx.ColdWeight() < store.MaxColdPassed {
+	if limit.Skips > 0 && limit.Examined < entries.MaxExamined && !limit.Dropped && tx.ColdWeight() < store.MaxColdPassed {
 		tx.Missing = limit.Passed
 		tx.Missing.Passed = true
 		return tx.Missing

@@ -4,6 +4,6 @@ import "millrace/internal/keyspace"
 
 // Commands are the commands of this package.
 var Commands = []*keyspace.Command{
-	&xinfo, &XRead, &xreadOn, &lastID, &xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &XGroup, &xgroupCheck, &xhistory,
+	&xinfo, &xack, &xackadd, &xackdel, &xalone, &xautoclaim, &xclaim, &XGroup, &xgroupCheck, &xhistory,
 	&XNack, &xpending, &XReadGroup, &xreplay, &xrecall, &xreviewed, &xweigh, &cleanupCmd,
 }

@@ -59,8 +59,8 @@ func parseLetter(words [][]byte) (l letter, ok bool) {
 	return l, ok
 }
 
-// OwnWords returns the words of an entry without the six fields, if it is a dead letter.
-func OwnWords(words [][]byte) [][]byte {
+// WithoutLetterFields returns the words of an entry without the six fields, if it is a dead letter.
+func WithoutLetterFields(words [][]byte) [][]byte {
 	if l, ok := parseLetter(words); ok {
 		return l.words
 	}
@@ -220,7 +220,7 @@ func letterWords(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, e 
 	if err != nil {
 		return nil, err
 	}
-	words = OwnWords(words)
+	words = WithoutLetterFields(words)
 	owner, err := ownerName(tx, h, g, store.PendingEntry{CID: cmp.Or(e.CID, e.Owner)})
 	if err != nil && !errors.Is(err, store.ErrNoConsumer) { // it may have been deleted
 		return nil, err

@@ -102,8 +102,8 @@ type refilterRead struct {
 
 // deliverRefiltered gives c the unfiltered entries that the present filter accepts. It leaves half of the call's units to new entries.
 func deliverRefiltered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
-	g, limit := r.G, take.limit
-	if !g.Refilters() || take.full() || limit.Skips <= 0 {
+	g, limit := r.G, take.Limit
+	if !g.Refilters() || take.Full() || limit.Skips <= 0 {
 		return nil
 	}
 	f, err := groupFilter(tx, g, limit)
@@ -114,7 +114,7 @@ func deliverRefiltered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *c
 	reserved := min(limit.Skips, limit.Skips/2) // it may be overdrawn, and the walk must still take one step
 	var rest store.RefilterWalk
 	err = tx.EachPending(r.H, g, g.Retry.Refilter.From, streamid.Max, func(id streamid.ID, p store.PendingEntry) (done bool, err error) {
-		if !take.full() && limit.Skips >= reserved && !w.entries.Exhausted() {
+		if !take.Full() && limit.Skips >= reserved && !w.entries.Exhausted() {
 			done, err = w.visit(id, p)
 		}
 		if !done {
@@ -127,7 +127,7 @@ func deliverRefiltered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *c
 	}
 	g.Retry.Refilter = rest
 	tx.ChangedGroup(r.H, g)
-	if rest.On && len(take.entries) == 0 {
+	if rest.On && len(take.Entries) == 0 {
 		tx.TouchKey(&r.H.Key) // so that a blocked call goes on where this one had to end
 	}
 	if g.Retry.Empty() {
@@ -138,7 +138,7 @@ func deliverRefiltered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *c
 
 // visit asks the filter about the pending entry id, if that is unfiltered. done is false if the entry's cold block is absent.
 func (w *refilterRead) visit(id streamid.ID, p store.PendingEntry) (done bool, _ error) {
-	tx, h, g, limit := w.tx, w.r.H, w.r.G, w.take.limit
+	tx, h, g, limit := w.tx, w.r.H, w.r.G, w.take.Limit
 	limit.Skips--
 	if p.State != protocol.TurnUnfiltered {
 		return true, nil

@@ -76,13 +76,13 @@ func refuseLimits(tx *store.Tx, h *store.Head, fair bool, options [][]byte) *res
 	case given.Limits.KeyPending != 0 && !fair:
 		return &errNotFair
 	case h.IsRoot():
-		return RefuseOver(tx, given.Limits, h.Part.Count)
+		return RefuseLimitsOver(tx, given.Limits, h.Part.Count)
 	}
 	return nil
 }
 
-// RefuseOver returns the refusal to divide l over so many partitions, or nil. A partition without a share would never deliver.
-func RefuseOver(tx *store.Tx, l protocol.GroupLimits, partitions int) *resp.Value {
+// RefuseLimitsOver returns the refusal to divide l over so many partitions, or nil. A partition without a share would never deliver.
+func RefuseLimitsOver(tx *store.Tx, l protocol.GroupLimits, partitions int) *resp.Value {
 	switch n := uint64(partitions); {
 	case tx.Level >= level.GroupLedger:
 	case l.MaxPending != 0 && l.MaxPending < n:
@@ -102,7 +102,7 @@ func RefuseShares(tx *store.Tx, roots []*store.Head, partitions int) (*resp.Valu
 			return nil, err
 		}
 		for _, g := range groups {
-			refusal := RefuseOver(tx, g.Limits(), partitions)
+			refusal := RefuseLimitsOver(tx, g.Limits(), partitions)
 			if refusal != nil {
 				return new(resp.Err(string(refusal.Str) + " (group '" + keyspace.InText(g.Name) + "')")), nil
 			}
@@ -248,7 +248,7 @@ func heldBy(tx *store.Tx, h *store.Head, g *store.Group) (string, error) {
 	keysBusy := waiting && hasKeys && !unread && g.Order.Ready == 0
 	if keysBusy && tx.HasAllowances(h, g) && tx.Level >= level.BusyKeysNeedNoAllowance {
 		// The partition has used up its allowances, but it has no use for more, and the group may have plenty.
-		retries, err := CountReady(tx, h, g)
+		retries, err := CountDueRetries(tx, h, g)
 		if err != nil {
 			return "", err
 		}
@@ -268,7 +268,7 @@ func heldBy(tx *store.Tx, h *store.Head, g *store.Group) (string, error) {
 	case keysBusy:
 		return "key-pending", nil
 	case rateSpent || placesSpent && tx.Level >= level.PlacesAreJobs:
-		switch retries, err := CountReady(tx, h, g); {
+		switch retries, err := CountDueRetries(tx, h, g); {
 		case retries == 0:
 			return "", err
 		case rateSpent:

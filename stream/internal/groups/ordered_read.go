@@ -2,18 +2,14 @@ package groups
 
 import (
 	"millrace/internal/keyspace"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
 
-const (
-	// maxExamined bounds the entries that one XREADGROUP delivers from ordered groups, parks or finds deleted. An entry counts once
-	// more for each keyspace.ReadUnit of its bytes. The call may answer nothing then, and the next one goes on.
-	maxExamined = 10_000
-	// maxTrimmedParked is how many of them may be parked IDs of trimmed entries.
-	maxTrimmedParked = 1000
-)
+// maxTrimmedParked is how many of the entries that one call examines may be parked IDs of trimmed entries.
+const maxTrimmedParked = 1000
 
 // orderedRead is the part of an XREADGROUP that takes ready and new entries from one ordered group.
 type orderedRead struct {
@@ -46,10 +42,10 @@ func deliverOrdered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 	} else {
 		err = o.takeReadyFirst()
 	}
-	if err = tx.CutAt(r, take.limit, err); err != nil {
+	if err = tx.CutAt(r, take.Limit, err); err != nil {
 		return err
 	}
-	if len(take.entries) == 0 && (r.HasNew() || o.Ready > 0 || r.G.Rewinding()) {
+	if len(take.Entries) == 0 && (r.HasNew() || o.Ready > 0 || r.G.Rewinding()) {
 		tx.TouchKey(&r.H.Key) // so that a blocked call goes on where this one had to end
 	}
 	return nil
@@ -67,13 +63,13 @@ func (o *orderedRead) takeReadyFirst() error {
 // goesOn reports whether the call may examine one more entry. In an EXEC, it leaves half of the budget to the other commands, because
 // otherwise a long queue would abort each attempt.
 func (o *orderedRead) goesOn() bool {
-	examined := o.take.limit.Examined
-	return !o.take.full() && mayExamine(o.take.limit) && (examined == 0 || o.Tx.Spent < o.Tx.Budget/2)
+	examined := o.take.Limit.Examined
+	return !o.take.Full() && entries.MayExamine(o.take.Limit) && (examined == 0 || o.Tx.Spent < o.Tx.Budget/2)
 }
 
 // examine counts the entry with the record raw.
 func (o *orderedRead) examine(raw []byte) {
-	o.take.limit.Examined += 1 + len(raw)/keyspace.ReadUnit
+	o.take.Limit.Examined += 1 + len(raw)/keyspace.ReadUnit
 	o.Tx.ChangedGroup(o.H, o.G)
 }
 
@@ -135,7 +131,7 @@ func (o *orderedRead) takeReadyOf(k *store.BusyKey, entries *store.EntryCursor) 
 		o.ReturnRank()
 		return keyspace.FirstError(err, o.Change(k, id, store.RankFull))
 	}
-	raw, exists, passed, err := getOrPass(o.Tx, o.r, o.take.limit, entries, id)
+	raw, exists, passed, err := getOrPass(o.Tx, o.r, o.take.Limit, entries, id)
 	if err != nil {
 		return err
 	}
@@ -170,7 +166,7 @@ func (o *orderedRead) takeNew(may func() bool) error {
 
 // moveOn moves the position on while it may, and calls f on the entries that the group does not pass over.
 func (o *orderedRead) moveOn(may func() bool, f func(id streamid.ID, raw []byte) error) error {
-	limit := o.take.limit
+	limit := o.take.Limit
 	goesOn := func() bool { return may() && !o.Stopped() && (limit.Skips > 0 || !o.G.Filters()) }
 	if !o.r.HasNew() || !goesOn() {
 		return nil

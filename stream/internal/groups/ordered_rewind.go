@@ -5,6 +5,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
@@ -46,8 +47,8 @@ func rewindParked(tx *store.Tx, h *store.Head, g *store.Group) error {
 
 // finishRewind takes further steps, with at most half of the entries that the call may examine.
 func (o *orderedRead) finishRewind() error {
-	limit := o.take.limit
-	for o.G.Rewinding() && o.goesOn() && limit.Examined < maxExamined/2 {
+	limit := o.take.Limit
+	for o.G.Rewinding() && o.goesOn() && limit.Examined < entries.MaxExamined/2 {
 		o.examine(nil)
 		dropped, err := dropAhead(o.BusyKeys)
 		if err != nil {

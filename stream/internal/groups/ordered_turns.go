@@ -6,6 +6,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
@@ -49,22 +50,22 @@ func (o *orderedRead) takesTurns() bool {
 // takeInTurn delivers ready entries and new ones.
 func (o *orderedRead) takeInTurn() error {
 	err := o.runAhead()
-	before := len(o.take.entries)
+	before := len(o.take.Entries)
 	if err == nil && o.Turns.NewFirst && o.Ready > 0 && o.mayParkAhead() {
 		err = o.takeNew(o.leavesRoom)
 	}
-	if err != nil && passOver(o.Tx, o.r, o.take.limit, err) {
+	if err != nil && passOver(o.Tx, o.r, o.take.Limit, err) {
 		err = nil
 	}
-	fromLine := -len(o.take.entries)
+	fromLine := -len(o.take.Entries)
 	if err == nil {
 		err = o.takeReady()
 	}
-	fromLine += len(o.take.entries)
+	fromLine += len(o.take.Entries)
 	if err == nil && !o.hasReady() {
 		err = o.takeNew(o.goesOn)
 	}
-	if delivered := len(o.take.entries) - before; delivered > 0 {
+	if delivered := len(o.take.Entries) - before; delivered > 0 {
 		o.Turns.NewFirst = 2*fromLine > delivered && o.r.HasNew()
 	}
 	return err
@@ -72,7 +73,7 @@ func (o *orderedRead) takeInTurn() error {
 
 // leavesRoom is goesOn for work that comes before the line, which must get its entries all the same.
 func (o *orderedRead) leavesRoom() bool {
-	return !o.take.full() && o.take.limit.Examined < maxExamined/2 && o.Tx.Spent < o.Tx.Budget/4 && o.Tx.ColdBytes < maxColdAhead
+	return !o.take.Full() && o.take.Limit.Examined < entries.MaxExamined/2 && o.Tx.Spent < o.Tx.Budget/4 && o.Tx.ColdBytes < maxColdAhead
 }
 
 // mayParkAhead reports whether the group has room for the entries of one more probe.
@@ -100,12 +101,12 @@ func (o *orderedRead) runAhead() error {
 
 // needsProbe reports whether the entries after the position are unknown, and the reply may have no room for them all.
 func (o *orderedRead) needsProbe() bool {
-	g, limit := o.G, o.take.limit
+	g, limit := o.G, o.take.Limit
 	if g.Delivered.Less(o.Turns.Probed) || limit.Probed >= probeUnits || !o.leavesRoom() || !o.mayParkAhead() {
 		return false
 	}
 	unread, known := g.Unread(o.H)
-	allFit := known && unread+int64(o.Ready) <= min(o.take.left, limit.MaxCount-limit.Entries)
+	allFit := known && unread+int64(o.Ready) <= min(o.take.Left, limit.MaxCount-limit.Entries)
 	movedBack := g.Delivered.Less(g.MaxPending) // by XGROUP SETID; an entry that is still pending cannot be parked
 	return !allFit && !movedBack
 }
@@ -113,7 +114,7 @@ func (o *orderedRead) needsProbe() bool {
 // probe looks at some entries after the position. It returns the last one, and whether they have few keys: at most half as many.
 func (o *orderedRead) probe() (last streamid.ID, crowded bool, err error) {
 	var keys keySketch
-	limit, entries := o.take.limit, 0
+	limit, entries := o.take.Limit, 0
 	err = o.Tx.WalkEntries(o.H, streamid.Following(o.G.Delivered), streamid.Max, false, func(id streamid.ID, raw []byte) (bool, error) {
 		keys.add(o.KeyOf(raw))
 		last, entries = id, entries+1

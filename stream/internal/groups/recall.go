@@ -7,6 +7,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -79,7 +80,7 @@ func runXRecall(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	switch {
 	case reply != nil:
-		return readReply(tx, &a, reply, -r.limit.Memory)
+		return entries.ReadReply(tx, &a, reply, -r.limit.Memory)
 	case r.deleted: // null would hide the loss
 		return errForgottenRead, nil
 	}
@@ -164,7 +165,7 @@ func (r *recall) reread(h *store.Head, g *store.Group, c *store.Consumer, result
 		tx.ChangedConsumer(h, g, c)
 	}
 	r.deleted = r.deleted || live < result.Count
-	return take.entries, nil
+	return take.Entries, nil
 }
 
 // isMeantFor reports whether nobody has taken the entry id of a span from c.
@@ -186,7 +187,7 @@ func (r *recall) add(take *readTake, id streamid.ID, raw []byte, s store.IDSpan)
 		v.Elems[2] = resp.Int(s.IdleMS)
 		v.Elems[3] = resp.Int(s.Deliveries)
 	}
-	take.add(v)
+	take.Add(v)
 	return nil
 }
 
@@ -270,5 +271,5 @@ func (t *readTake) addAgain(id streamid.ID, v resp.Value) {
 		}
 		addSpan(&t.tracked.Listed, s)
 	}
-	t.add(v)
+	t.Add(v)
 }

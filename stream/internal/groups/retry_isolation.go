@@ -6,6 +6,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -168,17 +169,17 @@ func isolationOf(tx *store.Tx, a *command.Read, reads []store.GroupRead) (iso pr
 }
 
 // eachIsolated calls read for the streams of an XREADGROUP, in their order and under the rules of iso.
-func eachIsolated(iso protocol.Isolation, order readOrder, reads []store.GroupRead, limit *protocol.ReadLimit, read func(i int) error) error {
+func eachIsolated(iso protocol.Isolation, order entries.ReadOrder, reads []store.GroupRead, limit *protocol.ReadLimit, read func(i int) error) error {
 	limit.Isolation = iso
 	limit.Isolation.BarsLast = iso.BarsLast || iso.DefersLast
-	if err := order.each(limit, read); err != nil {
+	if err := order.Each(limit, read); err != nil {
 		return err
 	}
 	if !iso.DefersLast || limit.Entries > 0 {
 		return nil
 	}
 	limit.Isolation = protocol.Isolation{OnlyLast: true}
-	return order.each(limit, func(i int) error {
+	return order.Each(limit, func(i int) error {
 		if !reads[i].Fresh {
 			return nil
 		}
@@ -253,23 +254,23 @@ func SurveyStandings(tx *store.Tx, a *command.Read, reads []store.GroupRead) (re
 	return resp.Array(answers...), nil
 }
 
-// retaker applies the rules to a history or a claim, which deliver entries that are pending already.
-type retaker struct {
+// Retaker applies the rules to a history or a claim, which deliver entries that are pending already.
+type Retaker struct {
 	C        *store.Consumer // nil: the rules do not hold
 	held     int             // see countHeld
 	BarsLast bool            // the consumer has got an entry in this call, or may hold some on other shards
 }
 
-func newRetaker(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer) (retaker, error) {
+func newRetaker(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer) (Retaker, error) {
 	if c == nil || !tx.IsolatesConsumers(g) {
-		return retaker{}, nil
+		return Retaker{}, nil
 	}
 	held, err := countHeld(tx, h, g, c)
-	return retaker{C: c, held: held.all()}, err
+	return Retaker{C: c, held: held.all()}, err
 }
 
 // Bars reports whether the rules keep the next delivery of p from the consumer of t.
-func Bars(tx *store.Tx, t *retaker, g *store.Group, p store.PendingEntry) bool {
+func (t *Retaker) Bars(tx *store.Tx, g *store.Group, p store.PendingEntry) bool {
 	switch {
 	case t.C == nil:
 		return false
@@ -295,7 +296,7 @@ func releaseBarred(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, 
 
 // WithdrawOrRelease takes an entry from its owner, whose history has left it out.
 func WithdrawOrRelease(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, p store.PendingEntry) error {
-	if Withholds(tx, g, p) {
+	if HistoryWithholds(tx, g, p) {
 		return withdraw(tx, h, g, id, p)
 	}
 	return releaseBarred(tx, h, g, id, p)

@@ -84,7 +84,7 @@ func retryFits(tx *store.Tx, r *store.GroupRead, a *command.Read, iso protocol.I
 		return fits, err
 	}
 	if !a.Joined {
-		n, err := CountReady(tx, r.H, r.G)
+		n, err := CountDueRetries(tx, r.H, r.G)
 		return n > 0, err
 	}
 	due, isLast, err := nextRetry(tx, r.H, r.G)

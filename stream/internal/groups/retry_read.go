@@ -6,6 +6,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -20,7 +21,7 @@ const maxGoneRetries = 1000
 // due then, the next read begins with the new entries.
 // Entries that were deleted from the stream leave the group.
 func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra int, take *readTake) error {
-	most, freshWait := take.left, hasFresh(tx, r)
+	most, freshWait := take.Left, hasFresh(tx, r)
 	if freshWait {
 		most = (most + 1) / 2
 	}
@@ -28,15 +29,15 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 	passes, firstPassed := 0, store.ClaimPlace{}
 	lasts, firstLast := 0, store.ClaimPlace{}
 	deliver := func(id streamid.ID, p store.PendingEntry) (bool, error) {
-		crowdedOut := freshWait && take.full() && len(take.entries) > 0
+		crowdedOut := freshWait && take.Full() && len(take.Entries) > 0
 		if crowdedOut && tx.Level >= level.RetriesTakeTurns {
 			r.G.Retry.FreshFirst = true
 			tx.ChangedGroup(r.H, r.G)
 		}
-		if most == 0 || gone == 0 || take.full() || entries.Exhausted() {
+		if most == 0 || gone == 0 || take.Full() || entries.Exhausted() {
 			return false, nil
 		}
-		if take.limit.Isolation.BarsLast && comesAlone(tx, r.G, p) {
+		if take.Limit.Isolation.BarsLast && comesAlone(tx, r.G, p) {
 			if lasts++; lasts == 1 {
 				firstLast = store.ClaimPlace{Due: p.Due()}
 			}
@@ -44,7 +45,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			tx.ChangedGroup(r.H, r.G)
 			return lasts < maxLastsPassed, nil
 		}
-		raw, exists, passed, err := getOrPass(tx, r, take.limit, entries, id)
+		raw, exists, passed, err := getOrPass(tx, r, take.Limit, entries, id)
 		switch {
 		case passed:
 			if passes++; passes == 1 {
@@ -52,14 +53,14 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			}
 			return passes != maxPassed, nil
 		case err != nil:
-			return false, tx.CutAt(r, take.limit, err)
+			return false, tx.CutAt(r, take.Limit, err)
 		case !exists || r.H.Ends.Over(raw, tx.NowMS):
 			gone--
 			return true, retention.DropGone(tx, r.H, r.G, id)
 		case tx.Level >= level.Three && r.G.Retry.UsedUp(p): // MAX-DELIVERIES was lowered just now
 			gone--
 			return true, giveUp(tx, r.H, r.G, id, p)
-		case comesAlone(tx, r.G, p) && !take.limit.AdmitsLast():
+		case comesAlone(tx, r.G, p) && !take.Limit.AdmitsLast():
 			r.G.Retry.LastFirst = true
 			tx.ChangedGroup(r.H, r.G)
 			return false, nil
@@ -86,7 +87,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 	next, err := eachReady(tx, r.H, r.G, deliver)
 	if err == nil && passes == maxPassed {
 		from := store.MaxPlace(r.G.Local.Retry, r.G.Retry.From)
-		r.G.Local.Retry, err = eachLocalTurn(tx, r.H, r.G, turnRange{from, store.ClaimPlace{Due: readyBelow(tx.NowMS)}}, &take.limit.Skips, deliver)
+		r.G.Local.Retry, err = eachLocalTurn(tx, r.H, r.G, turnRange{from, store.ClaimPlace{Due: readyBelow(tx.NowMS)}}, &take.Limit.Skips, deliver)
 	}
 	if err = keyspace.FirstError(err, entries.Close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.G.Name, r.H.Name, err)
@@ -97,7 +98,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 	if lasts > 0 && firstLast.Less(next) {
 		next = firstLast
 	}
-	take.limit.Dropped = take.limit.Dropped || gone == 0
+	take.Limit.Dropped = take.Limit.Dropped || gone == 0
 	readyFrom(tx, r.H, r.G, next)
 	return nil
 }
@@ -171,8 +172,8 @@ func readyFrom(tx *store.Tx, h *store.Head, g *store.Group, next store.ClaimPlac
 	}
 }
 
-// CountReady returns how many pending entries are to be delivered again now, or about store.MaxRun if there are more.
-func CountReady(tx *store.Tx, h *store.Head, g *store.Group) (n int, err error) {
+// CountDueRetries returns how many pending entries are to be delivered again now, or about store.MaxRun if there are more.
+func CountDueRetries(tx *store.Tx, h *store.Head, g *store.Group) (n int, err error) {
 	if !g.Retry.On() || g.Pending == 0 {
 		return 0, nil
 	}
@@ -231,18 +232,18 @@ func giveBack(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer, mo
 //	has had its last delivery                it is not delivered, and its owner has lost it: it is spent
 //	otherwise                                it is delivered, and the delivery counts
 
-// ruling is the answer of that rule.
-type ruling uint8
+// Ruling is the answer of that rule.
+type Ruling uint8
 
 const (
-	RulingDeliver ruling = iota
+	RulingDeliver Ruling = iota
 	rulingWait
 	rulingSpent
 	RulingUsedUp
 )
 
 // rulingFor returns whether e may be delivered at nowMS. p may be nil.
-func rulingFor(p *store.RetryPolicy, e store.PendingEntry, nowMS int64) ruling {
+func rulingFor(p *store.RetryPolicy, e store.PendingEntry, nowMS int64) Ruling {
 	e.Turn = p.Renew(e) // the walk after a change of the policy may not have come to e yet
 	switch {
 	case e.Spent(nowMS), e.State == protocol.TurnUnfiltered:
@@ -257,7 +258,7 @@ func rulingFor(p *store.RetryPolicy, e store.PendingEntry, nowMS int64) ruling {
 
 // ClaimRuling returns whether c may claim e. JUSTID delivers nothing, so it may move an entry in its last delivery,
 // and the owner may use it as a heartbeat until the entry is spent.
-func ClaimRuling(tx *store.Tx, g *store.Group, c *store.Consumer, e store.PendingEntry, a *ClaimArgs) ruling {
+func ClaimRuling(tx *store.Tx, g *store.Group, c *store.Consumer, e store.PendingEntry, a *ClaimArgs) Ruling {
 	if tx.Level < level.Three || a.restores() {
 		return RulingDeliver
 	}
@@ -293,12 +294,12 @@ func mayForce(tx *store.Tx, h *store.Head, g *store.Group, e *Claimable, a *Clai
 			return false, err
 		}
 	}
-	return MatchesFilter(tx, a.filter, e.ID, e.Raw, &limit)
+	return entries.MatchesFilter(tx, a.filter, e.ID, e.Raw, &limit)
 }
 
-// Withholds reports whether a read of the history leaves e out. A paused group still answers histories, because
+// HistoryWithholds reports whether a read of the history leaves e out. A paused group still answers histories, because
 // a consumer that is told of none would never finish its entries.
-func Withholds(tx *store.Tx, g *store.Group, e store.PendingEntry) bool {
+func HistoryWithholds(tx *store.Tx, g *store.Group, e store.PendingEntry) bool {
 	if tx.Level < level.Three {
 		return g.Retry.UsedUp(e)
 	}

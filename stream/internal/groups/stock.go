@@ -6,11 +6,12 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 )
 
 // Blocks reports whether c is a command that can wait for entries.
-func Blocks(c *keyspace.Command) bool { return c == &XRead || c == &XReadGroup }
+func Blocks(c *keyspace.Command) bool { return c == &entries.XRead || c == &XReadGroup }
 
 // The first byte of a group's name in Stock says which entries count.
 const (
@@ -36,7 +37,7 @@ func Stock(tx *store.Tx, key []byte, group string) (int, error) {
 	case refusal != nil || g == nil:
 		return math.MaxInt32, nil
 	}
-	if _, must, err := MustAsk(tx, h, g); must || err != nil || mustRecount(tx, h, g) { // one read is enough for that
+	if _, must, err := MustAskLedger(tx, h, g); must || err != nil || mustRecount(tx, h, g) { // one read is enough for that
 		return 1, err
 	}
 	if withholdsAll(tx, h, g) {
@@ -44,7 +45,7 @@ func Stock(tx *store.Tx, key []byte, group string) (int, error) {
 	}
 	retries := 0
 	if group[:1] == StockAll {
-		if retries, err = CountReady(tx, h, g); err != nil {
+		if retries, err = CountDueRetries(tx, h, g); err != nil {
 			return 0, err
 		}
 	}

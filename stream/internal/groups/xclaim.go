@@ -49,7 +49,7 @@ type ClaimArgs struct {
 
 	filter *filter.Filter // of the group, once FORCE has needed it
 
-	Retaker retaker // see BeginClaim
+	Retaker Retaker // see BeginClaim
 }
 
 // restores reports whether the claim states a whole pending entry and delivers nothing. Redis sends its
@@ -213,7 +213,7 @@ func claim(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer, e *Cl
 		}
 		return v, outcome == ClaimTaken, err
 	}
-	if !a.force || !e.Exists || Bars(tx, &a.Retaker, g, a.counted(store.PendingEntry{Deliveries: 1})) {
+	if !a.force || !e.Exists || a.Retaker.Bars(tx, g, a.counted(store.PendingEntry{Deliveries: 1})) {
 		return v, false, nil
 	}
 	if barred, err := barsClaim(tx, h, g, a, false); err != nil || barred {
@@ -268,7 +268,7 @@ func ClaimPending(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer
 	} else if r != RulingDeliver {
 		return resp.Value{}, ClaimYoung, nil
 	}
-	if Bars(tx, &a.Retaker, g, a.counted(e.Pending)) {
+	if a.Retaker.Bars(tx, g, a.counted(e.Pending)) {
 		if e.Pending.CID != c.CID {
 			return resp.Value{}, ClaimYoung, nil
 		}

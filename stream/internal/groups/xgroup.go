@@ -305,7 +305,7 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if rules == nil {
 		return resp.OK, nil
 	}
-	return resp.OK, ConfigureGroup(tx, h, g, rules)
+	return resp.OK, Configure(tx, h, g, rules)
 }
 
 // XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in

@@ -78,7 +78,7 @@ func runXGroupCfgSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	return resp.OK, ConfigureGroup(tx, h, g, argv[4:])
+	return resp.OK, Configure(tx, h, g, argv[4:])
 }
 
 // CfgSetTarget is XGroupTarget for an XGROUP CFGSET with valid options. It also refuses limits that the group cannot have.
@@ -93,18 +93,18 @@ func CfgSetTarget(tx *store.Tx, argv [][]byte) (*store.Head, *store.Group, *resp
 	return h, g, refusal, err
 }
 
-// ConfigureGroup sets options of g that protocol.ParseGroupOptions has accepted.
-func ConfigureGroup(tx *store.Tx, h *store.Head, g *store.Group, options [][]byte) error {
+// Configure sets options of g that protocol.ParseGroupOptions has accepted.
+func Configure(tx *store.Tx, h *store.Head, g *store.Group, options [][]byte) error {
 	var rules protocol.GroupRules
 	if g.Retry != nil {
 		rules = g.Retry.GroupRules
 	}
 	_ = protocol.SetGroupOptions(options, &rules)
-	return SetGroupRules(tx, h, g, rules)
+	return SetRules(tx, h, g, rules)
 }
 
-// SetGroupRules gives g valid rules.
-func SetGroupRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupRules) error {
+// SetRules gives g valid rules.
+func SetRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupRules) error {
 	p := NewRetryPolicy(protocol.GroupRules{})
 	if g.Retry != nil {
 		*p = *g.Retry

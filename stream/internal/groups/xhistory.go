@@ -74,7 +74,7 @@ func runXHistory(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	reads, refusal, err := GroupReads(tx, &a)
+	reads, refusal, err := PrepareReads(tx, &a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -96,11 +96,11 @@ func runXHistory(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
-	most := len(take.entries)
-	if !take.full() { // there must not be another entry when the deliveries are counted
+	most := len(take.Entries)
+	if !take.Full() { // there must not be another entry when the deliveries are counted
 		most++
 	}
-	reply := resp.Pairs(resp.Bulk(tx.DB.Name(a.Keys[0])), resp.Array(take.entries...))
+	reply := resp.Pairs(resp.Bulk(tx.DB.Name(a.Keys[0])), resp.Array(take.Entries...))
 	return resp.Array(resp.BulkString(strconv.Itoa(most)), resp.Bulk(s.sum()), reply), nil
 }
 
@@ -110,7 +110,7 @@ func runXReviewed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil || !isInt {
 		return command.ErrSyntax, nil
 	}
-	reads, refusal, err := GroupReads(tx, &a)
+	reads, refusal, err := PrepareReads(tx, &a)
 	if err != nil || refusal != nil {
 		return resp.Null(), err
 	}
@@ -122,7 +122,7 @@ func runXReviewed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil || !bytes.Equal(seal, argv[2]) && !mutant.SealIgnored {
 		return resp.Null(), err
 	}
-	if slices.ContainsFunc(list, func(e reviewedEntry) bool { return Withholds(tx, r.G, e.PendingEntry) }) {
+	if slices.ContainsFunc(list, func(e reviewedEntry) bool { return HistoryWithholds(tx, r.G, e.PendingEntry) }) {
 		return resp.Null(), nil // the router leaves the call to one record, which takes these entries from the consumer
 	}
 	hasCompany := len(list) > 1 || a.Joined
@@ -155,7 +155,7 @@ func barsReviewed(tx *store.Tx, r *store.GroupRead, a *command.Read, list []revi
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(list, func(e reviewedEntry) bool { return Bars(tx, &t, r.G, e.PendingEntry) }), nil
+	return slices.ContainsFunc(list, func(e reviewedEntry) bool { return t.Bars(tx, r.G, e.PendingEntry) }), nil
 }
 
 // reviewedEntry is a pending entry that the stream still has.
@@ -300,7 +300,7 @@ func history(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.
 	if err != nil {
 		return nil, err
 	}
-	withheld := func(p store.PendingEntry) bool { return Withholds(tx, r.G, p) || Bars(tx, &t, r.G, p) }
+	withheld := func(p store.PendingEntry) bool { return HistoryWithholds(tx, r.G, p) || t.Bars(tx, r.G, p) }
 	err = eachOfHistory(tx, r, c, &take, withheld, func(id streamid.ID, p store.PendingEntry, exists bool) error {
 		r.After = id // for a second pass
 		switch {
@@ -311,12 +311,12 @@ func history(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.
 		}
 		return DeliverAgain(tx, r, c, id, p)
 	})
-	return take.entries, err
+	return take.Entries, err
 }
 
-// historyRetaker returns the retaker for a history of c. One that is a piece of a read leaves all last deliveries to ">", because
+// historyRetaker returns the Retaker for a history of c. One that is a piece of a read leaves all last deliveries to ">", because
 // c may hold entries in the other pieces.
-func historyRetaker(tx *store.Tx, r *store.GroupRead, c *store.Consumer, isPiece bool) (retaker, error) {
+func historyRetaker(tx *store.Tx, r *store.GroupRead, c *store.Consumer, isPiece bool) (Retaker, error) {
 	t, err := newRetaker(tx, r.H, r.G, c)
 	t.BarsLast = isPiece
 	return t, err
@@ -342,21 +342,21 @@ func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *re
 	existing := tx.EntryCursor(r.H)
 	err = tx.EachOwned(r.H, r.G, c, from, streamid.Max, func(id streamid.ID, p store.PendingEntry) (bool, error) {
 		if existing.Exhausted() {
-			take.left = 0
+			take.Left = 0
 		}
-		if take.full() {
+		if take.Full() {
 			return false, nil
 		}
 		raw, ok, err := existing.Get(id)
 		if err != nil {
-			return false, tx.CutAt(r, take.limit, err)
+			return false, tx.CutAt(r, take.Limit, err)
 		}
 		if ok = ok && !tx.Ended(r.H, raw); ok && withheld(p) {
-			take.limit.Skips -= 2 + len(raw)/keyspace.ReadUnit
-			r.Unfinished = take.limit.Skips <= 0 && take.limit.HeldSkips > 0
-			return take.limit.Skips > 0, f(id, p, ok)
+			take.Limit.Skips -= 2 + len(raw)/keyspace.ReadUnit
+			r.Unfinished = take.Limit.Skips <= 0 && take.Limit.HeldSkips > 0
+			return take.Limit.Skips > 0, f(id, p, ok)
 		}
-		if ok && comesAlone(tx, r.G, p) && !take.limit.AdmitsLast() {
+		if ok && comesAlone(tx, r.G, p) && !take.Limit.AdmitsLast() {
 			r.Unfinished = true
 			return false, nil
 		}
@@ -366,7 +366,7 @@ func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *re
 				return false, err
 			}
 		}
-		take.add(v)
+		take.Add(v)
 		return true, f(id, p, ok)
 	})
 	return keyspace.FirstError(err, existing.Close())

@@ -100,9 +100,9 @@ func groupsIn(tx *store.Tx, h *store.Head, size *store.ReplySize) ([]*store.Grou
 	return groups, err
 }
 
-// FullGroups returns the groups of h as XINFO STREAM FULL answers them, with up to count
+// FullInfo returns the groups of h as XINFO STREAM FULL answers them, with up to count
 // pending entries of each group and of each consumer. A zero count means all of them.
-func FullGroups(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
+func FullInfo(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
 	size := entries.ReplySize(tx)
 	groups, err := groupsIn(tx, h, size)
 	if err != nil {
@@ -117,7 +117,7 @@ func FullGroups(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
 	return resp.Array(rows...), nil
 }
 
-// fullGroup returns one group for FullGroups.
+// fullGroup returns one group for FullInfo.
 func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *store.ReplySize, lags *retention.LagCounter) (resp.Value, error) {
 	pending, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
 		return tx.EachPending(h, g, streamid.ID{}, streamid.Max, visit)

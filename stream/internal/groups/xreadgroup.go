@@ -55,9 +55,9 @@ var XReadGroup = keyspace.Command{
 	Run:  store.WithTx(runXReadGroup),
 }
 
-// The bounds of one XREADGROUP. Its streams share them (reply_shares.go), and the next call gets the rest.
+// The bounds of one XREADGROUP. Its streams share them (entries/read_shares.go), and the next call gets the rest.
 const (
-	MaxReadGroupEntries = 10_000
+	MaxReadGroupEntries = entries.MaxTaken
 	maxHistoryBytes     = 16 << 20 // on a view; see xhistory.go
 
 	// smallMemory is how many bytes of memory a reply may take beyond that. 10,000 small entries take 5 MiB more
@@ -72,9 +72,9 @@ func NoGroupToRead(key, group []byte) *resp.Value {
 	return &e
 }
 
-// GroupReads checks all streams of an XREADGROUP before any is read. It returns the first
+// PrepareReads checks all streams of an XREADGROUP before any is read. It returns the first
 // refusal, in Redis's order.
-func GroupReads(tx *store.Tx, a *command.Read) ([]store.GroupRead, *resp.Value, error) {
+func PrepareReads(tx *store.Tx, a *command.Read) ([]store.GroupRead, *resp.Value, error) {
 	reads, claims := make([]store.GroupRead, len(a.Keys)), a.Claims
 	for i, key := range a.Keys {
 		h, g, refusal, err := tx.StreamGroup(key, a.Group)
@@ -111,7 +111,7 @@ func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if a.Joined && tx.Level < level.LastDeliveryAlone {
 		return command.ErrSyntax, nil
 	}
-	reads, refusal, err := GroupReads(tx, &a)
+	reads, refusal, err := PrepareReads(tx, &a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -133,7 +133,7 @@ func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	order, err := orderOfGroupReads(tx, &a, reads)
 	if err == nil && len(reads) > 1 && !a.Joined && !iso.BarsLast {
-		err = owedLastFirst(tx, order.positions, reads, iso)
+		err = owedLastFirst(tx, order.Positions, reads, iso)
 	}
 	if err != nil {
 		return resp.Value{}, err
@@ -169,7 +169,7 @@ func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err := storeResults(tx, &a, reads); err != nil {
 		return resp.Value{}, err
 	}
-	return readReply(tx, &a, reply, memory-limit.Memory)
+	return entries.ReadReply(tx, &a, reply, memory-limit.Memory)
 }
 
 // readGroup adds the next entries of one stream to r.entries.
@@ -201,18 +201,6 @@ func readGroup(tx *store.Tx, r *store.GroupRead, a command.Read, limit *protocol
 	return err
 }
 
-// readReply returns the reply with the keys and entries of streams. With FIELDS, the reply does not show all memory that its entries
-// take, so that the units for these bytes are taken here.
-func readReply(tx *store.Tx, a *command.Read, streams []resp.Value, bytes int) (resp.Value, error) {
-	switch {
-	case streams == nil:
-		return resp.NullArray(), nil
-	case a.Fields != nil:
-		return resp.Pairs(streams...), tx.Step(bytes / keyspace.ReplyUnit)
-	}
-	return resp.Pairs(streams...), nil
-}
-
 // groupLimit returns the limits of an XREADGROUP whose reply may take so many bytes.
 func groupLimit(a *command.Read, bytes int) protocol.ReadLimit {
 	l := protocol.ReadLimit{Skips: protocol.MaxClaimSkips, MaxCount: MaxReadGroupEntries, MaxSize: int64(bytes), Memory: bytes + smallMemory, Joined: a.Joined}
@@ -225,32 +213,15 @@ func groupLimit(a *command.Read, bytes int) protocol.ReadLimit {
 	return l
 }
 
-// readTake collects the entries of one stream, within the limits of the call.
+// readTake collects the entries that an XREADGROUP takes from one stream.
 type readTake struct {
-	key     []byte
-	entries []resp.Value
-	left    int64               // number of entries that COUNT still allows
-	limit   *protocol.ReadLimit // of the whole call
-	fields  [][]byte            // of the option FIELDS
-	spare   []byte              // unused memory, into which addNew encodes the next entries
-	tracked *store.GroupRead    // lists the entries; nil unless the result is stored
+	entries.Take
+	spare   []byte           // unused memory, into which addNew encodes the next entries
+	tracked *store.GroupRead // lists the entries; nil unless the result is stored
 }
 
 func newReadTake(key []byte, a *command.Read, limit *protocol.ReadLimit) readTake {
-	return readTake{key: key, left: cmp.Or(a.Count, MaxReadGroupEntries), limit: limit, fields: a.Fields}
-}
-
-func (t *readTake) full() bool { return t.left <= 0 || t.limit.Full() }
-
-func (t *readTake) add(v resp.Value) {
-	if t.entries == nil {
-		t.limit.Stream(t.key)
-	}
-	t.limit.Memory -= keyspace.ReplyMemory(&v) // with all fields, because they share their memory
-	v = protocol.Project(v, t.fields)
-	t.entries = append(t.entries, v)
-	t.left--
-	t.limit.Entry(v)
+	return readTake{Take: entries.NewTake(key, a, limit)}
 }
 
 // addNew takes an entry that was never delivered, with extra zeros behind its fields. A plain entry is encoded at once, which takes
@@ -259,7 +230,7 @@ func (t *readTake) addNew(id streamid.ID, raw []byte, extra int) error {
 	if t.tracked != nil {
 		listNew(t.tracked, id)
 	}
-	if extra > 0 || t.fields != nil {
+	if extra > 0 || t.Fields != nil {
 		v, err := store.EntryValueWith(id, raw, extra)
 		if err != nil {
 			return err
@@ -267,18 +238,18 @@ func (t *readTake) addNew(id streamid.ID, raw []byte, extra int) error {
 		for i := range extra {
 			v.Elems[2+i] = resp.Int(0)
 		}
-		t.add(v)
+		t.Add(v)
 		return nil
 	}
 	if need := 64 + len(raw); cap(t.spare) < need {
-		t.spare = make([]byte, 0, max(need, min(need*len(t.entries), 8<<10))) // so that little is left over
+		t.spare = make([]byte, 0, max(need, min(need*len(t.Entries), 8<<10))) // so that little is left over
 	}
 	b, err := entries.AppendEntryReply(t.spare, id, raw)
 	if err != nil {
 		return err
 	}
 	t.spare = b[len(b):]
-	t.add(resp.Encoded(2, slices.Clip(b)))
+	t.Add(resp.Encoded(2, slices.Clip(b)))
 	return nil
 }
 
@@ -301,12 +272,12 @@ func deliver(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.
 		return nil, err
 	}
 	take := newReadTake(r.H.Name, a, limit)
-	take.left = min(take.left, tokens)
+	take.Left = min(take.Left, tokens)
 	if tracks(tx, a) {
 		take.tracked = r
 	}
 	err = fill(tx, r, c, a, &take)
-	return take.entries, keyspace.FirstError(spendRate(tx, r.H, r.G, len(take.entries)), err)
+	return take.Entries, keyspace.FirstError(spendRate(tx, r.H, r.G, len(take.Entries)), err)
 }
 
 // prepareLimits frees the places of entries that have timed out, and lets a partition ask for what the read will lack.
@@ -337,16 +308,16 @@ func claimLacksAllowance(tx *store.Tx, r *store.GroupRead, a *command.Read) (boo
 
 // fill is deliver for the consumer c, once RATE has bounded take.
 func fill(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
-	if take.limit.Isolation.OnlyLast {
+	if take.Limit.Isolation.OnlyLast {
 		return fillPending(tx, r, c, a, take)
 	}
-	if r.G.Retry.On() && r.G.Retry.FreshFirst && !take.limit.Isolation.PrefersLast {
+	if r.G.Retry.On() && r.G.Retry.FreshFirst && !take.Limit.Isolation.PrefersLast {
 		r.G.Retry.FreshFirst = false
 		tx.ChangedGroup(r.H, r.G)
-		if err := fillFresh(tx, r, c, a, take); err != nil && !passOver(tx, r, take.limit, err) {
+		if err := fillFresh(tx, r, c, a, take); err != nil && !passOver(tx, r, take.Limit, err) {
 			return err
 		}
-		if take.full() {
+		if take.Full() {
 			return nil
 		}
 		return fillPending(tx, r, c, a, take)
@@ -371,7 +342,7 @@ func fillPending(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command
 	case r.G.Retry.On() && r.Owned:
 	case r.G.Retry.On() && !a.NoAck:
 		if tx.Level >= level.PlacesAreJobs {
-			take.left = min(take.left, pendingLeft(tx, r.H, r.G))
+			take.Left = min(take.Left, pendingLeft(tx, r.H, r.G))
 		}
 		return deliverRetries(tx, r, c, claimColumns(a), take)
 	case a.Claims && !r.G.Retry.On():
@@ -382,19 +353,19 @@ func fillPending(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command
 
 // fillFresh takes the new entries, and the ready ones of an ordered group.
 func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
-	extra, limit := claimColumns(a), take.limit
+	extra, limit := claimColumns(a), take.Limit
 	room := roomForNew(tx, r.H, r.G)
 	if r.Cut || room <= 0 || r.G.Waits() {
 		return nil
 	}
-	take.left = min(take.left, room)
+	take.Left = min(take.Left, room)
 	if err := deliverRefiltered(tx, r, c, a, take); err != nil || r.Cut {
 		return err
 	}
 	if r.G.Ordered() {
 		return deliverOrdered(tx, r, c, extra, take)
 	}
-	if !r.HasNew() || take.full() || r.G.Filters() && limit.Skips <= 0 {
+	if !r.HasNew() || take.Full() || r.G.Filters() && limit.Skips <= 0 {
 		return nil
 	}
 	from, err := r.G.Delivered.Succ()
@@ -430,7 +401,7 @@ func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.R
 				return false, err
 			}
 		}
-		return !take.full() && (only == nil || limit.Skips > 0), nil
+		return !take.Full() && (only == nil || limit.Skips > 0), nil
 	})
 	return tx.CutAt(r, limit, err)
 }
@@ -457,8 +428,8 @@ func deliverNew(tx *store.Tx, r *store.GroupRead, c *store.Consumer, id streamid
 // pending for the longest time first. Entries that were deleted from the stream are skipped, or leave an ordered group.
 func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdleMS int64, take *readTake) error {
 	gone := maxGoneRetries
-	next, err := tx.EachClaimable(r, store.ClaimableBelow(tx.NowMS, minIdleMS), &take.limit.Skips, func(id streamid.ID, raw []byte, p store.PendingEntry) (bool, error) {
-		if take.full() || gone == 0 || p.CID == 0 && lacksPlace(tx, r.H, r.G) {
+	next, err := tx.EachClaimable(r, store.ClaimableBelow(tx.NowMS, minIdleMS), &take.Limit.Skips, func(id streamid.ID, raw []byte, p store.PendingEntry) (bool, error) {
+		if take.Full() || gone == 0 || p.CID == 0 && lacksPlace(tx, r.H, r.G) {
 			return false, nil
 		}
 		if raw == nil {
@@ -477,10 +448,10 @@ func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdle
 		c.ActiveMS = tx.NowMS
 		return true, tx.MovePending(r.H, r.G, id, c, p)
 	})
-	if err != nil && passOver(tx, r, take.limit, err) {
+	if err != nil && passOver(tx, r, take.Limit, err) {
 		err = nil
 	}
-	if err = tx.CutAt(r, take.limit, err); err == nil && !r.Owned {
+	if err = tx.CutAt(r, take.Limit, err); err == nil && !r.Owned {
 		tx.SkippedTo(r.H, r.G, next)
 	}
 	return err
@@ -488,7 +459,7 @@ func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdle
 
 // ReadyXReadGroup reports whether a blocked XREADGROUP would answer entries or an error.
 func ReadyXReadGroup(tx *store.Tx, a *command.Read) (bool, error) {
-	reads, refusal, err := GroupReads(tx, a)
+	reads, refusal, err := PrepareReads(tx, a)
 	if refusal != nil || err != nil {
 		return true, err
 	}
@@ -532,7 +503,7 @@ func readAsks(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
 	if mustRecount(tx, r.H, r.G) {
 		return true, nil
 	}
-	if _, must, err := MustAsk(tx, r.H, r.G); must || err != nil {
+	if _, must, err := MustAskLedger(tx, r.H, r.G); must || err != nil {
 		return must, err
 	}
 	return claimLacksAllowance(tx, r, a)

@@ -188,5 +188,5 @@ func hasEntryOf(tx *store.Tx, h *store.Head, l *letter) (bool, error) {
 		return false, err
 	}
 	words, err := protocol.EntryWords(raw)
-	return slices.EqualFunc(OwnWords(words), l.words, bytes.Equal), err
+	return slices.EqualFunc(WithoutLetterFields(words), l.words, bytes.Equal), err
 }

@@ -33,7 +33,7 @@ func runXWeigh(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	reads, refusal, err := GroupReads(tx, &a)
+	reads, refusal, err := PrepareReads(tx, &a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}

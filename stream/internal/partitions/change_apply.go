@@ -156,7 +156,7 @@ func applyCommand(tx *store.Tx, c *change, p int, word []byte) (resp.Value, erro
 	case err != nil || g == nil && cmd != &groups.XGroupCreate:
 		return resp.Null(), err
 	case cmd == &groups.XGroupCfgSet: // its DEAD-LETTER names a root, which is in another slot
-		return resp.OK, groups.ConfigureGroup(tx, h, g, words[4:])
+		return resp.OK, groups.Configure(tx, h, g, words[4:])
 	case cmd == &groups.XGroupDelConsumer:
 		return applyDelConsumer(tx, h, g, words)
 	case cmd == &groups.XGroupDestroy:

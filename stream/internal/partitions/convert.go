@@ -235,7 +235,7 @@ func obstacleIn(tx *store.Tx, h *store.Head, l *partition.Layout) (string, error
 			return "has the group '" + keyspace.InText(g.Name) + "', which is fair by another field", nil
 		case g.Ordered() && !bytes.Equal(g.OrderedBy(), l.Field):
 			return "has the group '" + keyspace.InText(g.Name) + "', which is ordered by another field", nil
-		case groups.RefuseOver(tx, g.Limits(), l.Len()) != nil:
+		case groups.RefuseLimitsOver(tx, g.Limits(), l.Len()) != nil:
 			return "has the group '" + keyspace.InText(g.Name) + "', whose MAX-PENDING or RATE is below the number of partitions", nil
 		}
 	}

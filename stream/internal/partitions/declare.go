@@ -92,7 +92,7 @@ func applyResume(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	if g == nil || h.Part.Change > c.number {
 		return resp.OK, err
 	}
-	return resp.OK, groups.ConfigureGroup(tx, h, g, [][]byte{[]byte("PAUSED"), []byte("NO")})
+	return resp.OK, groups.Configure(tx, h, g, [][]byte{[]byte("PAUSED"), []byte("NO")})
 }
 
 // afterResume repeats the step RESUME of a group if a change may have overtaken it. If the root h has paused or destroyed the group

@@ -35,7 +35,7 @@ func runXReady(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	reads, refusal, err := groups.GroupReads(tx, &a)
+	reads, refusal, err := groups.PrepareReads(tx, &a)
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -81,7 +81,7 @@ func outlook(tx *store.Tx, r *store.GroupRead) (o protocol.Outlook, err error) {
 	asked := false
 	if tx.HasAllowances(h, g) {
 		asked = groups.AwaitsAllowance(tx, g)
-		retries, err := groups.CountReady(tx, h, g)
+		retries, err := groups.CountDueRetries(tx, h, g)
 		if err != nil {
 			return 0, err
 		}
@@ -408,7 +408,7 @@ func retake(tx *store.Tx, s *survey, c *store.Consumer, entries *store.EntryCurs
 		return groups.ClaimPending(tx, s.H, s.G, c, groups.Claimable{ID: id, Pending: p, Raw: raw, Exists: exists}, &s.claim)
 	case !exists || tx.Ended(s.H, raw):
 		return goneEntry(id), groups.ClaimTaken, nil
-	case groups.Withholds(tx, s.G, p), groups.Bars(tx, &s.claim.Retaker, s.G, p):
+	case groups.HistoryWithholds(tx, s.G, p), s.claim.Retaker.Bars(tx, s.G, p):
 		return v, groups.ClaimYoung, groups.WithdrawOrRelease(tx, s.H, s.G, id, p)
 	}
 	if v, err = store.EntryValue(id, raw); err != nil {

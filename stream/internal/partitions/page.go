@@ -125,7 +125,7 @@ func (w *pageWriter) addEntry(id streamid.ID, raw []byte) (more bool, err error)
 		return false, nil
 	}
 	var limit protocol.ReadLimit
-	ok, err := groups.MatchesFilter(w.tx, w.filter, id, raw, &limit)
+	ok, err := entries.MatchesFilter(w.tx, w.filter, id, raw, &limit)
 	row := protocol.PageRow{ID: id}
 	if w.filter != nil {
 		row.Units = min(max(-limit.Skips, 1), protocol.FilterUnits)
@@ -204,10 +204,10 @@ func runXSummary(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		if err != nil || !h.IsPartition() {
 			return errNoPartition, err
 		}
-		fields, err := groups.StreamFields(tx, h, max(groups.RadixSample(tx)/uint64(h.Part.Count), 1))
+		fields, err := entries.InfoFields(tx, h, max(entries.RadixSample(tx)/uint64(h.Part.Count), 1))
 		full := resp.Int(int64(h.GroupCount))
 		if err == nil && count >= 0 {
-			full, err = groups.FullGroups(tx, h, count)
+			full, err = groups.FullInfo(tx, h, count)
 		}
 		if err = keyspace.FirstError(err, size.Add(&full)); err != nil {
 			return entries.SizedReply(tx, resp.Value{}, err)

@@ -33,7 +33,7 @@ func watchAllowances(tx *store.Tx, h *store.Head, g *store.Group) error {
 	if !tx.HasAllowances(h, g) || g.Gone || retention.MirrorOf(tx, h.Name) != nil {
 		return nil
 	}
-	needs, must, err := groups.MustAsk(tx, h, g)
+	needs, must, err := groups.MustAskLedger(tx, h, g)
 	if must {
 		return beginWant(tx, h, g, needs)
 	}
@@ -93,7 +93,7 @@ func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			all.Refused[k].UntilMS = 0
 		}
 	}
-	needs, err := groups.NeedsOf(tx, h, g)
+	needs, err := groups.LedgerNeeds(tx, h, g)
 	if handsOver {
 		needs[protocol.OfRate].Over = 0
 	}

@@ -55,7 +55,9 @@ func parseRestore(tx *store.Tx, name []byte, words [][]byte) (*restoration, *res
 		return nil, &command.ErrSyntax
 	}
 	l, t, adoptions, ok := protocol.DecodeDefinition(words[0])
-	tooLow := func(g protocol.GroupTemplate) bool { return groups.RefuseOver(tx, g.Rules.Limits, l.Len()) != nil }
+	tooLow := func(g protocol.GroupTemplate) bool {
+		return groups.RefuseLimitsOver(tx, g.Rules.Limits, l.Len()) != nil
+	}
 	if !ok || !bytes.Equal(l.Name, name) || slices.ContainsFunc(t.Groups, tooLow) {
 		return nil, &errDefinition
 	}
