@@ -8,13 +8,11 @@ import (
 	"unicode/utf8"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -94,28 +92,6 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, keyspace.FirstError(err, setMirrors(tx, all))
 }
 
-func setMirrors(tx *store.Tx, all []protocol.Mirror) error {
-	tx.State.Mirrors = all
-	b, err := json.Marshal(all)
-	return keyspace.FirstError(err, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemMirrors), b))
-}
-
-// holdingMirror returns the index of the mirror with a name, or -1 if there is none or it was promoted.
-func holdingMirror(tx *store.Tx, name string) int {
-	return slices.IndexFunc(tx.State.Mirrors, func(m protocol.Mirror) bool { return m.Name == name && m.Holds() })
-}
-
-func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
-	ms, ok := command.ParseInt(word)
-	i := holdingMirror(tx, name)
-	if !ok || ms < 0 || i < 0 {
-		return resp.Null(), nil
-	}
-	all := slices.Clone(tx.State.Mirrors)
-	all[i].BehindMS = ms
-	return resp.OK, setMirrors(tx, all)
-}
-
 // withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
 func withMirror(all []protocol.Mirror, m protocol.Mirror) ([]protocol.Mirror, error) {
 	var old protocol.Mirror
@@ -156,6 +132,28 @@ func withMirror(all []protocol.Mirror, m protocol.Mirror) ([]protocol.Mirror, er
 
 func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
+// holdingMirror returns the index of the mirror with a name, or -1 if there is none or it was promoted.
+func holdingMirror(tx *store.Tx, name string) int {
+	return slices.IndexFunc(tx.State.Mirrors, func(m protocol.Mirror) bool { return m.Name == name && m.Holds() })
+}
+
+func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
+	ms, ok := command.ParseInt(word)
+	i := holdingMirror(tx, name)
+	if !ok || ms < 0 || i < 0 {
+		return resp.Null(), nil
+	}
+	all := slices.Clone(tx.State.Mirrors)
+	all[i].BehindMS = ms
+	return resp.OK, setMirrors(tx, all)
+}
+
+func setMirrors(tx *store.Tx, all []protocol.Mirror) error {
+	tx.State.Mirrors = all
+	b, err := json.Marshal(all)
+	return keyspace.FirstError(err, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemMirrors), b))
+}
+
 // _MIRRORS: the mirrors of the shard, as JSON.
 var mirrorsCmd = keyspace.Command{
 	Command: command.Command{
@@ -165,128 +163,6 @@ var mirrorsCmd = keyspace.Command{
 	Run: store.WithTx(func(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 		return jsonValue(store.LoadMirrors(tx.KV, tx.FirstSlot))
 	}),
-}
-
-// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed. It answers null, and they
-// are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the stream's origin.
-var mirrored = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Decides whether a write of a mirror is run.",
-	},
-	Work: keyspace.ValueWork,
-	Run:  store.WithTx(runMirrored),
-}
-
-func runMirrored(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	if tx.State.Sys.Partitioned {
-		if h, err := tx.LoadHead(argv[1]); err != nil || h != nil && h.Part != nil {
-			return resp.Null(), err
-		}
-	}
-	return admitMirror(tx, argv)
-}
-
-// admitMirror is _MIRRORED for any stream.
-func admitMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	epoch, _ := keyspace.ParseUnsigned(argv[2])
-	last, _ := protocol.ParseID(argv[3], 0)
-	number, _ := keyspace.ParseUnsigned(argv[4])
-	if m := retention.MirrorOf(tx, argv[1]); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch {
-		return resp.Null(), nil
-	}
-	h, refusal, err := tx.Stream(argv[1])
-	if h == nil && refusal == nil && err == nil && last.IsZero() {
-		h, err = tx.CreateStream(argv[1])
-	}
-	switch {
-	case err != nil || refusal != nil:
-		return keyspace.Refused(refusal, err)
-	case h == nil || h.Last != last:
-		return resp.Null(), nil
-	case number != 0:
-		h.SetOrigin(protocol.Origin{Epoch: epoch, Number: number})
-		tx.Dirty(h)
-	}
-	tx.Mirroring = true
-	if tx.Level >= level.Three {
-		err = putOff(tx, h)
-	}
-	return resp.OK, err
-}
-
-// putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
-func putOff(tx *store.Tx, h *store.Head) error {
-	if p := h.Policy; p != nil && len(p.Ages.Marks) > 2*store.AgeParts { // no trim drops them meanwhile
-		maxAgeMS, _ := p.MaxAgeMS.Get()
-		ageMS, _, err := retention.ApparentAge(tx, int64(maxAgeMS))
-		if err != nil {
-			return err
-		}
-		p.Ages.Keep(tx.NowMS - ageMS)
-		tx.Dirty(h)
-	}
-	if h.Compaction.Field == "" {
-		return nil
-	}
-	return tx.Wake(h, tx.NowMS+store.MirroredPauseMS) // to compact the new entries then
-}
-
-var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
-
-// RefuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
-func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
-	if tx.Mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
-		return nil
-	}
-	switch c.Name {
-	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
-		return nil
-	}
-	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // the stream's own delayed entries may be in the mirror's way
-		if h, _ := tx.LoadHead(argv[2]); h == nil || !h.Carried { // XSCHED meets the same error
-			return nil
-		}
-	}
-	if c.Group == keyspace.ScriptGroup { // the commands of a script come here one by one
-		return nil
-	}
-	if c.Name == "_flush" && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) {
-		return &errFlushMirrored
-	}
-	for _, i := range c.KeyIndexes(argv) {
-		m := mirrorOfKey(tx, c, argv[i])
-		if m != nil && c.Name == "del" { // a value of another type is in the mirror's way
-			if h, _ := tx.LoadHead(argv[i]); h == nil || h.Type != keyspace.TypeStream { // DEL meets the same error
-				continue
-			}
-		}
-		if m != nil {
-			return m.RefuseWrite(argv[i])
-		}
-	}
-	return nil
-}
-
-// mirrorOfKey is retention.MirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
-func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirror {
-	root, p, ok := partition.ParseName(name)
-	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
-		if h, err := tx.LoadHead(name); err == nil && h == nil {
-			name = root
-		}
-	}
-	return retention.MirrorOf(tx, name)
-}
-
-// RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
-func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
-	mirrored := func(name []byte) bool { return retention.MirrorOf(tx, name) != nil }
-	if all && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) || slices.ContainsFunc(names, mirrored) {
-		return &errFlushMirrored
-	}
-	return nil
 }
 
 // PauseMirrors pauses the mirrors of a shard that follow their source, and returns the names of all that are paused then.

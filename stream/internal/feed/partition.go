@@ -3,74 +3,19 @@ package feed
 import (
 	"math"
 	"slices"
-	"strconv"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
-	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/partitions"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
-	"millrace/stream/rdb"
 )
 
 // A mirror defines its copy of a partitioned stream by the changes that a client could make, so that the copy is
 // a working stream whenever it is promoted. Only entries, watermarks and the positions of groups go to the partitions directly.
-
-// feedPart describes the root or partition h.
-func feedPart(tx *store.Tx, h *store.Head) (*protocol.FeedPart, error) {
-	p := &protocol.FeedPart{Root: h.Part.Stamp.Number, Busy: h.Part.Phase == store.PhaseClosed}
-	if h.IsPartition() {
-		p.Closed, p.Cuts = h.ClosedUpTo(), h.Part.Family.Cuts
-		return p, nil
-	}
-	own := partitions.OptionsOf(h)
-	o := protocol.RetentionOf(&rdb.Stream{Policy: own.Rules.Append(nil), Compact: []byte(h.Compaction.Field)})
-	o["idmp-duration"], o["idmp-maxsize"] = strconv.FormatUint(own.IDMPSeconds, 10), strconv.FormatUint(own.IDMPSize, 10)
-	p.Options = o.ForFeed()
-	source, err := partitions.DeadLetterSource(tx, h)
-	if source != nil {
-		p.Source = source.Name
-	}
-	if err == nil {
-		p.Layout, err = retention.LoadLayout(tx, h)
-	}
-	return p, err
-}
-
-// _HEAD key [STATE]: the FeedHead of one stream, without its cursor. Its Number is 0 if there is none.
-var headCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Describes one stream for a mirror.",
-	},
-	Run: store.WithTx(runHead),
-}
-
-func runHead(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	withState, ok := wantsState(tx, argv[2:])
-	if !ok {
-		return *command.WrongArity("_head"), nil
-	}
-	c := store.Walk{Tx: tx}
-	h, err := c.Stream(argv[1])
-	if err != nil || h == nil {
-		return jsonValue(protocol.FeedHead{}, err)
-	}
-	head, err := feedHead(&c, h, withState)
-	if err == nil && head.Part != nil {
-		var m *protocol.Mirror
-		if m, err = partitions.CopiedBy(tx, h); m != nil {
-			head.Part.Epoch = m.Epoch
-		}
-	}
-	return jsonValue(head, err)
-}
 
 // _MIRRORPART key epoch last origin number [watermark]: _MIRRORED for the partition with a value number, which it never creates. It
 // also sets the watermark, which may lower it.
@@ -163,44 +108,4 @@ func spreadsByLetters(tx *store.Tx, h *store.Head, change []byte) (bool, error) 
 	}
 	names, err := partitions.DeadLetterNames(tx, h)
 	return len(names) > 0, err
-}
-
-// maxWokenAtPromotion bounds the names on the agenda that a promotion looks at. Further copies wait for store.MirroredPauseMS at most.
-const maxWokenAtPromotion = 1024
-
-// wakeCopies makes the streams due whose work has rested until the promotion. Below level.MirrorsCarryState these are only the
-// partitions that may have to release their children.
-func wakeCopies(tx *store.Tx) error {
-	all := tx.Level >= level.MirrorsCarryState
-	if !tx.State.Sys.Partitioned && !all {
-		return nil
-	}
-	var names [][]byte
-	left := maxWokenAtPromotion
-	err := tx.EachSection(func(sec *keyspace.Section) (bool, error) {
-		t := sec.Times(kv.SystemAgenda)
-		if !t.Due(tx.NowMS + store.MirroredPauseMS) {
-			return true, nil
-		}
-		lo, hi := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, t.FirstMS)
-		err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
-			atMS, name := keyspace.TimeOfKey(key)
-			if _, _, ok := partition.ParseName(name); ok || all {
-				names = append(names, slices.Clone(name))
-			}
-			left--
-			return left > 0 && atMS <= tx.NowMS+store.MirroredPauseMS, nil
-		})
-		return left > 0, err
-	})
-	for _, name := range names {
-		h, errHead := tx.LoadHead(name)
-		err = keyspace.FirstError(err, errHead)
-		isParent := h.IsPartition() && h.Part.Owes > 0
-		isCopy := all && h != nil && h.Origin.Epoch != 0
-		if err == nil && (isParent || isCopy) {
-			err = tx.Wake(h, tx.NowMS)
-		}
-	}
-	return err
 }

@@ -30,19 +30,45 @@ import (
 //
 // The spans come from the journal (store/state.go), or cover whole sections if that has a gap.
 
-// mergeSpans sorts spans, and joins those that overlap or touch.
-func mergeSpans(spans []protocol.StateSpan) (merged []protocol.StateSpan) {
-	slices.SortFunc(spans, protocol.StateSpan.Compare)
-	for _, s := range spans {
-		if n := len(merged) - 1; n >= 0 && merged[n].Section == s.Section && bytes.Equal(merged[n].Group, s.Group) {
-			if before, _ := s.From.Pred(); s.From.IsZero() || !merged[n].To.Less(before) {
-				merged[n].To = streamid.Greater(merged[n].To, s.To)
-				continue
-			}
-		}
-		merged = append(merged, s)
+// _STATE key query: the StatePage for a StateQuery, both as JSON.
+var stateCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_state", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryState,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+		Summary: "Returns a page of the state of a stream for a mirror.",
+	},
+	Run: store.WithTx(runState),
+}
+
+func runState(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	var q protocol.StateQuery
+	backwards := func(s protocol.StateSpan) bool { return s.To.Less(s.From) }
+	if json.Unmarshal(argv[2], &q) != nil || len(q.Spans) > protocol.MaxStateSpans || slices.ContainsFunc(q.Spans, backwards) || tx.Journal == nil {
+		return command.ErrSyntax, nil
 	}
-	return merged
+	h, err := (&store.Walk{Tx: tx}).Stream(argv[1])
+	if err != nil || h == nil {
+		return jsonValue(protocol.StatePage{}, err)
+	}
+	p, err := newPager(tx, h, q.NoGroups)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	page := protocol.StatePage{Number: h.Number, Last: h.Last, Digest: p.base.Digest(), Base: p.base}
+	if h.IsPartition() {
+		page.Cuts = len(h.Part.Family.Cuts)
+	}
+	var spans []protocol.StateSpan
+	more := false
+	if q.Since != nil {
+		spans, more = p.changes(&q, &page)
+	}
+	if q.Whole {
+		spans = p.whole()
+	}
+	err = p.read(append(spans, q.Spans...), &page)
+	page.Complete = !more && len(page.Rest) == 0
+	return jsonValue(&page, err)
 }
 
 // pager reads a page.
@@ -170,6 +196,21 @@ func (p *pager) read(spans []protocol.StateSpan, page *protocol.StatePage) error
 	return nil
 }
 
+// mergeSpans sorts spans, and joins those that overlap or touch.
+func mergeSpans(spans []protocol.StateSpan) (merged []protocol.StateSpan) {
+	slices.SortFunc(spans, protocol.StateSpan.Compare)
+	for _, s := range spans {
+		if n := len(merged) - 1; n >= 0 && merged[n].Section == s.Section && bytes.Equal(merged[n].Group, s.Group) {
+			if before, _ := s.From.Pred(); s.From.IsZero() || !merged[n].To.Less(before) {
+				merged[n].To = streamid.Greater(merged[n].To, s.To)
+				continue
+			}
+		}
+		merged = append(merged, s)
+	}
+	return merged
+}
+
 // readSpan returns the ID up to which it has read s.
 func (p *pager) readSpan(s protocol.StateSpan, g *dump.GroupDump) (streamid.ID, error) {
 	switch s.Section {
@@ -185,45 +226,4 @@ func (p *pager) readSpan(s protocol.StateSpan, g *dump.GroupDump) (streamid.ID, 
 		err = nil
 	}
 	return s.To, err
-}
-
-// _STATE key query: the StatePage for a StateQuery, both as JSON.
-var stateCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_state", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryState,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns a page of the state of a stream for a mirror.",
-	},
-	Run: store.WithTx(runState),
-}
-
-func runState(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	var q protocol.StateQuery
-	backwards := func(s protocol.StateSpan) bool { return s.To.Less(s.From) }
-	if json.Unmarshal(argv[2], &q) != nil || len(q.Spans) > protocol.MaxStateSpans || slices.ContainsFunc(q.Spans, backwards) || tx.Journal == nil {
-		return command.ErrSyntax, nil
-	}
-	h, err := (&store.Walk{Tx: tx}).Stream(argv[1])
-	if err != nil || h == nil {
-		return jsonValue(protocol.StatePage{}, err)
-	}
-	p, err := newPager(tx, h, q.NoGroups)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	page := protocol.StatePage{Number: h.Number, Last: h.Last, Digest: p.base.Digest(), Base: p.base}
-	if h.IsPartition() {
-		page.Cuts = len(h.Part.Family.Cuts)
-	}
-	var spans []protocol.StateSpan
-	more := false
-	if q.Since != nil {
-		spans, more = p.changes(&q, &page)
-	}
-	if q.Whole {
-		spans = p.whole()
-	}
-	err = p.read(append(spans, q.Spans...), &page)
-	page.Complete = !more && len(page.Rest) == 0
-	return jsonValue(&page, err)
 }

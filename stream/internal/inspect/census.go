@@ -52,6 +52,19 @@ var censusStreams = keyspace.Command{
 	Run: store.WithTx(runCensusStreams),
 }
 
+func runCensusStreams(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	c := store.Walk{Tx: tx}
+	var rows []resp.Value
+	for len(rows) < len(argv)-1 && c.Work < CensusStep {
+		row, err := streamRow(&c, argv[1+len(rows)])
+		if err != nil {
+			return resp.Value{}, err
+		}
+		rows = append(rows, row)
+	}
+	return resp.Array(rows...), nil
+}
+
 // _CENSUSGROUPS key from: some groups of a stream whose names are not below from.
 var censusGroups = keyspace.Command{
 	Command: command.Command{
@@ -69,17 +82,42 @@ var censusGroups = keyspace.Command{
 	}),
 }
 
-func runCensusStreams(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	c := store.Walk{Tx: tx}
+// _CENSUSPARTS from key [key …]: the number of keys that are finished, and the rows of the first partitions. A key that is no
+// partition has a null row. If there is one row more than finished keys, its last groups are missing, and the next call
+// begins with that key. from is the least name of a group in the first row.
+var censusParts = keyspace.Command{
+	Command: command.Command{
+		Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
+		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
+		Summary: "Describes some partitions of a stream.",
+	},
+	Run: store.WithTx(runCensusParts),
+}
+
+func runCensusParts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	c, from, finished := store.Walk{Tx: tx}, argv[1], int64(0)
 	var rows []resp.Value
-	for len(rows) < len(argv)-1 && c.Work < CensusStep {
-		row, err := streamRow(&c, argv[1+len(rows)])
+	for _, name := range argv[2:] {
+		h, err := c.Stream(name)
 		if err != nil {
 			return resp.Value{}, err
 		}
-		rows = append(rows, row)
+		row, more := resp.Null(), false
+		if h.IsPartition() {
+			groups, err := walkGroups(&c, h, from)
+			if err != nil {
+				return resp.Value{}, err
+			}
+			row, more = censusRow(h, groups), len(groups.Elems) > 0 && c.Work >= CensusStep
+		}
+		if rows, from = append(rows, row), nil; !more {
+			finished++
+		}
+		if c.Work >= CensusStep {
+			break
+		}
 	}
-	return resp.Array(rows...), nil
+	return resp.Array(resp.Int(finished), resp.Array(rows...)), nil
 }
 
 // streamRow returns an element of the reply of _CENSUSSTREAMS.
@@ -114,6 +152,15 @@ func censusRow(h *store.Head, groups resp.Value) resp.Value {
 	return row
 }
 
+// pendingIn returns the number of pending entries in all groups of the partition h.
+func pendingIn(c *store.Walk, h *store.Head) (n uint64, err error) {
+	err = c.EachGroup(h, nil, func(g *store.Group) (bool, error) {
+		n += g.Pending
+		return true, nil
+	})
+	return n, err
+}
+
 // walkGroups returns the rows of the groups of h from a name on: at least one, and more until the step ends.
 func walkGroups(c *store.Walk, h *store.Head, from []byte) (resp.Value, error) {
 	var rows []resp.Value
@@ -126,35 +173,6 @@ func walkGroups(c *store.Walk, h *store.Head, from []byte) (resp.Value, error) {
 		return c.Work < CensusStep, err
 	})
 	return resp.Array(rows...), err
-}
-
-// endRow adds the elements from censusMissedAt on to the row of g. Earlier releases ignore the facts, so only a record, whose
-// result must be the same on all replicas, needs a level for them.
-func endRow(c *store.Walk, h *store.Head, g *store.Group, row []resp.Value) ([]resp.Value, error) {
-	hasFacts := c.Tx.State == nil || c.Tx.Level >= level.GroupsHaveStates
-	missed := g.MissesNow(h).Missed
-	if missed == 0 && !hasFacts {
-		return row, nil
-	}
-	row = append(row, make([]resp.Value, censusMissedAt-len(row))...)
-	row = append(row, retention.CountValue(missed))
-	if !hasFacts {
-		return row, nil
-	}
-	facts, err := groupFacts(c, h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
-	row = append(row, retention.CountValue(g.FilterFailures()), facts.Value())
-	hasAge := c.Tx.State == nil || c.Tx.Level >= level.LagHasAge
-	if err != nil || !hasAge {
-		return row, err
-	}
-	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
-	ageMS, err := groups.LagAgeMS(&counter, g)
-	c.Work += retention.LagRecords - counter.Left
-	lostMS := g.Misses.LostMS
-	if lostMS > uint64(c.Tx.NowMS) { // the shard's time has been reset since
-		lostMS = 0
-	}
-	return append(row, ageMS, resp.Int(skipsUntilMS(g, h)), retention.CountValue(lostMS)), err
 }
 
 func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) {
@@ -196,6 +214,50 @@ func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) 
 	return row, err
 }
 
+// endRow adds the elements from censusMissedAt on to the row of g. Earlier releases ignore the facts, so only a record, whose
+// result must be the same on all replicas, needs a level for them.
+func endRow(c *store.Walk, h *store.Head, g *store.Group, row []resp.Value) ([]resp.Value, error) {
+	hasFacts := c.Tx.State == nil || c.Tx.Level >= level.GroupsHaveStates
+	missed := g.MissesNow(h).Missed
+	if missed == 0 && !hasFacts {
+		return row, nil
+	}
+	row = append(row, make([]resp.Value, censusMissedAt-len(row))...)
+	row = append(row, retention.CountValue(missed))
+	if !hasFacts {
+		return row, nil
+	}
+	facts, err := groupFacts(c, h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
+	row = append(row, retention.CountValue(g.FilterFailures()), facts.Value())
+	hasAge := c.Tx.State == nil || c.Tx.Level >= level.LagHasAge
+	if err != nil || !hasAge {
+		return row, err
+	}
+	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
+	ageMS, err := groups.LagAgeMS(&counter, g)
+	c.Work += retention.LagRecords - counter.Left
+	lostMS := g.Misses.LostMS
+	if lostMS > uint64(c.Tx.NowMS) { // the shard's time has been reset since
+		lostMS = 0
+	}
+	return append(row, ageMS, resp.Int(skipsUntilMS(g, h)), retention.CountValue(lostMS)), err
+}
+
+// lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
+// too many, the result is -1.
+func lag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
+	inside := !g.Delivered.Less(h.First) && g.Delivered.Less(h.LastEntry)
+	if n, known := g.Lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
+		return n, nil
+	}
+	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
+	n, exact, err := counter.Count(g)
+	if c.Work += retention.LagRecords - counter.Left; !exact && !h.CountsLags() {
+		return -1, err
+	}
+	return n, err
+}
+
 // idleMS returns the time since the first pending entry of g was last delivered, or 0 without one.
 func idleMS(c *store.Walk, h *store.Head, g *store.Group) (ms int64, err error) {
 	if g.Pending == 0 {
@@ -223,70 +285,8 @@ func depth(c *store.Walk, of *store.Head, dead string) (uint64, error) {
 	return h.Length, nil
 }
 
-// lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
-// too many, the result is -1.
-func lag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
-	inside := !g.Delivered.Less(h.First) && g.Delivered.Less(h.LastEntry)
-	if n, known := g.Lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
-		return n, nil
-	}
-	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
-	n, exact, err := counter.Count(g)
-	if c.Work += retention.LagRecords - counter.Left; !exact && !h.CountsLags() {
-		return -1, err
-	}
-	return n, err
-}
-
 // censusConsumers bounds the consumers of a group that the census tells apart in one partition.
 const censusConsumers = 256
-
-// _CENSUSPARTS from key [key …]: the number of keys that are finished, and the rows of the first partitions. A key that is no
-// partition has a null row. If there is one row more than finished keys, its last groups are missing, and the next call
-// begins with that key. from is the least name of a group in the first row.
-var censusParts = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
-		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Describes some partitions of a stream.",
-	},
-	Run: store.WithTx(runCensusParts),
-}
-
-func runCensusParts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	c, from, finished := store.Walk{Tx: tx}, argv[1], int64(0)
-	var rows []resp.Value
-	for _, name := range argv[2:] {
-		h, err := c.Stream(name)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		row, more := resp.Null(), false
-		if h.IsPartition() {
-			groups, err := walkGroups(&c, h, from)
-			if err != nil {
-				return resp.Value{}, err
-			}
-			row, more = censusRow(h, groups), len(groups.Elems) > 0 && c.Work >= CensusStep
-		}
-		if rows, from = append(rows, row), nil; !more {
-			finished++
-		}
-		if c.Work >= CensusStep {
-			break
-		}
-	}
-	return resp.Array(resp.Int(finished), resp.Array(rows...)), nil
-}
-
-// pendingIn returns the number of pending entries in all groups of the partition h.
-func pendingIn(c *store.Walk, h *store.Head) (n uint64, err error) {
-	err = c.EachGroup(h, nil, func(g *store.Group) (bool, error) {
-		n += g.Pending
-		return true, nil
-	})
-	return n, err
-}
 
 // consumerHashes returns eight bytes for each of the first consumers of a partition's group. One consumer reads from
 // many partitions, so their numbers cannot be added up.

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -206,12 +205,4 @@ func (c *valueCheck) checkCold(err *keyspace.Findings) {
 		err.That(!h.IsCold(b[0].ID), "an entry up to %v is both stored and cold", t.Last)
 		break
 	}
-}
-
-// segmentOfKey returns the number and the ID in the key of a segment.
-func segmentOfKey(key []byte) (number uint64, last streamid.ID, ok bool) {
-	if len(key) != tier.SystemKeyLen+8+streamid.Size {
-		return 0, streamid.ID{}, false
-	}
-	return binary.BigEndian.Uint64(key[tier.SystemKeyLen:]), store.IDOfKey(key), true
 }

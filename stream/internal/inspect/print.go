@@ -207,3 +207,11 @@ func printRow(w cold.Row) string {
 func printRef(r cold.Ref) string {
 	return fmt.Sprintf("%q offset=%d %s", r.Object, r.Offset, printRow(r.Row))
 }
+
+// segmentOfKey returns the number and the ID in the key of a segment.
+func segmentOfKey(key []byte) (number uint64, last streamid.ID, ok bool) {
+	if len(key) != tier.SystemKeyLen+8+streamid.Size {
+		return 0, streamid.ID{}, false
+	}
+	return binary.BigEndian.Uint64(key[tier.SystemKeyLen:]), store.IDOfKey(key), true
+}

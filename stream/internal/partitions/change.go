@@ -3,17 +3,15 @@ package partitions
 import (
 	"bytes"
 	"fmt"
-	"math"
-	"slices"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/detail"
+	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
+	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/internal/txn"
 	"millrace/resp"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
@@ -48,20 +46,6 @@ var XChange = keyspace.Command{
 	Run:  store.WithTx(RunXChange),
 }
 
-// _XSTEP name step plan reply…: goes on with a change after all partitions have done a step.
-var xstep = keyspace.Command{
-	Command: command.Command{
-		Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Three,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Goes on with a change of a partitioned stream, or ends it.",
-	},
-	Work: ChangeWork,
-	Run:  store.WithTx(runXStep),
-}
-
-// maxChangeBytes bounds the client's words in a change, because each partition gets them.
-const maxChangeBytes = 64 << 10
-
 // ChangeWork is the bound of a step: it may copy the groups of a whole family, or delete a consumer.
 var ChangeWork = keyspace.Work{Fixed: 10*groups.MakeRoomStep + 10*maxFamily*protocol.MaxPartitionedGroups}
 
@@ -80,11 +64,6 @@ var (
 	errFairByOther    = resp.Err("ERR FAIR must name the partition field")
 	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
 )
-
-// changeRedirect returns the reply that makes the router ask for the layout again.
-func changeRedirect(l *partition.Layout, busy bool) resp.Value {
-	return resp.Err((&partition.Redirect{Layout: l, Busy: busy}).Text())
-}
 
 func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if tx.Level < level.Three {
@@ -127,229 +106,143 @@ func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return changeByCommand(tx, h, l, words)
 }
 
-// parseSalts reads the salts of all partitions.
-func parseSalts(words [][]byte) (salts []uint32, refusal *resp.Value) {
-	if len(words) < 1 || len(words) > partition.Max {
-		return nil, &errPartitionCount
+// beginStep begins a step of c. own returns the word that only partition p gets, and whether p takes part; if own is nil, all do.
+func beginStep(tx *store.Tx, c *change, step changeStep, own func(p int) ([]byte, bool)) (resp.Value, error) {
+	l, plan := c.layout(), c.encode()
+	for i := range c.members {
+		c.members[i].template = protocol.StreamTemplate{} // the root has no use for it
 	}
-	for _, word := range words {
-		n, ok := command.ParseInt(word)
-		if !ok || n < 0 || n > math.MaxUint32 {
-			return nil, &command.ErrSyntax
-		}
-		salts = append(salts, uint32(n))
+	in := intent.Intent{
+		Parts: stepParts(l, step, own),
+		Tail:  [][]byte{plan},
+		Then:  [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), c.encode()},
 	}
-	return salts, nil
+	return txn.Begin(&tx.Tx, l.Name, in)
 }
 
-// changeCreate begins XPART CREATE. h is the value at the name, if there is one, and l its layout.
-func changeCreate(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byte) (resp.Value, error) {
-	if len(words) == 0 {
+// beginUnattended begins a change of one step for which no client waits. For own, see beginStep.
+func beginUnattended(tx *store.Tx, root *store.Head, step changeStep, words [][]byte, own func(p int) ([]byte, bool)) error {
+	l, err := retention.LoadLayout(tx, root)
+	if err != nil {
+		return err
+	}
+	c := &change{words: words, reply: resp.OK}
+	c.enlist(tx, root, l, store.PhaseChanging)
+	plan := c.encode()
+	_, err = txn.Begin(&tx.Tx, l.Name, intent.Intent{
+		Parts: stepParts(l, step, own), Tail: [][]byte{plan},
+		Then: [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), plan}, Unattended: true,
+	})
+	return err
+}
+
+// stepParts returns the parts of a step. Each has one command, so that it can make its part wait.
+func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bool)) (parts []intent.Part) {
+	for p := range step.reach(l) {
+		word, ok := []byte{}, true
+		if own != nil {
+			word, ok = own(p)
+		}
+		if ok {
+			name := l.NameOf(p)
+			parts = append(parts, intent.Part{Slot: kv.Slot(name), Cmds: [][][]byte{{[]byte("_XAPPLY"), name, []byte(step), word}}})
+		}
+	}
+	return parts
+}
+
+// _XAPPLY partition step word plan: does a step of a change in one partition of each of its members. word is for this partition only.
+var xapply = keyspace.Command{
+	Command: command.Command{
+		Name: "_xapply", Arity: 5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Three,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Does a step of a change in one partition.",
+	},
+	Work: ChangeWork,
+	Run:  store.WithTx(runXApply),
+}
+
+func runXApply(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	c, ok := decodeChange(argv[4])
+	_, p, named := partition.ParseName(argv[1])
+	if !ok || !named || tx.Level < level.Three {
 		return command.ErrSyntax, nil
 	}
-	field := words[0]
-	salts, refusal := parseSalts(words[1:])
-	if refusal == nil {
-		refusal = refuseDeclaration(l.Name, field)
+	l, step := c.layout(), changeStep(argv[2])
+	if p = min(p, l.Len()); p >= step.reach(l) || !bytes.Equal(argv[1], l.NameOf(p)) {
+		return command.ErrSyntax, nil
 	}
-	switch {
-	case refusal != nil:
-		return *refusal, nil
-	case h.IsRoot():
-		return declaredAgain(l, field, len(salts)), nil
-	case h != nil && h != store.OtherType && h.Part == nil:
-		return *tx.Reworded(&errCreateOrdinary, &errCreateTaken), nil
-	case h != nil:
-		return errCreateTaken, nil
+	switch step {
+	case stepCreate:
+		return applyCreate(tx, c, p)
+	case stepDrop:
+		return resp.OK, eachSibling(tx, c, p, func(h *store.Head, _ int) error { return tx.Remove(&h.Key) })
+	case stepCheck:
+		return applyCheck(tx, c, p)
+	case stepLocate:
+		return applyLocate(tx, c, p)
+	case stepCommand:
+		return applyCommand(tx, c, p, argv[3])
+	case stepPrepare, stepCancel, stepCut, stepStart:
+		return applyScaleStep(tx, c, step, p, argv[3])
+	case stepInspect, stepClear, stepAdopt, stepOpen:
+		return applyRestoreStep(tx, c, step, p, argv[3])
+	case stepReserve:
+		return applyReserve(tx, c, p)
+	case stepSeed:
+		return applySeed(tx, c, p, argv[3])
+	case stepInherit:
+		return applyInherit(tx, c, p, argv[3])
+	case stepLend:
+		return applyLend(tx, c, p)
+	case stepRelease:
+		return applyRelease(tx, c, p)
+	case stepHold:
+		return applyHold(tx, c, p)
+	case stepKeys:
+		return applyKeys(tx, c, p)
+	case stepConsumer:
+		return applyConsumer(tx, c, p)
+	case stepResume:
+		return applyResume(tx, c, p)
 	}
-	if refusal, err := txn.RefuseIfFull(&tx.Tx); refusal != nil || err != nil {
-		return keyspace.Refused(refusal, err)
-	}
-	salts, err := alignSalts(tx, l.Name, field, salts, 0)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	c := &change{reply: resp.OK}
-	if _, err := addRoot(tx, c, l.Name, field, salts); err != nil {
-		return resp.Value{}, err
-	}
-	return beginStep(tx, c, stepCreate, nil)
+	return command.ErrSyntax, nil
 }
 
-// refuseDeclaration returns the refusal of the name or the field in a CREATE or a CONVERT, or nil.
-func refuseDeclaration(name, field []byte) *resp.Value {
-	switch {
-	case len(name) == 0 || len(name) > partition.MaxNameBytes:
-		return &errRootName
-	case len(field) == 0 || len(field) > partition.MaxFieldBytes:
-		return &errPartitionField
-	}
-	return nil
-}
-
-// declaredAgain answers a CREATE or a CONVERT of the partitioned stream l. A refusal says how l differs from the stream that was asked for.
-func declaredAgain(l *partition.Layout, field []byte, n int) resp.Value {
-	switch {
-	case !bytes.Equal(field, l.Field):
-		return resp.Err("BUSYKEY the stream exists and is partitioned by '" + keyspace.InText(l.Field) + "', which cannot be changed")
-	case n == l.Len() || slices.Contains(l.Earlier, n):
-		return resp.OK // a program may declare its stream at each start, also after a SCALE
-	}
-	return resp.Err(fmt.Sprintf("BUSYKEY the stream exists and its number of partitions is %d; XPART SCALE can multiply that", l.Len()))
-}
-
-// addRoot creates a root, which is closed until c has created its partitions.
-func addRoot(tx *store.Tx, c *change, name, field []byte, salts []uint32) (*store.Head, error) {
-	l := &partition.Layout{Name: name, Field: field, Version: 1, Salts: salts}
-	h, err := CreateRoot(tx, l)
-	if err != nil {
-		return nil, err
-	}
-	c.enlist(tx, h, l, store.PhaseClosed)
-	c.members[0].template, err = templateOf(tx, h)
-	return h, err
-}
-
-// changeDelete begins DEL. A stream that takes the dead letters of another is replaced by an empty one, because a partition
-// cannot create it again when the next letter is due.
-func changeDelete(tx *store.Tx, h *store.Head, l *partition.Layout) (resp.Value, error) {
-	c := &change{reply: resp.Int(1)}
-	source, err := DeadLetterSource(tx, h)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	if source == nil {
-		c.enlist(tx, h, l, store.PhaseClosed)
-		return beginStep(tx, c, stepDrop, nil)
-	}
-	if err := removeWithOrigin(tx, &h.Key); err != nil {
-		return resp.Value{}, err
-	}
-	if h, err = addRoot(tx, c, l.Name, l.Field, l.Salts); err != nil {
-		return resp.Value{}, err
-	}
-	setSource(tx, h, source)
-	if err := addEmptyOrigin(tx, h, c.layout(), source); err != nil {
-		return resp.Value{}, err
-	}
-	return beginStep(tx, c, stepCreate, nil)
-}
-
-// changeCommand returns the command that words name and the index of its key, if it is a change of the stream name.
-func changeCommand(tx *store.Tx, name []byte, words [][]byte) (cmd *keyspace.Command, key int, refusal *resp.Value) {
-	if len(words) == 0 {
-		return nil, 0, &command.ErrSyntax
-	}
-	if cmd, refusal = tx.Machine.Lookup(words); refusal != nil {
-		return nil, 0, refusal
-	}
-	if cmd != &entries.XCfgSet && !slices.Contains(groups.XGroup.Subs, cmd) || cmd == &groups.XGroupHelp || !bytes.Equal(words[cmd.Keys.First], name) {
-		return nil, 0, &command.ErrSyntax
-	}
-	if cmd.Check != nil {
-		refusal = cmd.Check(words)
-	}
-	return cmd, cmd.Keys.First, refusal
-}
-
-// changeByCommand begins an XGROUP or an XCFGSET.
-func changeByCommand(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byte) (resp.Value, error) {
-	cmd, _, refusal := changeCommand(tx, h.Name, words)
-	if refusal == nil {
-		refusal = refuseOnRoot(h, cmd, words)
-	}
-	if refusal != nil {
-		return *refusal, nil
-	}
-	if keys := protocol.CfgSetKeys(words); cmd == &groups.XGroupCfgSet && len(keys) > 1 {
-		return changeDeadLetter(tx, h, l, words, words[keys[1]])
-	}
-	again, err := declaresAgain(tx, h, cmd, words)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	if again {
-		return answerRepeat(tx, h, l, cmd, words)
-	}
-	if mayMoveBack(tx, cmd, words) {
-		c := &change{words: words, reply: resp.OK}
-		c.enlist(tx, h, l, store.PhaseChanging)
-		return beginStep(tx, c, stepLocate, nil)
-	}
-	if cmd == &entries.XCfgSet && dependsOnEntries(tx, words) {
-		c := &change{words: words, reply: resp.OK}
-		c.enlist(tx, h, l, store.PhaseChanging)
-		return beginStep(tx, c, stepCheck, nil)
-	}
-	return spreadCommand(tx, h, l, cmd, words)
-}
-
-// refuseOnRoot returns the refusal of a command that an ordinary stream might take, or nil.
-func refuseOnRoot(h *store.Head, cmd *keyspace.Command, words [][]byte) *resp.Value {
-	size := 0
-	for _, word := range words {
-		size += len(word)
-	}
-	switch {
-	case size > maxChangeBytes:
-		return &errChangeBytes
-	case cmd == &entries.XCfgSet:
-		if _, _, c, refusal := protocol.ParseCfgSet(words[2:]); refusal == nil && c.Compact != nil && *c.Compact != "" && *c.Compact != string(h.Part.Field) {
-			return detail.Got(errCompactByOther, *c.Compact)
+// eachSibling calls f on partition p of each member of c that has it, with the index of the member.
+func eachSibling(tx *store.Tx, c *change, p int, f func(h *store.Head, i int) error) error {
+	for i, m := range c.members {
+		h, err := partitionAt(tx, m.layout, p)
+		if h != nil {
+			err = f(h, i)
 		}
-	case cmd == &groups.XGroupCreate && len(words[3]) > partition.MaxNameBytes:
-		return &errRootGroupName
-	case cmd == &groups.XGroupCreate, cmd == &groups.XGroupSetID:
-		for i := 5; i < len(words); i++ {
-			if command.IsWord(words[i], "ENTRIESREAD") {
-				return &errChangeRead
-			}
-			if command.IsWord(words[i], "ORDERED") {
-				if i++; i < len(words) && !bytes.Equal(words[i], h.Part.Field) {
-					return detail.Got(errOrderedByOther, words[i])
-				}
-			} else if command.IsWord(words[i], "FAIR") {
-				i++
-				if i < len(words) && !bytes.Equal(words[i], h.Part.Field) {
-					return detail.Got(errFairByOther, words[i])
-				}
-			}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// spreadCommand runs a command on the root, and then on the partitions if it has changed something.
-func spreadCommand(tx *store.Tx, h *store.Head, l *partition.Layout, cmd *keyspace.Command, words [][]byte) (resp.Value, error) {
-	reply, err := runOnRoot(tx, h, cmd, words)
-	if err != nil || reply.IsErr() || cmd == &groups.XGroupDestroy && reply.Int == 0 {
-		return reply, err
-	}
-	if isAboutConsumer(tx, cmd) {
-		return beginConsumerStep(tx, h, l, words, reply)
-	}
-	c := &change{words: words, reply: reply}
-	c.enlist(tx, h, l, store.PhaseChanging)
-	if cmd == &entries.XCfgSet {
-		c.members[0].template = protocol.StreamTemplate{Options: OptionsOf(h)}
-	}
-	return beginStep(tx, c, stepCommand, nil)
+// putOffStep returns the reply that makes a step of c wait and come again.
+func putOffStep(c *change) resp.Value { return putOff(c.layout().Name) }
+
+// putOff returns the reply that makes the only command of a part wait and come again. name is that of its stream.
+func putOff(name []byte) resp.Value { return changeRedirect(&partition.Layout{Name: name}, true) }
+
+// changeRedirect returns the reply that makes the router ask for the layout again.
+func changeRedirect(l *partition.Layout, busy bool) resp.Value {
+	return resp.Err((&partition.Redirect{Layout: l, Busy: busy}).Text())
 }
 
-// runOnRoot validates a command, and gives the root its effect. The root has no consumers.
-func runOnRoot(tx *store.Tx, h *store.Head, cmd *keyspace.Command, words [][]byte) (resp.Value, error) {
-	switch cmd {
-	case &groups.XGroupCreateConsumer:
-		if _, _, refusal, err := groups.XGroupTarget(tx, words); refusal != nil || err != nil {
-			return keyspace.Refused(refusal, err)
-		}
-		return resp.Int(1), nil
-	case &groups.XGroupCreate:
-		if g, err := tx.Group(h, words[3]); err != nil || g == nil && h.GroupCount >= protocol.MaxPartitionedGroups {
-			return errRootGroups, err
-		}
-	}
-	return cmd.Run(&tx.Tx, words)
+// _XSTEP name step plan reply…: goes on with a change after all partitions have done a step.
+var xstep = keyspace.Command{
+	Command: command.Command{
+		Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Three,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+		Summary: "Goes on with a change of a partitioned stream, or ends it.",
+	},
+	Work: ChangeWork,
+	Run:  store.WithTx(runXStep),
 }
 
 func runXStep(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -422,6 +315,9 @@ func partReplies(words [][]byte) []resp.Value {
 	return replies
 }
 
+// replyLost reports whether a part has run, but its receipt is gone. That happens only after the recovery of a shard.
+func replyLost(v resp.Value) bool { return v.IsErr() && bytes.HasPrefix(v.Str, []byte("INDOUBT")) }
+
 // rootsOf returns the roots of the members of c, or nil if they are gone. They share a slot, so a flush takes all or none.
 func rootsOf(tx *store.Tx, c *change) (roots []*store.Head, err error) {
 	for _, m := range c.members {
@@ -448,39 +344,4 @@ func setPhase(tx *store.Tx, h *store.Head, phase store.PartPhase) {
 	h.Part.Phase = phase
 	tx.Dirty(h)
 	tx.TouchKey(&h.Key)
-}
-
-// afterCreate opens a new stream, or removes it if the name of a partition was taken.
-func afterCreate(tx *store.Tx, c *change, roots []*store.Head, replies []resp.Value) (resp.Value, error) {
-	if i := slices.IndexFunc(replies, resp.Value.IsErr); i >= 0 {
-		c.reply = replies[i]
-		return beginStep(tx, c, stepDrop, nil)
-	}
-	endChange(tx, roots...)
-	if c.words != nil {
-		return nameDeadLetter(tx, c)
-	}
-	return c.reply, nil
-}
-
-// afterCommand joins the replies of the partitions to an XGROUP or an XCFGSET.
-func afterCommand(tx *store.Tx, c *change, step changeStep, roots []*store.Head, replies []resp.Value) (resp.Value, error) {
-	cmd, _, _ := changeCommand(tx, c.layout().Name, c.words)
-	unfinished := false
-	for _, v := range replies {
-		switch {
-		case cmd == &groups.XGroupCreateConsumer && v.Kind == resp.KindInt:
-			c.reply.Int = min(c.reply.Int, v.Int) // it is new only if no partition knew it
-		case cmd == &groups.XGroupDelConsumer && len(v.Elems) == 2:
-			c.reply.Int += v.Elems[0].Int
-			unfinished = unfinished || v.Elems[1].Int != 0
-		}
-	}
-	if unfinished {
-		return beginStep(tx, c, step, nil)
-	}
-	if step == stepCommand {
-		endChange(tx, roots...)
-	}
-	return c.reply, nil
 }

@@ -4,17 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
-	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/internal/txn"
 	"millrace/resp"
-	"millrace/stream/internal/entries"
-	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -141,119 +135,4 @@ func (c *change) takes(l *partition.Layout) bool {
 		}
 	}
 	return true
-}
-
-// beginStep begins a step of c. own returns the word that only partition p gets, and whether p takes part; if own is nil, all do.
-func beginStep(tx *store.Tx, c *change, step changeStep, own func(p int) ([]byte, bool)) (resp.Value, error) {
-	l, plan := c.layout(), c.encode()
-	for i := range c.members {
-		c.members[i].template = protocol.StreamTemplate{} // the root has no use for it
-	}
-	in := intent.Intent{
-		Parts: stepParts(l, step, own),
-		Tail:  [][]byte{plan},
-		Then:  [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), c.encode()},
-	}
-	return txn.Begin(&tx.Tx, l.Name, in)
-}
-
-// stepParts returns the parts of a step. Each has one command, so that it can make its part wait.
-func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bool)) (parts []intent.Part) {
-	for p := range step.reach(l) {
-		word, ok := []byte{}, true
-		if own != nil {
-			word, ok = own(p)
-		}
-		if ok {
-			name := l.NameOf(p)
-			parts = append(parts, intent.Part{Slot: kv.Slot(name), Cmds: [][][]byte{{[]byte("_XAPPLY"), name, []byte(step), word}}})
-		}
-	}
-	return parts
-}
-
-func OptionsOf(h *store.Head) protocol.StreamOptions {
-	o := protocol.StreamOptions{Compacts: h.Compaction.Field != "", IDMPSeconds: h.IDMP.Seconds, IDMPSize: h.IDMP.MaxSize}
-	if h.Policy != nil {
-		o.Rules = h.Policy.Own
-	}
-	return o
-}
-
-// templateOf returns the options and groups of the root h.
-func templateOf(tx *store.Tx, h *store.Head) (protocol.StreamTemplate, error) {
-	t := protocol.StreamTemplate{Options: OptionsOf(h), Expiring: retention.PassesOnExpiring(tx, h)}
-	groups, err := tx.ListGroups(h)
-	for _, g := range groups {
-		copied := protocol.GroupTemplate{Name: g.Name, Delivered: g.Delivered, Ordered: g.Ordered(), Loans: g.Loans().Told()}
-		if g.Retry != nil {
-			copied.Rules = g.Retry.GroupRules
-		}
-		if l := g.Limits(); h.IsRoot() && tx.Level >= level.GroupLedger { // a shard that has yet to hear of the upgrade must take no share
-			copied.Loans = protocol.Loans{protocol.OfMaxPending: {Lent: l.MaxPending}, protocol.OfRate: {Lent: l.Rate}}
-		}
-		t.Groups = append(t.Groups, copied)
-	}
-	return t, err
-}
-
-// setOptions gives the partition h the options of its root. Unlike XCFGSET it refuses nothing, although this
-// shard may already have other stream-policies than that of the root.
-func setOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions) error {
-	field := ""
-	if o.Compacts {
-		field = string(h.Part.Field)
-	}
-	return SetStreamOptions(tx, h, o, field)
-}
-
-// SetStreamOptions is setOptions for any stream, which is to be compacted by a field, or not if that is empty.
-func SetStreamOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions, field string) error {
-	err := retention.CompactBy(tx, h, field)
-	if err == nil && OptionsOf(h).Rules != o.Rules {
-		p := h.Policy
-		if p == nil {
-			p = &store.Policy{}
-		}
-		p.Own = o.Rules
-		err = tx.SetPolicy(h, p)
-	}
-	seconds, size := max(o.IDMPSeconds, protocol.MinIDMPSeconds), max(o.IDMPSize, protocol.MinIDMPSize)
-	if m := &h.IDMP; err == nil && (m.Seconds != seconds || m.MaxSize != size) {
-		m.Seconds, m.MaxSize = seconds, size
-		err = entries.ForgetAllIIDs(tx, h)
-	}
-	return err
-}
-
-// applyTemplate gives the new root or partition h the options and groups of t. since returns the last argument of copyGroup for each group.
-func applyTemplate(tx *store.Tx, h *store.Head, t *protocol.StreamTemplate, since func(group int) uint64) error {
-	err := setOptions(tx, h, t.Options)
-	if t.Expiring {
-		h.NoteExpiring()
-		tx.Dirty(h)
-	}
-	for i := range t.Groups {
-		err = keyspace.FirstError(err, copyGroup(tx, h, &t.Groups[i], since(i)))
-	}
-	return err
-}
-
-// copyGroup gives the new partition h a group of its root, which waits since the change with this number.
-func copyGroup(tx *store.Tx, h *store.Head, t *protocol.GroupTemplate, number uint64) error {
-	words := [][]byte{[]byte("XGROUP"), []byte("CREATE"), h.Name, t.Name, t.Delivered.Append(nil)}
-	if t.Ordered {
-		words = append(words, []byte("ORDERED"), h.Part.Field)
-	}
-	_, err := groups.RunXGroupCreate(tx, words)
-	g, errGroup := tx.Group(h, t.Name)
-	if g == nil || err != nil {
-		return keyspace.FirstError(err, errGroup)
-	}
-	g.Wait.Since = number
-	p := groups.NewRetryPolicy(t.Rules)
-	if tx.Level < level.GroupLedger {
-		p.Usage.Loans = t.Loans
-	}
-	return tx.SetRetry(h, g, p)
 }

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"strings"
 
-	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
@@ -123,26 +121,6 @@ func checkKey(tx *store.Tx, in *keyspace.Invocation, at int) (Objection, error) 
 		return checkDirectAdd(tx, h, in.Args)
 	}
 	return Objection{}, nil
-}
-
-// checkDirectAdd redirects a plain XADD to the partition h if an ancestor of h may know its idempotent ID. The router then learns
-// the layout, asks the ancestors, and sends the XADD in an envelope.
-func checkDirectAdd(tx *store.Tx, h *store.Head, argv [][]byte) (Objection, error) {
-	if tx.Level < level.Four || h.Part.ScaledMS == 0 || h.IDMP.Expired(h.Part.ScaledMS, tx.NowMS) {
-		return Objection{}, nil
-	}
-	argv, _ = entries.UnmarkNoSpace(tx, argv)
-	if entry, idempotent := protocol.EntryOf(argv); !idempotent || !h.Part.Holds(entry) {
-		return Objection{}, nil
-	}
-	o, err := redirectTo(tx, h, false)
-	if err != nil {
-		return o, err
-	}
-	if !o.Redirect.Layout.HasAncestors(h.Part.Index) {
-		return Objection{}, nil
-	}
-	return o, nil
 }
 
 // checkEnveloped checks a key of a command in an envelope. h is its head, or nil.

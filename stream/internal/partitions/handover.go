@@ -24,16 +24,6 @@ import (
 // handover is under way, which keeps the entries of each key in the order of their tickets. handover_order.go merges them
 // with those of the new partition.
 
-// partitionOfStream returns the partition name if it belongs to the stream whose value number is in a word, and otherwise nil.
-func partitionOfStream(tx *store.Tx, name, word []byte) (*store.Head, error) {
-	number, _ := keyspace.ParseUnsigned(word)
-	h, _, err := tx.Stream(name)
-	if err != nil || !h.IsPartition() || h.Part.Stamp.Number != number {
-		return nil, err
-	}
-	return h, nil
-}
-
 // _XTAKE partition number records: adds the first of some scheduled entries, as far as the partition takes them now, and answers how many.
 // It answers -1 if it has added only earlier entries of its own.
 var xtake = keyspace.Command{

@@ -1,7 +1,6 @@
 package partitions
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -48,15 +47,6 @@ const (
 	// holdUnits is the least that a list or its end counts as in a duty. It keeps the groups of one record few.
 	holdUnits = 128
 )
-
-// listHeld returns the list with these counts. A greater count than store.HeldWholly means the same.
-func listHeld(counts map[store.KeyHash]uint64) store.HeldKeys {
-	b := make([]byte, 0, len(counts)*store.HeldKeyBytes)
-	for _, hash := range slices.SortedFunc(maps.Keys(counts), func(a, b store.KeyHash) int { return bytes.Compare(a[:], b[:]) }) {
-		b = binary.BigEndian.AppendUint16(append(b, hash[:]...), uint16(min(counts[hash], store.HeldWholly)))
-	}
-	return store.HeldKeys(b)
-}
 
 // meetHeldKeys returns the keys that are in both lists, with their lesser counts.
 func meetHeldKeys(l store.HeldKeys, other store.HeldKeys) store.HeldKeys {
@@ -202,28 +192,4 @@ func applyHold(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	}
 	g.Wait.Open = true
 	return resp.OK, setHeld(tx, h, g, list)
-}
-
-// setHeld gives g a list that holds no more than its last one, and wakes its readers. Keys that have room now join the line.
-func setHeld(tx *store.Tx, h *store.Head, g *store.Group, list store.HeldKeys) error {
-	before := g.Wait.Held
-	g.Wait.Held, g.Wait.Listed = list, 0
-	tx.ChangedGroup(h, g)
-	tx.TouchKey(&h.Key)
-	if before == "" || g.Parked() == 0 && tx.Level < level.HeldKeysInPages {
-		return nil
-	}
-	b, err := tx.BusyKeys(h, g)
-	if err != nil {
-		return err
-	}
-	for hash, n := range before.All {
-		if list.Count(hash) == n {
-			continue
-		}
-		if err := b.HeldLess(hash); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -14,14 +14,6 @@ import (
 	"millrace/stream/protocol"
 )
 
-// accountOf returns the number of the account of the partition or origin h.
-func accountOf(h *store.Head) int {
-	if h.IsOrigin() {
-		return 0
-	}
-	return h.Part.Index + 1
-}
-
 // firstAllowances leaves the whole limits to each group of a new origin for which the partitions wait. Otherwise the group would
 // deliver nothing until all accounts have answered. The new partitions begin without allowances, so the limits hold.
 func firstAllowances(tx *store.Tx, root, origin *store.Head) error {

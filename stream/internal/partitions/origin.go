@@ -6,7 +6,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
-	"millrace/internal/format/intent"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
@@ -117,22 +116,6 @@ func RetireOrigin(tx *store.Tx, h *store.Head, _ int) (units int, nextMS int64, 
 	}
 	setPhase(tx, h, store.PhaseClosed)
 	return units, 0, beginUnattended(tx, root, stepInherit, nil, func(p int) ([]byte, bool) { return word, p == 0 })
-}
-
-// beginUnattended begins a change of one step for which no client waits. For own, see beginStep.
-func beginUnattended(tx *store.Tx, root *store.Head, step changeStep, words [][]byte, own func(p int) ([]byte, bool)) error {
-	l, err := retention.LoadLayout(tx, root)
-	if err != nil {
-		return err
-	}
-	c := &change{words: words, reply: resp.OK}
-	c.enlist(tx, root, l, store.PhaseChanging)
-	plan := c.encode()
-	_, err = txn.Begin(&tx.Tx, l.Name, intent.Intent{
-		Parts: stepParts(l, step, own), Tail: [][]byte{plan},
-		Then: [][]byte{[]byte("_XSTEP"), l.Name, []byte(step), plan}, Unattended: true,
-	})
-	return err
 }
 
 // originNeeded reports whether the drained origin h of a root must stay: it knows idempotent IDs, it has a loan, the origin of its

@@ -1,6 +1,8 @@
 package partitions
 
 import (
+	"math"
+
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
@@ -8,7 +10,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/groups"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -180,82 +181,36 @@ func entryReplyLen(id streamid.ID, raw []byte) int {
 	return len("*2\r\n") + protocol.BulkLen(protocol.Digits(id.MS)+1+protocol.Digits(id.Seq)) + len("*\r\n") + protocol.Digits(words) + n
 }
 
-// _XSUMMARY count bytes key [key …]: answers a map for each of the partitions, with the fields of XINFO STREAM but no entries. With
-// a count of -1, "groups" is their number. Otherwise it is the list of FULL with that COUNT, and lists of more than so many bytes are refused.
-var xsummary = keyspace.Command{
+// _XCLOSE id key [key …]: raises the watermarks of partitions to id, so that all their future IDs are above it. It needs
+// no room, because merged reads depend on it.
+var xclose = keyspace.Command{
 	Command: command.Command{
-		Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Describes partitions, without their entries.", Level: level.Three,
+		Name: "_xclose", Arity: -3, Flags: command.Write | command.Fast | command.Internal, Group: "stream",
+		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RW update"},
+		Summary: "Raises the watermarks of partitions.", Level: level.Three,
 	},
-	Run: store.WithTx(runXSummary),
+	Work: keyspace.Work{Fixed: 10, Word: 4},
+	Run:  store.WithTx(runXClose),
 }
 
-func runXSummary(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	count, okCount := command.ParseInt(argv[1])
-	room, okRoom := command.ParseInt(argv[2])
-	if !okCount || !okRoom || len(argv[3:]) > partition.Max {
-		return command.ErrSyntax, nil
+func runXClose(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	id, ok := protocol.ParseID(argv[1], 0)
+	if !ok || id.MS > math.MaxInt64 { // so IDs never run out
+		return protocol.ErrInvalidID, nil
 	}
-	var out []resp.Value
-	size := entries.ReplySize(tx)
-	for _, key := range argv[3:] {
-		h, err := tx.Head(key)
+	heads := make([]*store.Head, len(argv)-2)
+	for i, name := range argv[2:] {
+		h, err := tx.LoadHead(name)
 		if err != nil || !h.IsPartition() {
-			return errNoPartition, err
+			return keyspace.Refused(&errNoPartition, err)
 		}
-		fields, err := entries.InfoFields(tx, h, max(entries.RadixSample(tx)/uint64(h.Part.Count), 1))
-		full := resp.Int(int64(h.GroupCount))
-		if err == nil && count >= 0 {
-			full, err = groups.FullInfo(tx, h, count)
-		}
-		if err = keyspace.FirstError(err, size.Add(&full)); err != nil {
-			return entries.SizedReply(tx, resp.Value{}, err)
-		}
-		if room -= int64(keyspace.ReplyMemory(&full)); room < 0 {
-			return *tx.Reworded(&errSummaryTooLarge, &ErrMergedTooLarge), nil
-		}
-		out = append(out, resp.Map(append(fields, resp.BulkString("groups"), full)...))
+		heads[i] = h
 	}
-	return resp.Array(out...), nil
-}
-
-var errSummaryTooLarge = resp.Err("ERR the reply of XINFO STREAM FULL is larger than the output limit of a client; ask for less with COUNT")
-
-// ErrMergedTooLarge is the wording of errSummaryTooLarge below feature level 4.
-var ErrMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
-
-// _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.
-var xstatus = keyspace.Command{
-	Command: command.Command{
-		Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.Three,
-	},
-	Run: store.WithTx(runXStatus),
-}
-
-func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	if len(argv[1:]) > partition.Max {
-		return command.ErrSyntax, nil
+	for _, h := range heads {
+		if h.ClosedUpTo().Less(id) {
+			h.Part.Watermark = id
+			tx.QueueFlush(&h.Key)
+		}
 	}
-	var out []resp.Value
-	for _, key := range argv[1:] {
-		h, err := tx.Head(key)
-		if err != nil || !h.IsPartition() {
-			return errNoPartition, err
-		}
-		groups, err := tx.ListGroups(h)
-		if err = keyspace.FirstError(err, tx.Step(len(groups))); err != nil {
-			return resp.Value{}, err
-		}
-		waiting := uint64(0)
-		for _, g := range groups {
-			if g.Waits() {
-				waiting++
-			}
-		}
-		out = append(out, retention.CountValue(h.Length), retention.CountValue(waiting))
-	}
-	return resp.Array(out...), nil
+	return resp.OK, nil
 }

@@ -1,6 +1,7 @@
 package partitions
 
 import (
+	"fmt"
 	"slices"
 
 	"millrace/internal/base/level"
@@ -47,6 +48,30 @@ func SetLayout(tx *store.Tx, h *store.Head, l *partition.Layout) error {
 	return tx.Batch.Set(h.NamedKey(store.KindLayout, nil), l.Append(nil))
 }
 
+var errNoPartition = resp.Err("ERR not a partition")
+
+// partitionAt returns partition p of l in any version, or nil if it is missing.
+func partitionAt(tx *store.Tx, l *partition.Layout, p int) (*store.Head, error) {
+	if p >= l.Holders() {
+		return nil, nil
+	}
+	h, _, err := tx.Stream(l.NameOf(p))
+	if err != nil || !h.IsPartition() || h.Part.Stamp.Number != l.Number {
+		return nil, err
+	}
+	return h, nil
+}
+
+// partitionOfStream returns the partition name if it belongs to the stream whose value number is in a word, and otherwise nil.
+func partitionOfStream(tx *store.Tx, name, word []byte) (*store.Head, error) {
+	number, _ := keyspace.ParseUnsigned(word)
+	h, _, err := tx.Stream(name)
+	if err != nil || !h.IsPartition() || h.Part.Stamp.Number != number {
+		return nil, err
+	}
+	return h, nil
+}
+
 // CopiedBy returns the mirror that writes the root or partition h, or nil. Unlike retention.MirrorOf, it also works in a read.
 func CopiedBy(tx *store.Tx, h *store.Head) (*protocol.Mirror, error) {
 	all, err := store.LoadMirrors(tx.KV, tx.FirstSlot)
@@ -54,6 +79,31 @@ func CopiedBy(tx *store.Tx, h *store.Head) (*protocol.Mirror, error) {
 		return &all[i], err
 	}
 	return nil, err
+}
+
+// freePartitionName removes the partition of an earlier stream that has the name of partition p of l. It refuses any other value.
+func freePartitionName(tx *store.Tx, l *partition.Layout, p int) (*resp.Value, error) {
+	old, err := tx.Head(l.NameOf(p))
+	if old == nil {
+		return nil, err
+	}
+	if !old.IsPartition() || old.Part.Stamp.Number >= l.Number {
+		return partitionNameTaken(l, p), nil
+	}
+	return nil, tx.Remove(&old.Key)
+}
+
+func partitionNameTaken(l *partition.Layout, p int) *resp.Value {
+	return new(resp.Err(fmt.Sprintf("BUSYKEY the name of partition %d is taken: '%s'", p, keyspace.InText(l.NameOf(p)))))
+}
+
+// claimPartition creates partition p of l, unless freePartitionName refuses that.
+func claimPartition(tx *store.Tx, l *partition.Layout, p int, phase store.PartPhase) (*store.Head, *resp.Value, error) {
+	if refusal, err := freePartitionName(tx, l, p); refusal != nil || err != nil {
+		return nil, refusal, err
+	}
+	h, err := CreatePartition(tx, l, p, phase)
+	return h, nil, err
 }
 
 // _XLAYOUT name: the layout of a partitioned stream, and 1 if a change is under way, otherwise 0. It answers null if

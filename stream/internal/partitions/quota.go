@@ -57,6 +57,14 @@ func beginWant(tx *store.Tx, h *store.Head, g *store.Group, needs [protocol.Limi
 	return err
 }
 
+// accountOf returns the number of the account of the partition or origin h.
+func accountOf(h *store.Head) int {
+	if h.IsOrigin() {
+		return 0
+	}
+	return h.Part.Index + 1
+}
+
 // _XALLOW partition number group word: sets the allowances of a group. The word has the number of the ledger, and for each limit
 // allowed as a uvarint and scarce as a byte. It answers one word, with Wanted and Over of each limit as uvarints.
 //

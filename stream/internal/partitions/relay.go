@@ -39,6 +39,45 @@ const (
 	relayUnits = 16
 )
 
+// mustRelay reports whether g has keys to tell the children of the cuts that it has reached. reached counts those cuts.
+func mustRelay(tx *store.Tx, g *store.Group, reached int) bool {
+	s := &g.Wait.Relay
+	return tx.Level >= level.HeldKeysInPages && g.Ordered() && (s.Opened < uint64(reached) || s.Sweeping > 0 || s.Stale() > 0)
+}
+
+// relay begins the next KEYS of g. It returns the units of that step.
+func relay(tx *store.Tx, h *store.Head, g *store.Group, reached int) (units int, err error) {
+	b, err := tx.BusyKeys(h, g)
+	if err != nil {
+		return 0, err
+	}
+	s := &g.Wait.Relay
+	if s.Sweeping == 0 && s.Opened < uint64(reached) {
+		s.Sweeping = uint64(reached)
+	}
+	var keys []store.KeyHash
+	from, to, last := uint64(0), s.Opened, false
+	if s.Sweeping > 0 {
+		from, to = s.Opened, s.Sweeping
+		keys, last, err = nextHeldPage(b)
+	} else {
+		keys, err = takeStale(b)
+	}
+	if last {
+		s.Opened, s.Sweeping = s.Sweeping, 0
+	}
+	tx.ChangedGroup(h, g)
+	counts := make(map[store.KeyHash]uint64, len(keys))
+	for i := 0; i < len(keys) && err == nil; i++ {
+		counts[keys[i]], err = b.RelayedCount(keys[i])
+	}
+	words := append(g.ReleaseWords(), []byte(listHeld(counts)), wire.AppendBool(nil, last))
+	for cut := from; cut < to && err == nil; cut++ {
+		err = tellChildren(tx, h, int(g.Wait.Owed-cut), stepKeys, words)
+	}
+	return relayUnits + len(keys), err
+}
+
 // nextHeldPage returns the keys of the next page, and moves the cursor behind them. last reports whether no other page follows.
 func nextHeldPage(b store.BusyKeys) (page []store.KeyHash, last bool, err error) {
 	s, found := &b.G.Wait.Relay, make(map[store.KeyHash]bool)
@@ -118,43 +157,13 @@ func dropStale(tx *store.Tx, h *store.Head, g *store.Group) (units int, err erro
 	return len(keys), err
 }
 
-// mustRelay reports whether g has keys to tell the children of the cuts that it has reached. reached counts those cuts.
-func mustRelay(tx *store.Tx, g *store.Group, reached int) bool {
-	s := &g.Wait.Relay
-	return tx.Level >= level.HeldKeysInPages && g.Ordered() && (s.Opened < uint64(reached) || s.Sweeping > 0 || s.Stale() > 0)
-}
-
-// relay begins the next KEYS of g. It returns the units of that step.
-func relay(tx *store.Tx, h *store.Head, g *store.Group, reached int) (units int, err error) {
-	b, err := tx.BusyKeys(h, g)
-	if err != nil {
-		return 0, err
+// listHeld returns the list with these counts. A greater count than store.HeldWholly means the same.
+func listHeld(counts map[store.KeyHash]uint64) store.HeldKeys {
+	b := make([]byte, 0, len(counts)*store.HeldKeyBytes)
+	for _, hash := range slices.SortedFunc(maps.Keys(counts), func(a, b store.KeyHash) int { return bytes.Compare(a[:], b[:]) }) {
+		b = binary.BigEndian.AppendUint16(append(b, hash[:]...), uint16(min(counts[hash], store.HeldWholly)))
 	}
-	s := &g.Wait.Relay
-	if s.Sweeping == 0 && s.Opened < uint64(reached) {
-		s.Sweeping = uint64(reached)
-	}
-	var keys []store.KeyHash
-	from, to, last := uint64(0), s.Opened, false
-	if s.Sweeping > 0 {
-		from, to = s.Opened, s.Sweeping
-		keys, last, err = nextHeldPage(b)
-	} else {
-		keys, err = takeStale(b)
-	}
-	if last {
-		s.Opened, s.Sweeping = s.Sweeping, 0
-	}
-	tx.ChangedGroup(h, g)
-	counts := make(map[store.KeyHash]uint64, len(keys))
-	for i := 0; i < len(keys) && err == nil; i++ {
-		counts[keys[i]], err = b.RelayedCount(keys[i])
-	}
-	words := append(g.ReleaseWords(), []byte(listHeld(counts)), wire.AppendBool(nil, last))
-	for cut := from; cut < to && err == nil; cut++ {
-		err = tellChildren(tx, h, int(g.Wait.Owed-cut), stepKeys, words)
-	}
-	return relayUnits + len(keys), err
+	return store.HeldKeys(b)
 }
 
 // applyKeys gives a waiting group of partition p the counts of some keys. The words of c are the ReleaseWords of the group, the
@@ -192,6 +201,48 @@ func applyKeys(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	}
 	g.Wait.Open = true
 	return resp.OK, setHeld(tx, h, g, "") // the records replace a list from before the upgrade
+}
+
+// setHeld gives g a list that holds no more than its last one, and wakes its readers. Keys that have room now join the line.
+func setHeld(tx *store.Tx, h *store.Head, g *store.Group, list store.HeldKeys) error {
+	before := g.Wait.Held
+	g.Wait.Held, g.Wait.Listed = list, 0
+	tx.ChangedGroup(h, g)
+	tx.TouchKey(&h.Key)
+	if before == "" || g.Parked() == 0 && tx.Level < level.HeldKeysInPages {
+		return nil
+	}
+	b, err := tx.BusyKeys(h, g)
+	if err != nil {
+		return err
+	}
+	for hash, n := range before.All {
+		if list.Count(hash) == n {
+			continue
+		}
+		if err := b.HeldLess(hash); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forgetHolds makes the group of a child forget which keys its ancestors hold, because its wait begins anew. If it has kept parked
+// entries, their keys have to join the line. The duty FreeReleased does that in steps, and the parent's next KEYS waits for it.
+func forgetHolds(tx *store.Tx, h *store.Head, g *store.Group) error {
+	relay := &g.Wait.Relay
+	relay.Released = relay.Held > 0
+	relay.Freed = store.KeyHash{}
+	if g.Parked() == 0 {
+		g.Wait.Held = ""
+		return nil
+	}
+	if err := setHeld(tx, h, g, ""); err != nil || !relay.Released {
+		return err
+	}
+	h.Part.Family.Freeing = true
+	tx.Dirty(h)
+	return tx.Wake(h, tx.NowMS)
 }
 
 // FreeReleased is the duty of a child. It frees the keys that were still held at a RELEASE, and then ends the wait. Most of them are

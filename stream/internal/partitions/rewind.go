@@ -84,21 +84,3 @@ func afterLocate(tx *store.Tx, c *change, root *store.Head, replies []resp.Value
 	move.enlist(tx, root, c.layout(), store.PhaseChanging)
 	return beginStep(tx, move, stepCommand, func(int) ([]byte, bool) { return []byte(wordBackwards), true })
 }
-
-// forgetHolds makes the group of a child forget which keys its ancestors hold, because its wait begins anew. If it has kept parked
-// entries, their keys have to join the line. The duty FreeReleased does that in steps, and the parent's next KEYS waits for it.
-func forgetHolds(tx *store.Tx, h *store.Head, g *store.Group) error {
-	relay := &g.Wait.Relay
-	relay.Released = relay.Held > 0
-	relay.Freed = store.KeyHash{}
-	if g.Parked() == 0 {
-		g.Wait.Held = ""
-		return nil
-	}
-	if err := setHeld(tx, h, g, ""); err != nil || !relay.Released {
-		return err
-	}
-	h.Part.Family.Freeing = true
-	tx.Dirty(h)
-	return tx.Wake(h, tx.NowMS)
-}

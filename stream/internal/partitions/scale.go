@@ -1,7 +1,6 @@
 package partitions
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
@@ -27,9 +26,6 @@ import (
 //  4. The root publishes the layout, gives it to its origin, and opens.
 //
 // The streams of dead letters take the same steps in the same records; see dead.go.
-
-// maxTemplateBytes bounds the groups and options that a SCALE copies, because each child gets them in a record.
-const maxTemplateBytes = 256 << 10
 
 var (
 	errScaleElsewhere = resp.Err("ERR not a partitioned stream")
@@ -128,9 +124,6 @@ func (c *change) parents() int {
 	}
 	return 0
 }
-
-// replyLost reports whether a part has run, but its receipt is gone. That happens only after the recovery of a shard.
-func replyLost(v resp.Value) bool { return v.IsErr() && bytes.HasPrefix(v.Str, []byte("INDOUBT")) }
 
 // afterScaleStep begins the next step of a SCALE, or ends it.
 func afterScaleStep(tx *store.Tx, c *change, step changeStep, roots []*store.Head, replies []resp.Value) (v resp.Value, err error) {

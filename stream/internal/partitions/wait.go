@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
-	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/txn"
 	"millrace/resp"
@@ -258,12 +257,6 @@ func tellChildren(tx *store.Tx, h *store.Head, ago int, step changeStep, words [
 	_, err = txn.Begin(&tx.Tx, h.Name, in)
 	return err
 }
-
-// putOffStep returns the reply that makes a step of c wait and come again.
-func putOffStep(c *change) resp.Value { return putOff(c.layout().Name) }
-
-// putOff returns the reply that makes the only command of a part wait and come again. name is that of its stream.
-func putOff(name []byte) resp.Value { return changeRedirect(&partition.Layout{Name: name}, true) }
 
 // applyRelease ends the waits of some groups of partition p, and wakes their readers.
 func applyRelease(tx *store.Tx, c *change, p int) (resp.Value, error) {

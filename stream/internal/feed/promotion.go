@@ -1,0 +1,51 @@
+package feed
+
+import (
+	"slices"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/stream/internal/store"
+)
+
+// maxWokenAtPromotion bounds the names on the agenda that a promotion looks at. Further copies wait for store.MirroredPauseMS at most.
+const maxWokenAtPromotion = 1024
+
+// wakeCopies makes the streams due whose work has rested until the promotion. Below level.MirrorsCarryState these are only the
+// partitions that may have to release their children.
+func wakeCopies(tx *store.Tx) error {
+	all := tx.Level >= level.MirrorsCarryState
+	if !tx.State.Sys.Partitioned && !all {
+		return nil
+	}
+	var names [][]byte
+	left := maxWokenAtPromotion
+	err := tx.EachSection(func(sec *keyspace.Section) (bool, error) {
+		t := sec.Times(kv.SystemAgenda)
+		if !t.Due(tx.NowMS + store.MirroredPauseMS) {
+			return true, nil
+		}
+		lo, hi := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, t.FirstMS)
+		err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
+			atMS, name := keyspace.TimeOfKey(key)
+			if _, _, ok := partition.ParseName(name); ok || all {
+				names = append(names, slices.Clone(name))
+			}
+			left--
+			return left > 0 && atMS <= tx.NowMS+store.MirroredPauseMS, nil
+		})
+		return left > 0, err
+	})
+	for _, name := range names {
+		h, errHead := tx.LoadHead(name)
+		err = keyspace.FirstError(err, errHead)
+		isParent := h.IsPartition() && h.Part.Owes > 0
+		isCopy := all && h != nil && h.Origin.Epoch != 0
+		if err == nil && (isParent || isCopy) {
+			err = tx.Wake(h, tx.NowMS)
+		}
+	}
+	return err
+}
