@@ -131,7 +131,7 @@ func (r *recall) reread(h *store.Head, g *store.Group, c *store.Consumer, result
 	tx, take, live := r.tx, newReadTake(h.Name, r.args, &r.limit), uint64(0)
 	var pendingGone uint64 // of the entries that came again
 	entries := tx.EntryCursor(h)
-	err := eachSpan(result.Spans, func(s store.IDSpan) error {
+	err := store.EachSpan(result.Spans, func(s store.IDSpan) error {
 		add := func(id streamid.ID, raw []byte) (bool, error) {
 			if tx.Ended(h, raw) {
 				return true, tx.Step(1)
@@ -201,8 +201,8 @@ func fenceAttempt(tx *store.Tx, a *command.Read) error {
 	if err != nil || c.Results.Has(a.Attempt) {
 		return err
 	}
-	expireResults(&c.Results, tx.NowMS)
-	putResult(&c.Results, store.ReadResult{Attempt: a.Attempt, AtMS: tx.NowMS})
+	c.Results.Expire(tx.NowMS)
+	c.Results.Put(store.ReadResult{Attempt: a.Attempt, AtMS: tx.NowMS})
 	return nil
 }
 
@@ -238,11 +238,11 @@ func storeResults(tx *store.Tx, a *command.Read, reads []store.GroupRead) error 
 		if c == nil {
 			continue
 		}
-		expireResults(&c.Results, tx.NowMS)
+		c.Results.Expire(tx.NowMS)
 		if len(r.Entries) == 0 {
 			c.Results.Supersede(a.Attempt)
 		} else {
-			putResult(&c.Results, store.ReadResult{Attempt: a.Attempt, AtMS: tx.NowMS, Count: uint64(len(r.Entries)), Spans: finishSpans(&r.Listed, len(r.Entries))})
+			c.Results.Put(store.ReadResult{Attempt: a.Attempt, AtMS: tx.NowMS, Count: uint64(len(r.Entries)), Spans: r.Listed.Finish(len(r.Entries))})
 		}
 		tx.ChangedConsumer(r.H, r.G, c)
 	}
@@ -258,7 +258,7 @@ func listNew(r *store.GroupRead, id streamid.ID) {
 		l.Count++
 		return
 	}
-	addSpan(l, store.IDSpan{First: id, Last: id})
+	l.Add(store.IDSpan{First: id, Last: id})
 }
 
 // addAgain takes a pending entry that comes again. v is its reply.
@@ -269,7 +269,7 @@ func (t *readTake) addAgain(id streamid.ID, v resp.Value) {
 			s.IdleMS = v.Elems[2].Int
 			s.Deliveries = v.Elems[3].Int
 		}
-		addSpan(&t.tracked.Listed, s)
+		t.tracked.Listed.Add(s)
 	}
 	t.Add(v)
 }

@@ -11,7 +11,6 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/groups"
 	"millrace/stream/internal/store"
 	"millrace/stream/internal/tier"
 	"millrace/stream/protocol"
@@ -101,7 +100,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("%q cid=%d seenMS=%d activeMS=%d pending=%d minOwned=%v loose=%d%s",
-			c.Name, c.CID, c.SeenMS, c.ActiveMS, c.Pending, c.MinOwned, c.Loose, groups.PrintResults(&c.Results)+c.Hand.Print()), nil
+			c.Name, c.CID, c.SeenMS, c.ActiveMS, c.Pending, c.MinOwned, c.Loose, c.Results.Print()+c.Hand.Print()), nil
 	case store.KindPending:
 		if len(rest) < streamid.Size {
 			return "", fmt.Errorf("stream: key of a run with %d bytes after the kind", len(rest))

@@ -3,15 +3,24 @@ package store
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
-	"millrace/stream/streamid"
 )
 
-// Spans above maxSmallSpans bytes count toward groups.maxLargeSpans, which is above those of any one read.
+// The bounds of one consumer's results. Beyond them the oldest are forgotten, and their recalls end in doubt.
+const (
+	// resultLifeMS is several times as long as a router waits for a leader.
+	resultLifeMS = 30_000
+	// maxResults is the number of reads that may be under way with one consumer name, because each session has one result.
+	maxResults    = 4096
+	maxLargeSpans = 1 << 20
+)
+
+// Spans above maxSmallSpans bytes count toward maxLargeSpans, which is above those of any one read.
 const maxSmallSpans = 256
 
 // consumerResults is the bit in the version of a consumer's record that says that ReadResults follow. It needs level.RecalledReads.
@@ -28,7 +37,7 @@ const consumerResults = 16
 type ReadResults struct {
 	List       []ReadResult // by session; a session has several only if its attempt has named the stream several times
 	Forgotten  uint64       // the greatest serial of a result with entries that was dropped before its session went on
-	ExpiredMS  int64        // when expire has last gone through the list
+	ExpiredMS  int64        // when Expire has last gone through the list
 	LargeBytes int          // the sum over the list; not stored
 }
 
@@ -136,29 +145,6 @@ func readReadResults(r *keyspace.Reader) ReadResults {
 	return l
 }
 
-// IDSpan is a part of a reply: all entries of the stream from first to last.
-type IDSpan struct {
-	First, Last streamid.ID
-	Again       bool // it is one entry that was pending before
-	// IdleMS and deliveries are the columns that CLAIM adds. They are zero unless again is set.
-	IdleMS, Deliveries int64
-}
-
-// SpanList encodes the entries of a reply, in their order. A batch of consecutive new entries is one span.
-//
-//	+-------+----------------+-----------+------------------------------------+-----------------------------------+
-//	| kind  | first: ms      | first:    | only groups.spanRange: last: ms uvarint   | only groups.spanAgain: idleMS varint,    |
-//	| u8    | varint         | seq uvar. | after first's, seq uvarint         | deliveries varint                 |
-//	+-------+----------------+-----------+------------------------------------+-----------------------------------+
-//
-// The ms of first is the difference from that of the span before.
-type SpanList struct {
-	Count    int    // of the entries
-	Open     IDSpan // the last span, which is not in b
-	B        []byte
-	BeforeMS uint64
-}
-
 // dropLargeResult forgets the spans of the result to which p belongs, if they are many. p has just ended, so its reply has most
 // likely arrived. Otherwise each further XACK would write these spans again.
 func (tx *Tx) dropLargeResult(h *Head, g *Group, p PendingEntry) error {
@@ -176,4 +162,46 @@ func (tx *Tx) dropLargeResult(h *Head, g *Group, p PendingEntry) error {
 		tx.ChangedConsumer(h, g, c)
 	}
 	return nil
+}
+
+// Put adds a result.
+func (l *ReadResults) Put(r ReadResult) {
+	l.Supersede(r.Attempt, r)
+	l.LargeBytes += r.LargeBytes()
+	for len(l.List) > maxResults || l.LargeBytes > maxLargeSpans {
+		oldest := slices.MinFunc(l.List, func(a, b ReadResult) int { return cmp.Compare(a.AtMS, b.AtMS) }).Attempt
+		l.Forget(func(r *ReadResult) bool { return r.Attempt == oldest })
+	}
+}
+
+// Expire forgets the old results, at most once in a second. The clock may have been set back.
+func (l *ReadResults) Expire(nowMS int64) {
+	if l.IsZero() { // it has no stored time
+		l.ExpiredMS = 0
+	}
+	if max(nowMS-l.ExpiredMS, l.ExpiredMS-nowMS) < 1000 {
+		return
+	}
+	l.ExpiredMS = nowMS
+	l.Forget(func(r *ReadResult) bool { return max(nowMS-r.AtMS, r.AtMS-nowMS) > resultLifeMS })
+}
+
+// Print shows l in words; nothing if it is zero.
+func (l *ReadResults) Print() string {
+	if l.IsZero() {
+		return ""
+	}
+	b := fmt.Appendf(nil, " forgotten=%d expiredMS=%d", l.Forgotten, l.ExpiredMS)
+	for _, r := range l.List {
+		b = fmt.Appendf(b, " result=[%016x/%d atMS=%d count=%d", r.Attempt.Session, r.Attempt.Serial, r.AtMS, r.Count)
+		err := EachSpan(r.Spans, func(s IDSpan) error {
+			b = fmt.Appendf(b, " %v..%v", s.First, s.Last)
+			return nil
+		})
+		if err != nil {
+			b = append(b, " ?"...)
+		}
+		b = append(b, ']')
+	}
+	return string(b)
 }
