@@ -1,8 +1,6 @@
 package groups
 
 import (
-	"slices"
-
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/internal/lang/filter"
@@ -10,7 +8,6 @@ import (
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
-	"millrace/stream/rdb"
 	"millrace/stream/streamid"
 )
 
@@ -204,36 +201,4 @@ func refilterLetter(tx *store.Tx, h *store.Head, g *store.Group, l *letter, filt
 	}
 	tx.ChangedGroup(h, g) // its store.FilterHistory
 	return decide(tx, g, filters[g], l.id, raw, &limit)
-}
-
-// RestoreUnfiltered follows the restoring of an unfiltered entry. A payload does not say which filter has failed on it.
-func RestoreUnfiltered(tx *store.Tx, h *store.Head, g *store.Group) error {
-	if g.Refilters() {
-		return nil
-	}
-	p := g.Retry
-	if p == nil {
-		p = NewRetryPolicy(protocol.GroupRules{})
-	}
-	p.Refilter = store.RefilterWalk{On: true}
-	return tx.SetRetry(h, g, p)
-}
-
-// LacksLevelFor reports whether s, which may be nil, has unfiltered entries or counters that the feature level does not know.
-func LacksLevelFor(tx *store.Tx, s *rdb.Stream) bool {
-	if s != nil && tx.Level < level.CopiesKeepCounts && protocol.HasCounts(s) {
-		return true
-	}
-	if s == nil || tx.Level >= level.FilterFailuresStay {
-		return false
-	}
-	return slices.ContainsFunc(s.Groups, func(g rdb.Group) bool {
-		_, turns, _ := RestoredPolicy(&g)
-		for _, t := range turns {
-			if t.State == protocol.TurnUnfiltered {
-				return true
-			}
-		}
-		return false
-	})
 }

@@ -3,6 +3,7 @@ package groups
 import (
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -126,4 +127,13 @@ func keptTokens(tx *store.Tx, g *store.Group) int64 {
 		return 1
 	}
 	return 0
+}
+
+// claimLacksAllowance reports whether a read with CLAIM could take an entry but for the allowances of its partition, and has yet to say so.
+func claimLacksAllowance(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
+	claims := a.Claims && tx.HasAllowances(r.H, r.G) && !r.G.Retry.On() && !r.G.Paused()
+	if !claims || tx.KeepsFor(r.G, protocol.OfMaxPending) || tx.KeepsFor(r.G, protocol.OfRate) || rateLeft(tx, r.H, r.G) > 0 && !lacksPlace(tx, r.H, r.G) {
+		return false, nil
+	}
+	return canClaim(tx, &store.GroupRead{H: r.H, G: r.G}, store.ClaimableBelow(tx.NowMS, a.MinIdleMS))
 }

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
@@ -217,4 +218,17 @@ func (o *orderedRead) admits(id streamid.ID, raw []byte) (bool, error) {
 		return false, err
 	}
 	return o.Admit(hash, id)
+}
+
+// countKeyless counts the entry with the record raw, which the position has just passed, if it lacks the field of the group.
+func (o *orderedRead) countKeyless(raw []byte) {
+	if o.Tx.Level < level.KeylessAreCounted {
+		return
+	}
+	for field := range store.EntryFields(raw) {
+		if string(field) == o.Field {
+			return
+		}
+	}
+	o.Keyless++
 }

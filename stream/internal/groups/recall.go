@@ -260,16 +260,3 @@ func listNew(r *store.GroupRead, id streamid.ID) {
 	}
 	l.Add(store.IDSpan{First: id, Last: id})
 }
-
-// addAgain takes a pending entry that comes again. v is its reply.
-func (t *readTake) addAgain(id streamid.ID, v resp.Value) {
-	if t.tracked != nil {
-		s := store.IDSpan{First: id, Last: id, Again: true}
-		if len(v.Elems) > 2 {
-			s.IdleMS = v.Elems[2].Int
-			s.Deliveries = v.Elems[3].Int
-		}
-		t.tracked.Listed.Add(s)
-	}
-	t.Add(v)
-}

@@ -7,7 +7,6 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -94,68 +93,4 @@ func tendGroup(tx *store.Tx, h *store.Head, g *store.Group, most int) (units int
 	}
 	atMS, err := retention.FirstTurn(tx, h, g, next, store.FinalPlaces)
 	return units, keyspace.Earliest(nextMS, atMS), err
-}
-
-// renewTurns gives pending entries of g the turns that they have under the present policy, run by run. It ends after about most
-// runs, and the next call goes on there.
-func renewTurns(tx *store.Tx, h *store.Head, g *store.Group, most int) (units int, err error) {
-	p := g.Retry
-	tx.ChangedGroup(h, g)
-	done := true
-	if g.Pending > 0 {
-		lo, hi := store.PendingBounds(h, g)
-		if g.MinPending.Less(p.Walk) {
-			lo = store.AppendPendingKey(lo[:0], h.Prefix, g.GID, p.Walk)
-		}
-		r := store.Run{}
-		err = tx.ScanRuns(h, g, lo, hi, nil, func(key, record []byte) (bool, error) {
-			start := store.IDOfKey(key)
-			if units >= most {
-				p.Walk, done = start, false
-				return false, nil
-			}
-			units++
-			if _, err := r.Describe(record); err != nil || g.Hides(r.PendingEntry) {
-				return err == nil, err
-			}
-			r.Turn = p.Renew(r.PendingEntry)
-			return true, RewriteRun(tx, h, g, start, r.PendingEntry)
-		})
-	}
-	if err != nil || !done {
-		return units, err
-	}
-	p.Walking, p.Walk = false, streamid.ID{}
-	if p.Empty() {
-		err = tx.SetRetry(h, g, p)
-	}
-	return units, err
-}
-
-// RewriteRun gives the entries of the run at start the times and the turn of e, which has their owner.
-func RewriteRun(tx *store.Tx, h *store.Head, g *store.Group, start streamid.ID, e store.PendingEntry) error {
-	if err := tx.BoundRuns(); err != nil {
-		return err
-	}
-	i, err := tx.RunAt(h, g, start)
-	if err != nil {
-		return err
-	}
-	r := g.Runs[i]
-	if r.PendingEntry == e {
-		return nil
-	}
-	tx.LoosenGroup(h, g)
-	tx.NoteGroup(h, g, protocol.SectionHeld, r.Start, r.IDs[len(r.IDs)-1])
-	r.PendingEntry = e
-	g.NewPlace(r.Due(), r.Start, r.Start)
-	tx.ChangedRun(h, g, r)
-	return tx.AwaitTurn(h, e.Turn)
-}
-
-// readyBelow returns the place below which all entries with a turn are to be delivered again at nowMS.
-func readyBelow(nowMS int64) uint64 { return store.TurnPlaces | uint64(nowMS+1) }
-
-func NewRetryPolicy(rules protocol.GroupRules) *store.RetryPolicy {
-	return &store.RetryPolicy{GroupRules: rules, From: store.NoTurns, FinalFrom: store.NoTurns}
 }

@@ -283,21 +283,3 @@ func (t *Retaker) Bars(tx *store.Tx, g *store.Group, p store.PendingEntry) bool 
 	holdsOnlyThis := isOwn && (t.C.Pending == 1 || t.held == 1 && tx.StillHeld(g, p.Time))
 	return t.BarsLast || t.held > 0 && !holdsOnlyThis
 }
-
-// releaseBarred takes an entry that the rules withhold from its owner. It is due at once.
-func releaseBarred(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, p store.PendingEntry) error {
-	if p.CID == 0 {
-		return nil
-	}
-	t := g.Retry.Released(p, tx.NowMS, 0)
-	tx.TouchKey(&h.Key)
-	return takeAway(tx, h, g, id, p, t)
-}
-
-// WithdrawOrRelease takes an entry from its owner, whose history has left it out.
-func WithdrawOrRelease(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, p store.PendingEntry) error {
-	if HistoryWithholds(tx, g, p) {
-		return withdraw(tx, h, g, id, p)
-	}
-	return releaseBarred(tx, h, g, id, p)
-}

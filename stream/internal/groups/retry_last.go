@@ -59,19 +59,6 @@ func admitsNew(tx *store.Tx, r *store.GroupRead, id streamid.ID, limit *protocol
 	return !isLast || limit.AdmitsLast(), nil
 }
 
-// nextRetry reports whether a retry of g is due, and whether the first one is a last delivery.
-func nextRetry(tx *store.Tx, h *store.Head, g *store.Group) (due, isLast bool, err error) {
-	if g.Pending == 0 {
-		return false, false, nil
-	}
-	_, err = eachReady(tx, h, g, func(_ streamid.ID, p store.PendingEntry) (bool, error) {
-		due = true
-		isLast = comesAlone(tx, g, p)
-		return false, nil
-	})
-	return due, isLast, err
-}
-
 // retryFits reports whether the read a could take a retry that is due.
 func retryFits(tx *store.Tx, r *store.GroupRead, a *command.Read, iso protocol.Isolation) (fits bool, err error) {
 	if iso.BarsLast && iso.Standing.Has(protocol.LastDue) {

@@ -53,6 +53,14 @@ func runXAck(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(acked), err
 }
 
+// acknowledge takes the entry id off the pending list of g, because a consumer has finished it.
+func acknowledge(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID) error {
+	if g.Retry != nil {
+		g.Retry.DeadRun = 0
+	}
+	return tx.DropPending(h, g, id)
+}
+
 // XACKDEL key group [KEEPREF | DELREF | ACKED] IDS numids id [id …]: acknowledges entries
 // and deletes them from the stream. It answers a number for each ID:
 //

@@ -11,8 +11,6 @@ import (
 	"millrace/resp"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
-	"millrace/stream/rdb"
-	"millrace/stream/streamid"
 )
 
 // XGROUP CFGSET key group [ACK-TIMEOUT duration] [BACKOFF duration[,duration…]] [MAX-DELIVERIES n] [DEAD-LETTER key]
@@ -40,6 +38,21 @@ var XGroupCfgSet = keyspace.Command{
 
 func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
 	return store.PlainOptions(argv, 4, len(argv))
+}
+
+// checkGroupCfgSetAt is entries.checkAddAt for XGROUP CFGSET. It leaves the numbers within range to the shard, because they may be stored.
+func checkGroupCfgSetAt(featureLevel uint8, argv [][]byte) *resp.Value {
+	refusal := checkGroupCfgSet(argv)
+	if refusal == nil || featureLevel < level.WrongUnitsAreRefused {
+		return refusal
+	}
+	for option := range slices.Chunk(argv[4:], 2) {
+		err := protocol.CheckUnits(option, nil, 0)
+		if err != nil && protocol.SetGroupOptions(option, &protocol.GroupRules{}) != nil {
+			return protocol.WrongUnit(err)
+		}
+	}
+	return refusal
 }
 
 func checkGroupCfgSet(argv [][]byte) *resp.Value {
@@ -91,81 +104,4 @@ func CfgSetTarget(tx *store.Tx, argv [][]byte) (*store.Head, *store.Group, *resp
 		refusal = tx.NamingKey(refusal, argv[2])
 	}
 	return h, g, refusal, err
-}
-
-// Configure sets options of g that protocol.ParseGroupOptions has accepted.
-func Configure(tx *store.Tx, h *store.Head, g *store.Group, options [][]byte) error {
-	var rules protocol.GroupRules
-	if g.Retry != nil {
-		rules = g.Retry.GroupRules
-	}
-	_ = protocol.SetGroupOptions(options, &rules)
-	return SetRules(tx, h, g, rules)
-}
-
-// SetRules gives g valid rules.
-func SetRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupRules) error {
-	p := NewRetryPolicy(protocol.GroupRules{})
-	if g.Retry != nil {
-		*p = *g.Retry
-	}
-	p.GroupRules = rules
-	tx.TouchKey(&h.Key) // a blocked XREADGROUP may find entries, if the group was paused
-	if tx.Level >= level.Three && g.Paused() && !p.Paused && p.DeadPause > 0 {
-		p.ResumedMS, p.DeadRun = uint64(tx.NowMS), 0
-	}
-	usage, err := usageUnder(tx, h, g, p.Limits)
-	if err != nil {
-		return err
-	}
-	raised := p.Limits.KeyPending > g.Limits().KeyPending
-	p.Usage = usage
-	err = ChangeRetry(tx, h, g, p)
-	if err != nil || !raised {
-		return err
-	}
-	return tx.RejoinAll(h, g)
-}
-
-// ChangeRetry gives g the policy p, and has _DUE bring the pending entries in line with it.
-func ChangeRetry(tx *store.Tx, h *store.Head, g *store.Group, p *store.RetryPolicy) error {
-	p.StuckUntilMS, p.StuckMS = 0, 0
-	if g.Filters() && p.Filter != g.Retry.Filter {
-		walk, err := walkForNewFilter(tx, h, g)
-		if err != nil {
-			return err
-		}
-		p.Filtered = store.FilterHistory{}
-		p.Refilter = walk
-	}
-	if !p.SameRules(g.Retry) {
-		p.Walking, p.Walk, p.Usage.Timeouts = g.Pending > 0, streamid.ID{}, store.Timeouts{}
-	}
-	return tx.SetRetry(h, g, p)
-}
-
-// checkGroupCfgSetAt is entries.checkAddAt for XGROUP CFGSET. It leaves the numbers within range to the shard, because they may be stored.
-func checkGroupCfgSetAt(featureLevel uint8, argv [][]byte) *resp.Value {
-	refusal := checkGroupCfgSet(argv)
-	if refusal == nil || featureLevel < level.WrongUnitsAreRefused {
-		return refusal
-	}
-	for option := range slices.Chunk(argv[4:], 2) {
-		err := protocol.CheckUnits(option, nil, 0)
-		if err != nil && protocol.SetGroupOptions(option, &protocol.GroupRules{}) != nil {
-			return protocol.WrongUnit(err)
-		}
-	}
-	return refusal
-}
-
-// RestoredPolicy is protocol.ReadDumpedPolicy for a group that is to be stored.
-func RestoredPolicy(g *rdb.Group) (p *store.RetryPolicy, turns map[streamid.ID]protocol.Turn, ok bool) {
-	if g.Policy == nil {
-		return &store.RetryPolicy{}, nil, true
-	}
-	dumped, turns, ok := protocol.ReadDumpedPolicy(g)
-	p = NewRetryPolicy(dumped.GroupRules)
-	p.Redeliveries, p.DeadLetters, p.DeadRun = dumped.Redeliveries, dumped.DeadLetters, dumped.DeadRun
-	return p, turns, ok
 }

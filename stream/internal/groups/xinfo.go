@@ -5,229 +5,48 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
-	"millrace/stream/protocol"
-	"millrace/stream/streamid"
 )
 
-// XINFO GROUPS key [POLICY]: answers a map for each group of the stream, in the order of their names. POLICY answers
-// other maps, about what XGROUP CFGSET has set.
-var xinfoGroups = keyspace.Command{
+// XINFO describes streams, groups and consumers.
+var xinfo = keyspace.Command{
 	Command: command.Command{
-		Name: "xinfo|groups", Arity: -3, Flags: command.ReadOnly,
-		Usage: "key [POLICY]",
-		History: []string{
-			"7.0.0 Two fields are new, `entries-read` and `lag`.",
-		},
-		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Describes each group of a stream.",
-		Complexity: "O(N) for N groups.",
-		Check:      checkXInfoGroups,
+		Name: "xinfo", Arity: -2,
+		Categories: []string{"slow"},
+		Since:      "5.0.0", Group: "stream",
+		Summary:    "Describes streams, groups and consumers.",
+		Complexity: "As each subcommand says.",
 	},
-	Run: store.WithTx(RunXInfoGroups),
+	Subs: []*keyspace.Command{
+		&xinfoConsumers,
+		&xinfoGroups,
+		&xinfoHelp,
+		&xinfoStream,
+	},
 }
 
-func checkXInfoGroups(argv [][]byte) *resp.Value {
-	if len(argv) > 4 || len(argv) == 4 && !command.IsWord(argv[3], "POLICY") {
-		return command.WrongArity("xinfo|groups")
-	}
-	return nil
-}
-
-func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	if refusal := checkXInfoGroups(argv); refusal != nil {
-		return *refusal, nil
-	}
-	h, refusal, err := tx.Stream(argv[2])
-	switch {
-	case err != nil || refusal != nil:
-		return keyspace.Refused(refusal, err)
-	case h == nil:
-		return keyspace.ErrNoSuchKey, nil
-	}
-	groups, err := groupsIn(tx, h, entries.ReplySize(tx))
-	if err != nil {
-		return entries.SizedReply(tx, resp.Value{}, err)
-	}
-	rows, lags := make([]resp.Value, len(groups)), NewLagCounter(tx, h)
-	for i, g := range groups {
-		if len(argv) == 4 {
-			if rows[i], err = groupPolicy(tx, h, g); err != nil {
-				return entries.SizedReply(tx, resp.Value{}, err)
-			}
-			rows[i], err = withLimits(tx, h, g, g.WithOrder(rows[i]))
-			if err != nil {
-				return entries.SizedReply(tx, resp.Value{}, err)
-			}
-			rows[i], err = withAge(lags, g, rows[i])
-			if err != nil {
-				return entries.SizedReply(tx, resp.Value{}, err)
-			}
-			rows[i] = entries.WithKeyless(retention.WithMissed(tx, h, g, rows[i]), g.Keyless())
-			continue
-		}
-		read, lag, err := lags.Progress(g)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		rows[i] = resp.Map(
-			resp.BulkString("name"), resp.Bulk(g.Name),
-			resp.BulkString("consumers"), resp.Int(int64(g.Consumers)),
-			resp.BulkString("pending"), resp.Int(int64(g.Pending)),
-			resp.BulkString("last-delivered-id"), store.IDValue(g.Delivered),
-			resp.BulkString("entries-read"), read,
-			resp.BulkString("lag"), lag,
-		)
-	}
-	return resp.Array(rows...), nil
-}
-
-// groupBytes is about the memory of a decoded group and of its row in a reply, without its name.
-const groupBytes = 400 + 14*keyspace.ValueBytes
-
-// groupsIn is ListGroups for a reply with a row for each group. The rows count for size, and if they are
-// too large for it, groupsIn returns keyspace.ErrReplySize.
-func groupsIn(tx *store.Tx, h *store.Head, size *store.ReplySize) ([]*store.Group, error) {
-	if err := size.Take(int(h.GroupCount) * groupBytes); err != nil {
-		return nil, err
-	}
-	groups, err := tx.ListGroups(h)
-	for _, g := range groups {
-		err = keyspace.FirstError(err, size.Take(len(g.Name)))
-	}
-	return groups, err
-}
-
-// FullInfo returns the groups of h as XINFO STREAM FULL answers them, with up to count
-// pending entries of each group and of each consumer. A zero count means all of them.
-func FullInfo(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
-	size := entries.ReplySize(tx)
-	groups, err := groupsIn(tx, h, size)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	rows, lags := make([]resp.Value, len(groups)), NewLagCounter(tx, h)
-	for i, g := range groups {
-		if rows[i], err = fullGroup(tx, h, g, count, size, lags); err != nil {
-			return resp.Value{}, err
-		}
-	}
-	return resp.Array(rows...), nil
-}
-
-// fullGroup returns one group for FullInfo.
-func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *store.ReplySize, lags *retention.LagCounter) (resp.Value, error) {
-	pending, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
-		return tx.EachPending(h, g, streamid.ID{}, streamid.Max, visit)
-	}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
-		name, err := ownerName(tx, h, g, p)
-		return resp.Array(store.IDValue(id), resp.Bulk(name), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), err
-	})
-	if err != nil {
-		return resp.Value{}, err
-	}
-	members, err := tx.ListConsumers(h, g, size)
-	if err != nil {
-		return resp.Value{}, err
-	}
-	consumers := make([]resp.Value, len(members))
-	released := g.Pending // less the entries that have an owner
-	for i, c := range members {
-		released -= c.Pending
-		owned, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
-			return tx.EachOwned(h, g, c, streamid.ID{}, streamid.Max, visit)
-		}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
-			return resp.Array(store.IDValue(id), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), nil
-		})
-		if err != nil {
-			return resp.Value{}, err
-		}
-		consumers[i] = resp.Map(
-			resp.BulkString("name"), resp.Bulk(c.Name),
-			resp.BulkString("seen-time"), resp.Int(c.SeenMS),
-			resp.BulkString("active-time"), resp.Int(c.ActiveMS),
-			resp.BulkString("pel-count"), resp.Int(int64(c.Pending)),
-			resp.BulkString("pending"), owned,
-		)
-	}
-	read, lag, err := lags.Progress(g)
-	return resp.Map(
-		resp.BulkString("name"), resp.Bulk(g.Name),
-		resp.BulkString("last-delivered-id"), store.IDValue(g.Delivered),
-		resp.BulkString("entries-read"), read,
-		resp.BulkString("lag"), lag,
-		resp.BulkString("pel-count"), resp.Int(int64(g.Pending)),
-		resp.BulkString("nacked-count"), resp.Int(int64(released)),
-		resp.BulkString("pending"), pending,
-		resp.BulkString("consumers"), resp.Array(consumers...),
-	), err
-}
-
-// upTo returns an array with the results of show for the first count pending entries that
-// walk visits. A zero count means all of them, unless size ends the reply.
-func upTo(
-	count int64, size *store.ReplySize,
-	walk func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error,
-	show func(streamid.ID, store.PendingEntry) (resp.Value, error),
-) (resp.Value, error) {
-	var rows []resp.Value
-	err := walk(func(id streamid.ID, p store.PendingEntry) (bool, error) {
-		row, err := show(id, p)
-		rows = append(rows, row)
-		return int64(len(rows)) != count, keyspace.FirstError(err, size.Add(&row))
-	})
-	return resp.Array(rows...), err
-}
-
-// maxSpentCounted bounds the spent entries that XINFO counts. The groups of a stream share it.
-const maxSpentCounted = 100_000
-
-// groupPolicy returns the retry policy of g as XINFO GROUPS key POLICY answers it.
-func groupPolicy(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, error) {
-	p, next := g.Retry, resp.Null()
-	if p == nil {
-		p = &store.RetryPolicy{}
-	} else if p.On() && !p.Paused {
-		atMS, err := retention.FirstTurn(tx, h, g, p.From, store.FinalPlaces)
-		if err != nil {
-			return resp.Value{}, err
-		}
-		if atMS != 0 {
-			next = resp.Int(atMS)
-		}
-	}
-	spent := int64(0)
-	if MayHaveSpent(tx, g) {
-		most := int64(maxSpentCounted / h.GroupCount)
-		if _, err := eachSpent(tx, h, g, func(streamid.ID, store.PendingEntry) (bool, error) { spent++; return spent < most, nil }); err != nil {
-			return resp.Value{}, err
-		}
-	}
-	backoff := resp.Null()
-	if len(p.BackoffMS) > 0 {
-		list := make([]resp.Value, len(p.BackoffMS))
-		for i, ms := range p.BackoffMS {
-			list[i] = resp.Int(int64(ms))
-		}
-		backoff = resp.Array(list...)
-	}
-	return resp.Map(
-		resp.BulkString("name"), resp.Bulk(g.Name),
-		resp.BulkString("ack-timeout"), retention.NumberOrNull(p.AckTimeoutMS),
-		resp.BulkString("backoff"), backoff,
-		resp.BulkString("max-deliveries"), retention.NumberOrNull(p.MaxDeliveries),
-		resp.BulkString("dead-letter"), retention.TextOrNull(string(tx.DB.Name([]byte(p.DeadLetter)))),
-		resp.BulkString("dead-pause"), retention.NumberOrNull(p.DeadPause),
-		resp.BulkString("filter"), retention.TextOrNull(p.Filter),
-		resp.BulkString("paused"), protocol.YesOrNo(p.Paused),
-		resp.BulkString("redeliveries"), resp.Int(int64(p.Redeliveries)),
-		resp.BulkString("spent"), resp.Int(spent),
-		resp.BulkString("dead-letters"), resp.Int(int64(p.DeadLetters)),
-		resp.BulkString("walk"), protocol.YesOrNo(p.Walking),
-		resp.BulkString("next-retry-ms"), next,
-	), nil
+// XINFO HELP: lists the subcommands.
+var xinfoHelp = keyspace.Command{
+	Command: command.Command{
+		Name: "xinfo|help", Arity: 2, Flags: command.Loading | command.Stale,
+		Categories: []string{"stream", "slow"},
+		Since:      "5.0.0", Group: "stream",
+		Summary:    "Lists the subcommands, with a sentence on each.",
+		Complexity: "O(1)",
+	},
+	Run: store.WithTx(func(*store.Tx, [][]byte) (resp.Value, error) {
+		return keyspace.HelpText(
+			"XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+			"CONSUMERS <key> <groupname>",
+			"    Describe each consumer of a group.",
+			"GROUPS <key> [POLICY]",
+			"    Describe each group of a stream. POLICY describes when they deliver entries again.",
+			"STREAM <key> [FULL [COUNT <count>] | POLICY | COUNTS]",
+			"    Describe a stream; FULL adds entries, groups and consumers. POLICY describes which entries it deletes by itself. COUNTS reads no entry.",
+			"HELP",
+			"    List the subcommands.",
+		), nil
+	}),
 }
 
 // XINFO CONSUMERS key group: answers a map for each consumer of the group, in the order of

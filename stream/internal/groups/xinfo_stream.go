@@ -11,47 +11,6 @@ import (
 	"millrace/stream/streamid"
 )
 
-// XINFO describes streams, groups and consumers.
-var xinfo = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo", Arity: -2,
-		Categories: []string{"slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Describes streams, groups and consumers.",
-		Complexity: "As each subcommand says.",
-	},
-	Subs: []*keyspace.Command{
-		&xinfoConsumers,
-		&xinfoGroups,
-		&xinfoHelp,
-		&xinfoStream,
-	},
-}
-
-// XINFO HELP: lists the subcommands.
-var xinfoHelp = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo|help", Arity: 2, Flags: command.Loading | command.Stale,
-		Categories: []string{"stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Lists the subcommands, with a sentence on each.",
-		Complexity: "O(1)",
-	},
-	Run: store.WithTx(func(*store.Tx, [][]byte) (resp.Value, error) {
-		return keyspace.HelpText(
-			"XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-			"CONSUMERS <key> <groupname>",
-			"    Describe each consumer of a group.",
-			"GROUPS <key> [POLICY]",
-			"    Describe each group of a stream. POLICY describes when they deliver entries again.",
-			"STREAM <key> [FULL [COUNT <count>] | POLICY | COUNTS]",
-			"    Describe a stream; FULL adds entries, groups and consumers. POLICY describes which entries it deletes by itself. COUNTS reads no entry.",
-			"HELP",
-			"    List the subcommands.",
-		), nil
-	}),
-}
-
 // XINFO STREAM key [FULL [COUNT count] | POLICY | COUNTS]: answers a map about the stream, and with FULL also
 // its entries, groups and consumers. POLICY answers another map, about the entries that the stream deletes by
 // itself. It is Millrace's own, because some clients refuse fields that they do not know. COUNTS leaves out the first
@@ -132,4 +91,85 @@ func entryOrNull(tx *store.Tx, h *store.Head, id streamid.ID) (resp.Value, error
 	}
 	b, err := entries.AppendEntryReply(nil, id, raw)
 	return resp.Encoded(2, b), err
+}
+
+// FullInfo returns the groups of h as XINFO STREAM FULL answers them, with up to count
+// pending entries of each group and of each consumer. A zero count means all of them.
+func FullInfo(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
+	size := entries.ReplySize(tx)
+	groups, err := groupsIn(tx, h, size)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	rows, lags := make([]resp.Value, len(groups)), NewLagCounter(tx, h)
+	for i, g := range groups {
+		if rows[i], err = fullGroup(tx, h, g, count, size, lags); err != nil {
+			return resp.Value{}, err
+		}
+	}
+	return resp.Array(rows...), nil
+}
+
+// fullGroup returns one group for FullInfo.
+func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *store.ReplySize, lags *retention.LagCounter) (resp.Value, error) {
+	pending, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
+		return tx.EachPending(h, g, streamid.ID{}, streamid.Max, visit)
+	}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
+		name, err := ownerName(tx, h, g, p)
+		return resp.Array(store.IDValue(id), resp.Bulk(name), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), err
+	})
+	if err != nil {
+		return resp.Value{}, err
+	}
+	members, err := tx.ListConsumers(h, g, size)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	consumers := make([]resp.Value, len(members))
+	released := g.Pending // less the entries that have an owner
+	for i, c := range members {
+		released -= c.Pending
+		owned, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
+			return tx.EachOwned(h, g, c, streamid.ID{}, streamid.Max, visit)
+		}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
+			return resp.Array(store.IDValue(id), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), nil
+		})
+		if err != nil {
+			return resp.Value{}, err
+		}
+		consumers[i] = resp.Map(
+			resp.BulkString("name"), resp.Bulk(c.Name),
+			resp.BulkString("seen-time"), resp.Int(c.SeenMS),
+			resp.BulkString("active-time"), resp.Int(c.ActiveMS),
+			resp.BulkString("pel-count"), resp.Int(int64(c.Pending)),
+			resp.BulkString("pending"), owned,
+		)
+	}
+	read, lag, err := lags.Progress(g)
+	return resp.Map(
+		resp.BulkString("name"), resp.Bulk(g.Name),
+		resp.BulkString("last-delivered-id"), store.IDValue(g.Delivered),
+		resp.BulkString("entries-read"), read,
+		resp.BulkString("lag"), lag,
+		resp.BulkString("pel-count"), resp.Int(int64(g.Pending)),
+		resp.BulkString("nacked-count"), resp.Int(int64(released)),
+		resp.BulkString("pending"), pending,
+		resp.BulkString("consumers"), resp.Array(consumers...),
+	), err
+}
+
+// upTo returns an array with the results of show for the first count pending entries that
+// walk visits. A zero count means all of them, unless size ends the reply.
+func upTo(
+	count int64, size *store.ReplySize,
+	walk func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error,
+	show func(streamid.ID, store.PendingEntry) (resp.Value, error),
+) (resp.Value, error) {
+	var rows []resp.Value
+	err := walk(func(id streamid.ID, p store.PendingEntry) (bool, error) {
+		row, err := show(id, p)
+		rows = append(rows, row)
+		return int64(len(rows)) != count, keyspace.FirstError(err, size.Add(&row))
+	})
+	return resp.Array(rows...), err
 }

@@ -6,12 +6,83 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
+	"millrace/internal/protocol/command"
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // Blocks reports whether c is a command that can wait for entries.
 func Blocks(c *keyspace.Command) bool { return c == &entries.XRead || c == &XReadGroup }
+
+// ReadyXReadGroup reports whether a blocked XREADGROUP would answer entries or an error.
+func ReadyXReadGroup(tx *store.Tx, a *command.Read) (bool, error) {
+	reads, refusal, err := PrepareReads(tx, a)
+	if refusal != nil || err != nil {
+		return true, err
+	}
+	iso, err := isolationOf(tx, a, reads)
+	if err != nil || iso.Refuses || iso.BeginsWatch(a) {
+		return true, err
+	}
+	for i := range reads {
+		r := &reads[i]
+		if asks, err := readAsks(tx, r, a); asks || err != nil {
+			return asks, err
+		}
+		switch r.Owned = lacksPlace(tx, r.H, r.G); {
+		case !r.Fresh:
+			return true, nil
+		case iso.Withholds, withholdsAll(tx, r.H, r.G), rateLeft(tx, r.H, r.G) <= 0:
+			continue
+		case hasFresh(tx, r) && (!r.G.Waits() || tx.Level < level.GroupLedger):
+			return true, nil
+		case r.G.Retry.On():
+			if a.NoAck || r.Owned {
+				continue
+			}
+			if fits, err := retryFits(tx, r, a, iso); fits || err != nil {
+				return fits, err
+			}
+			continue
+		case !a.Claims:
+			continue
+		}
+		ok, err := canClaim(tx, r, store.ClaimableBelow(tx.NowMS, a.MinIdleMS))
+		if ok || err != nil {
+			return ok, err
+		}
+	}
+	return false, nil
+}
+
+// readAsks reports whether a read would make its partition ask for another allowance, or its group count its places again.
+func readAsks(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
+	if mustRecount(tx, r.H, r.G) {
+		return true, nil
+	}
+	if _, must, err := MustAskLedger(tx, r.H, r.G); must || err != nil {
+		return must, err
+	}
+	return claimLacksAllowance(tx, r, a)
+}
+
+// canClaim reports whether a pending entry that still exists in the stream lies below a place in the order of
+// claims. The answer is also true after many entries that do not exist: then the call itself has to run,
+// because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key. It is true at an absent
+// cold block too, because the call has the block loaded.
+func canClaim(tx *store.Tx, r *store.GroupRead, below uint64) (ok bool, err error) {
+	skips := protocol.MaxClaimSkips
+	_, err = tx.EachClaimable(r, below, &skips, func(streamid.ID, []byte, store.PendingEntry) (bool, error) {
+		ok = true
+		return false, nil
+	})
+	if tx.Forgive(err) {
+		return true, nil
+	}
+	return ok || skips == 0, err
+}
 
 // The first byte of a group's name in Stock says which entries count.
 const (
