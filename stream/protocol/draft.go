@@ -8,6 +8,19 @@ import (
 	"millrace/stream/rdb"
 )
 
+const (
+	DraftPrefix   = "millrace-import:draft:"
+	maxDraftToken = 64
+)
+
+// DraftLifeMS is the time for which a draft outlives its last piece.
+const DraftLifeMS = 3600_000
+
+// DraftName returns the name of the draft of a partition. token tells imports apart, and must not have a "{".
+func DraftName(token string, partitionName []byte) []byte {
+	return append([]byte(DraftPrefix+token), partitionName...)
+}
+
 // WholeSuffix ends the name of such a draft. It follows a hash tag, where no partition has it.
 const WholeSuffix = "}:whole"
 
@@ -24,17 +37,4 @@ func StreamDraftName(token string, key []byte) []byte {
 // DraftOptions returns the argument of XPART ADOPT with the options of s that a draft cannot have.
 func DraftOptions(s *rdb.Stream) []byte {
 	return rdb.EncodeStream(&rdb.Stream{Fence: s.Fence, Policy: s.Policy, Compact: s.Compact})
-}
-
-// DraftLifeMS is the time for which a draft outlives its last piece.
-const DraftLifeMS = 3600_000
-
-const (
-	DraftPrefix   = "millrace-import:draft:"
-	maxDraftToken = 64
-)
-
-// DraftName returns the name of the draft of a partition. token tells imports apart, and must not have a "{".
-func DraftName(token string, partitionName []byte) []byte {
-	return append([]byte(DraftPrefix+token), partitionName...)
 }

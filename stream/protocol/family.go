@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/base/wire"
 	"millrace/internal/format/intent"
-	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/stream/streamid"
 )
@@ -47,6 +46,9 @@ const familyHasStray, familyHasHanded, familyHasClear, familyIsTelling, familyIs
 const familyCapped = 512
 
 const familyHasKeyless = 2048
+
+// Capping is the RefPolicy of the first cap that has removed an entry, plus one. Zero means that none has.
+type Capping uint8
 
 func (f *FamilyHead) Append(b []byte) []byte {
 	n := uint64(len(f.Cuts)) + uint64(f.Capped)*familyCapped
@@ -188,9 +190,4 @@ func WithoutHanded(argv [][]byte) (_ [][]byte, ok bool) {
 	d.Cmds[0][3], argv = nil, slices.Clone(argv)
 	argv[intent.HeadWords-1] = d.Append(nil)
 	return argv, true
-}
-
-// CutIn returns the cut of the converted stream l.
-func CutIn(l *partition.Layout) streamid.ID {
-	return streamid.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
 }

@@ -18,6 +18,9 @@ const (
 	maxRatePeriodMS = 7 * 86_400_000
 )
 
+// anyKeyPending is stored for KEY-PENDING OFF, because zero means that the group is not fair.
+const anyKeyPending = MaxLimit + 1
+
 // GroupLimits are the limits among the rules of a group. Zero stands for OFF. They are stored as four uvarints, from level 4 on.
 type GroupLimits struct {
 	MaxPending     uint64
@@ -41,11 +44,30 @@ func (l GroupLimits) Valid() bool {
 	return periodFits && max(l.MaxPending, l.Rate) <= MaxLimit && l.KeyPending <= anyKeyPending
 }
 
+// Shared reports whether l has a limit that holds for all partitions together.
+func (l GroupLimits) Shared() bool { return l.MaxPending != 0 || l.Rate != 0 }
+
+// ShownKeyPending returns KEY-PENDING, or zero if it is off.
+func (l GroupLimits) ShownKeyPending() uint64 {
+	if l.KeyPending == anyKeyPending {
+		return 0
+	}
+	return l.KeyPending
+}
+
 // GroupLimitOptions are the options that XGROUP CREATE takes as well as XGROUP CFGSET.
 var GroupLimitOptions = []GroupOption{
 	{"MAX-PENDING", func(p *GroupRules, v []byte) bool { return setCount(&p.Limits.MaxPending, v, MaxLimit) }, "OFF or between 1 and 1000000000"},
 	{"RATE", (*GroupRules).setRate, "OFF or like 100/1s: 1 to 1000000000 deliveries in 100 milliseconds to 7 days"},
 	{"KEY-PENDING", (*GroupRules).setKeyPending, "OFF or between 1 and 1000000000"},
+}
+
+func (p *GroupRules) setKeyPending(value []byte) bool {
+	if command.IsWord(value, "OFF") {
+		p.Limits.KeyPending = anyKeyPending
+		return true
+	}
+	return setCount(&p.Limits.KeyPending, value, MaxLimit)
 }
 
 func (p *GroupRules) setRate(value []byte) bool {
@@ -98,24 +120,50 @@ func SumHeldBy(a, b string) string {
 	return reasons[max(slices.Index(reasons, a), slices.Index(reasons, b), 0)]
 }
 
-// anyKeyPending is stored for KEY-PENDING OFF, because zero means that the group is not fair.
-const anyKeyPending = MaxLimit + 1
+// LimitKind names a limit that partitions divide.
+type LimitKind int
 
-func (p *GroupRules) setKeyPending(value []byte) bool {
-	if command.IsWord(value, "OFF") {
-		p.Limits.KeyPending = anyKeyPending
-		return true
-	}
-	return setCount(&p.Limits.KeyPending, value, MaxLimit)
+const (
+	OfMaxPending LimitKind = iota
+	OfRate
+	LimitKinds
+)
+
+func (l GroupLimits) Of(k LimitKind) uint64 { return [...]uint64{l.MaxPending, l.Rate}[k] }
+
+// A Loan is the part of a limit that the partitions leave to the origin. The root and the partitions have only lent and first.
+type Loan struct {
+	Lent   uint64
+	First  uint64 // the partition that gets the first place of the rest
+	Excess uint64 // the part of lent that the partitions may still be using
+	Wanted uint64 // the origin delivers no more than this allows, so that a loan can shrink while it is in use
+
+	GrownMS, AskedMS int64 // the times of the last LEND that has raised lent, and of the last LEND
 }
 
-// ShownKeyPending returns KEY-PENDING, or zero if it is off.
-func (l GroupLimits) ShownKeyPending() uint64 {
-	if l.KeyPending == anyKeyPending {
-		return 0
+// Loans are stored as six uvarints each.
+type Loans [LimitKinds]Loan
+
+func (all Loans) Append(b []byte) []byte {
+	for _, l := range all {
+		b = keyspace.AppendUvarints(b, l.Lent, l.First, l.Excess, l.Wanted, uint64(l.GrownMS), uint64(l.AskedMS))
 	}
-	return l.KeyPending
+	return b
 }
 
-// Shared reports whether l has a limit that holds for all partitions together.
-func (l GroupLimits) Shared() bool { return l.MaxPending != 0 || l.Rate != 0 }
+func ReadLoans(r *keyspace.Reader) (all Loans) {
+	for k := range all {
+		l := Loan{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint(), int64(r.Uvarint()), int64(r.Uvarint())}
+		r.Require(l.Excess <= l.Lent && max(l.Lent, l.First, l.Wanted) <= MaxLimit && min(l.GrownMS, l.AskedMS) >= 0)
+		all[k] = l
+	}
+	return all
+}
+
+// Told returns the loans as the root and the partitions have them.
+func (all Loans) Told() Loans {
+	for k, l := range all {
+		all[k] = Loan{Lent: l.Lent, First: l.First}
+	}
+	return all
+}

@@ -14,190 +14,6 @@ import (
 	"millrace/resp"
 )
 
-// The bounds of the options.
-const (
-	minAckTimeoutMS = 100
-	maxAckTimeoutMS = 7 * 86_400_000
-	MaxBackoffs     = 32
-	MaxBackoffMS    = maxAckTimeoutMS
-	mostDeliveries  = 10_000
-	maxDeadPause    = 1_000_000
-	maxDeadName     = 1024 // bytes; the name is written with each change of the group
-)
-
-// CfgSetKeys returns the indexes of the stream and of its dead letters.
-func CfgSetKeys(argv [][]byte) []int {
-	for i := 4; i+1 < len(argv); i += 2 {
-		if command.IsWord(argv[i], "DEAD-LETTER") && !command.IsWord(argv[i+1], "OFF") {
-			return []int{2, i + 1}
-		}
-	}
-	return []int{2}
-}
-
-// GroupOption is an option of XGROUP CFGSET.
-type GroupOption struct {
-	Name string
-	set  func(p *GroupRules, value []byte) (ok bool)
-	rule string // of its values, for the refusal
-}
-
-var groupOptions = append([]GroupOption{
-	{"ACK-TIMEOUT", (*GroupRules).setAckTimeout, "OFF or between 100 milliseconds and 7 days"},
-	{"BACKOFF", (*GroupRules).setBackoff, "OFF or 1 to 32 durations of at most 7 days"},
-	{"MAX-DELIVERIES", func(p *GroupRules, v []byte) bool { return setCount(&p.MaxDeliveries, v, mostDeliveries) }, "OFF or between 1 and 10000"},
-	{"DEAD-LETTER", (*GroupRules).setDeadLetter, "OFF or a name of 1 to 1024 bytes"},
-	{"DEAD-PAUSE", func(p *GroupRules, v []byte) bool { return setCount(&p.DeadPause, v, maxDeadPause) }, "OFF or between 1 and 1000000"},
-	{"PAUSED", (*GroupRules).setPaused, "YES or NO"},
-	{"FILTER", (*GroupRules).setFilter, "OFF or an expression"},
-}, GroupLimitOptions...)
-
-func (p *GroupRules) setAckTimeout(value []byte) bool {
-	if p.AckTimeoutMS = 0; command.IsWord(value, "OFF") {
-		return true
-	}
-	ms, ok := ParseDuration(value)
-	p.AckTimeoutMS = uint64(ms)
-	return ok && ms >= minAckTimeoutMS && ms <= maxAckTimeoutMS
-}
-
-func (p *GroupRules) setBackoff(value []byte) bool {
-	if p.BackoffMS = nil; command.IsWord(value, "OFF") {
-		return true
-	}
-	for word := range bytes.SplitSeq(value, []byte(",")) {
-		ms, ok := ParseDuration(word)
-		if !ok || ms > MaxBackoffMS || len(p.BackoffMS) == MaxBackoffs {
-			return false
-		}
-		p.BackoffMS = append(p.BackoffMS, uint64(ms))
-	}
-	return true
-}
-
-// setCount reads OFF as zero, or a number from 1 to most.
-func setCount(to *uint64, value []byte, most int64) bool {
-	if *to = 0; command.IsWord(value, "OFF") {
-		return true
-	}
-	n, ok := command.ParseInt(value)
-	*to = uint64(n)
-	return ok && n >= 1 && n <= most
-}
-
-func (p *GroupRules) setDeadLetter(value []byte) bool {
-	if p.DeadLetter = ""; !command.IsWord(value, "OFF") {
-		p.DeadLetter = string(value)
-	}
-	return len(value) > 0 && len(value) <= maxDeadName
-}
-
-func (p *GroupRules) setFilter(value []byte) bool {
-	if p.Filter = ""; !command.IsWord(value, "OFF") {
-		p.Filter = string(value)
-	}
-	return len(value) > 0
-}
-
-// FilterRefusal returns the refusal of the filter, or nil.
-func (p *GroupRules) FilterRefusal() (refusal *resp.Value) {
-	if p.Filter != "" {
-		_, refusal = CompileFilter(p.Filter)
-	}
-	return refusal
-}
-
-// valid reports whether XGROUP CFGSET could have set these rules, apart from the filter.
-func (p *GroupRules) valid() bool {
-	return (p.AckTimeoutMS == 0 || p.AckTimeoutMS >= minAckTimeoutMS) && p.AckTimeoutMS <= maxAckTimeoutMS &&
-		!slices.ContainsFunc(p.BackoffMS, func(ms uint64) bool { return ms > MaxBackoffMS }) &&
-		p.MaxDeliveries <= mostDeliveries && p.DeadPause <= maxDeadPause && len(p.DeadLetter) <= maxDeadName && p.Limits.Valid()
-}
-
-var ErrDeadItself = resp.Err("ERR DEAD-LETTER must be OFF or the name of another stream")
-
-func (p *GroupRules) setPaused(value []byte) bool {
-	p.Paused = command.IsWord(value, "YES")
-	return p.Paused || command.IsWord(value, "NO")
-}
-
-// ParseGroupOptions reads the options of an XGROUP CFGSET into p, which is empty.
-func ParseGroupOptions(argv [][]byte, p *GroupRules) *resp.Value {
-	if keys := CfgSetKeys(argv); len(keys) > 1 && bytes.Equal(argv[2], argv[keys[1]]) {
-		return &ErrDeadItself
-	} else if len(keys) > 1 && kv.Slot(argv[2]) != kv.Slot(argv[keys[1]]) {
-		return &keyspace.ErrCrossSlot
-	}
-	if refusal := SetGroupOptions(argv[4:], p); refusal != nil {
-		return refusal
-	}
-	return p.FilterRefusal()
-}
-
-// SetGroupOptions sets options of p.
-func SetGroupOptions(words [][]byte, p *GroupRules) *resp.Value {
-	if len(words) == 0 {
-		return &errCfgNone
-	}
-	seen := 0 // a bit for each option
-	for i := 0; i < len(words); i += 2 {
-		known := false
-		for n, o := range groupOptions {
-			if !strings.EqualFold(string(words[i]), o.Name) {
-				continue
-			}
-			switch {
-			case i+1 == len(words):
-				return detail.NoValue(command.ErrSyntax, words[i])
-			case seen&(1<<n) != 0:
-				return new(resp.Err("ERR " + o.Name + " specified multiple times"))
-			case !o.set(p, words[i+1]):
-				return RefuseValue(resp.Err("ERR "+o.Name+" must be "+o.rule), o.Name, words[i+1])
-			}
-			known, seen = true, seen|1<<n
-		}
-		if !known {
-			return detail.Unexpected(command.ErrSyntax, words[i])
-		}
-	}
-	return nil
-}
-
-// Turn is the part of a pending entry that only groups with a retry policy have. Otherwise it is zero.
-type Turn struct {
-	State TurnState
-	At    uint64 // when the state ends by itself, in ms
-	Owner uint64 // number of the last owner, if XNACK has released the entry
-	Late  bool   // that owner has only missed its ACK-TIMEOUT, so its heartbeat takes the entry back
-	// Delayed says that XNACK DELAY has chosen at during the walk after a reset of the shard's time, which must leave it alone.
-	Delayed bool
-}
-
-// TurnState says what happens to a pending entry next. The numbers are stored.
-type TurnState uint8
-
-const (
-	TurnNone  TurnState = iota
-	TurnRetry           // it is delivered again from Turn.At on
-	TurnKept            // its owner keeps it, because there is no ACK-TIMEOUT
-	// From Turn.At on, an entry in one of the states below is spent; see groups/deadletter.go.
-	TurnLast       // its owner has it for the last time
-	TurnTimedOut   // it has no owner, and the last one has not answered
-	TurnFailed     // the last owner has given it back
-	TurnRejected   // by XNACK FATAL
-	TurnUnfiltered // the filter has failed on it, so it was never delivered; see groups/filter_failed.go
-)
-
-// Final reports whether the entry is not delivered again.
-func (t Turn) Final() bool { return t.State >= TurnLast }
-
-// Spent reports whether the last delivery of the entry has failed by nowMS.
-func (t Turn) Spent(nowMS int64) bool { return t.Final() && t.At <= uint64(nowMS) }
-
-// The order of claims has the entries with a turn behind all others, and those to be delivered again first. The place
-// is the sum of store.TurnPlaces, the group of the state, and Turn.At.
-const TurnGroup = 1 << 60
-
 // GroupRules are the options of XGROUP CFGSET. Zero stands for OFF.
 //
 //	+----------------------+---------------------------------------------+-----------+
@@ -251,9 +67,6 @@ func ReadGroupRules(r *keyspace.Reader) GroupRules {
 	return s
 }
 
-// LongAgoMS is the time of a turn that has come already. Zero would mean never.
-const LongAgoMS = 1
-
 // Print has no blank, because blanks separate the fields of a record.
 func (r *GroupRules) Print() string {
 	text := fmt.Sprintf("ackTimeoutMS:%d,backoffMS:%v,paused:%t,maxDeliveries:%d,deadPause:%d,deadLetter:%s,filter:%s",
@@ -264,9 +77,151 @@ func (r *GroupRules) Print() string {
 	return "{" + strings.ReplaceAll(text, " ", ",") + "}"
 }
 
-// ReasonUnfiltered is the reason in the dead letter of an unfiltered entry.
-const ReasonUnfiltered = "filter"
+// valid reports whether XGROUP CFGSET could have set these rules, apart from the filter.
+func (p *GroupRules) valid() bool {
+	return (p.AckTimeoutMS == 0 || p.AckTimeoutMS >= minAckTimeoutMS) && p.AckTimeoutMS <= maxAckTimeoutMS &&
+		!slices.ContainsFunc(p.BackoffMS, func(ms uint64) bool { return ms > MaxBackoffMS }) &&
+		p.MaxDeliveries <= mostDeliveries && p.DeadPause <= maxDeadPause && len(p.DeadLetter) <= maxDeadName && p.Limits.Valid()
+}
 
-// MaxClaimSkips bounds the pending entries that one XREADGROUP with CLAIM skips. The next one goes on
-// after them.
-const MaxClaimSkips = 20_000
+// FilterRefusal returns the refusal of the filter, or nil.
+func (p *GroupRules) FilterRefusal() (refusal *resp.Value) {
+	if p.Filter != "" {
+		_, refusal = CompileFilter(p.Filter)
+	}
+	return refusal
+}
+
+// The bounds of the options.
+const (
+	minAckTimeoutMS = 100
+	maxAckTimeoutMS = 7 * 86_400_000
+	MaxBackoffs     = 32
+	MaxBackoffMS    = maxAckTimeoutMS
+	mostDeliveries  = 10_000
+	maxDeadPause    = 1_000_000
+	maxDeadName     = 1024 // bytes; the name is written with each change of the group
+)
+
+// GroupOption is an option of XGROUP CFGSET.
+type GroupOption struct {
+	Name string
+	set  func(p *GroupRules, value []byte) (ok bool)
+	rule string // of its values, for the refusal
+}
+
+var groupOptions = append([]GroupOption{
+	{"ACK-TIMEOUT", (*GroupRules).setAckTimeout, "OFF or between 100 milliseconds and 7 days"},
+	{"BACKOFF", (*GroupRules).setBackoff, "OFF or 1 to 32 durations of at most 7 days"},
+	{"MAX-DELIVERIES", func(p *GroupRules, v []byte) bool { return setCount(&p.MaxDeliveries, v, mostDeliveries) }, "OFF or between 1 and 10000"},
+	{"DEAD-LETTER", (*GroupRules).setDeadLetter, "OFF or a name of 1 to 1024 bytes"},
+	{"DEAD-PAUSE", func(p *GroupRules, v []byte) bool { return setCount(&p.DeadPause, v, maxDeadPause) }, "OFF or between 1 and 1000000"},
+	{"PAUSED", (*GroupRules).setPaused, "YES or NO"},
+	{"FILTER", (*GroupRules).setFilter, "OFF or an expression"},
+}, GroupLimitOptions...)
+
+var ErrDeadItself = resp.Err("ERR DEAD-LETTER must be OFF or the name of another stream")
+
+// CfgSetKeys returns the indexes of the stream and of its dead letters.
+func CfgSetKeys(argv [][]byte) []int {
+	for i := 4; i+1 < len(argv); i += 2 {
+		if command.IsWord(argv[i], "DEAD-LETTER") && !command.IsWord(argv[i+1], "OFF") {
+			return []int{2, i + 1}
+		}
+	}
+	return []int{2}
+}
+
+// ParseGroupOptions reads the options of an XGROUP CFGSET into p, which is empty.
+func ParseGroupOptions(argv [][]byte, p *GroupRules) *resp.Value {
+	if keys := CfgSetKeys(argv); len(keys) > 1 && bytes.Equal(argv[2], argv[keys[1]]) {
+		return &ErrDeadItself
+	} else if len(keys) > 1 && kv.Slot(argv[2]) != kv.Slot(argv[keys[1]]) {
+		return &keyspace.ErrCrossSlot
+	}
+	if refusal := SetGroupOptions(argv[4:], p); refusal != nil {
+		return refusal
+	}
+	return p.FilterRefusal()
+}
+
+// SetGroupOptions sets options of p.
+func SetGroupOptions(words [][]byte, p *GroupRules) *resp.Value {
+	if len(words) == 0 {
+		return &errCfgNone
+	}
+	seen := 0 // a bit for each option
+	for i := 0; i < len(words); i += 2 {
+		known := false
+		for n, o := range groupOptions {
+			if !strings.EqualFold(string(words[i]), o.Name) {
+				continue
+			}
+			switch {
+			case i+1 == len(words):
+				return detail.NoValue(command.ErrSyntax, words[i])
+			case seen&(1<<n) != 0:
+				return new(resp.Err("ERR " + o.Name + " specified multiple times"))
+			case !o.set(p, words[i+1]):
+				return RefuseValue(resp.Err("ERR "+o.Name+" must be "+o.rule), o.Name, words[i+1])
+			}
+			known, seen = true, seen|1<<n
+		}
+		if !known {
+			return detail.Unexpected(command.ErrSyntax, words[i])
+		}
+	}
+	return nil
+}
+
+func (p *GroupRules) setAckTimeout(value []byte) bool {
+	if p.AckTimeoutMS = 0; command.IsWord(value, "OFF") {
+		return true
+	}
+	ms, ok := ParseDuration(value)
+	p.AckTimeoutMS = uint64(ms)
+	return ok && ms >= minAckTimeoutMS && ms <= maxAckTimeoutMS
+}
+
+func (p *GroupRules) setBackoff(value []byte) bool {
+	if p.BackoffMS = nil; command.IsWord(value, "OFF") {
+		return true
+	}
+	for word := range bytes.SplitSeq(value, []byte(",")) {
+		ms, ok := ParseDuration(word)
+		if !ok || ms > MaxBackoffMS || len(p.BackoffMS) == MaxBackoffs {
+			return false
+		}
+		p.BackoffMS = append(p.BackoffMS, uint64(ms))
+	}
+	return true
+}
+
+// setCount reads OFF as zero, or a number from 1 to most.
+func setCount(to *uint64, value []byte, most int64) bool {
+	if *to = 0; command.IsWord(value, "OFF") {
+		return true
+	}
+	n, ok := command.ParseInt(value)
+	*to = uint64(n)
+	return ok && n >= 1 && n <= most
+}
+
+func (p *GroupRules) setDeadLetter(value []byte) bool {
+	if p.DeadLetter = ""; !command.IsWord(value, "OFF") {
+		p.DeadLetter = string(value)
+	}
+	return len(value) > 0 && len(value) <= maxDeadName
+}
+
+func (p *GroupRules) setFilter(value []byte) bool {
+	if p.Filter = ""; !command.IsWord(value, "OFF") {
+		p.Filter = string(value)
+	}
+	return len(value) > 0
+}
+
+func (p *GroupRules) setPaused(value []byte) bool {
+	p.Paused = command.IsWord(value, "YES")
+	return p.Paused || command.IsWord(value, "NO")
+}

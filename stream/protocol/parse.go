@@ -125,42 +125,6 @@ func ParseNamedIDs(words [][]byte) ([]streamid.ID, *resp.Value) {
 	return ids, nil
 }
 
-// RefPolicy decides how deleting an entry treats the pending entries of groups.
-type RefPolicy uint8
-
-const (
-	KeepRef  RefPolicy = iota // they stay pending, although the entry is gone
-	DelRef                    // they are deleted with the entry
-	AckedRef                  // the entry is deleted only if every group has read and acknowledged it
-)
-
-// ParseRefPolicy reads KEEPREF, DELREF or ACKED.
-func ParseRefPolicy(b []byte) (RefPolicy, bool) {
-	switch {
-	case command.IsWord(b, "KEEPREF"):
-		return KeepRef, true
-	case command.IsWord(b, "DELREF"):
-		return DelRef, true
-	case command.IsWord(b, "ACKED"):
-		return AckedRef, true
-	}
-	return KeepRef, false
-}
-
-func ReadID(r *keyspace.Reader) streamid.ID { return streamid.ID{MS: r.U64(), Seq: r.U64()} }
-
-// ReadShortID returns an ID that ID.AppendShort wrote.
-func ReadShortID(r *keyspace.Reader) streamid.ID {
-	return streamid.ID{MS: r.Uvarint(), Seq: r.Uvarint()}
-}
-
-// StoredID reads a record that is an ID.
-func StoredID(b []byte) (streamid.ID, error) {
-	r := keyspace.NewReader(b)
-	id := ReadID(&r)
-	return id, r.Err("stored ID", nil)
-}
-
 // TextTooCold begins the refusal of a call that needs more blocks than a shard keeps loaded.
 const TextTooCold = "ERR the command needs too many cold entries"
 
@@ -169,13 +133,6 @@ func BadSubcommand(argv [][]byte) *resp.Value {
 	e := resp.Err("ERR unknown subcommand or wrong number of arguments for '" + command.Printable(argv[1], 128) +
 		"'. Try " + strings.ToUpper(string(argv[0])) + " HELP.")
 	return &e
-}
-
-func YesOrNo(yes bool) resp.Value {
-	if yes {
-		return resp.BulkString("YES")
-	}
-	return resp.BulkString("NO")
 }
 
 // NotOnPartitioned returns the refusal of a command or an option, which word names in capitals.

@@ -170,3 +170,8 @@ func DecodeAdoption(b []byte, l *partition.Layout, p int) (a Adoption, ok bool) 
 	r.Require(len(cuts) == scales && slices.IsSortedFunc(append(slices.Clone(cuts), a.Watermark), streamid.ID.Compare))
 	return a, r.Done()
 }
+
+// CutIn returns the cut of the converted stream l.
+func CutIn(l *partition.Layout) streamid.ID {
+	return streamid.ID{MS: l.Origin.CutMS, Seq: l.Origin.CutSeq}
+}

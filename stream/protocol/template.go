@@ -9,6 +9,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// MaxPartitionedGroups bounds the groups of a partitioned stream, because one step copies or examines all of them.
+const MaxPartitionedGroups = 256
+
 // StreamTemplate is what a new partition gets from its root.
 //
 //	+-----------------+--------------+---------------------------------+------------------------------------+
@@ -74,9 +77,6 @@ func ReadTemplate(r *keyspace.Reader) (t StreamTemplate) {
 	}
 	return t
 }
-
-// MaxPartitionedGroups bounds the groups of a partitioned stream, because one step copies or examines all of them.
-const MaxPartitionedGroups = 256
 
 // MaxOriginTickets leaves room for the tickets of the partitions below TicketMark.
 const MaxOriginTickets = TicketMark / 2

@@ -6,32 +6,6 @@ import (
 	"millrace/stream/streamid"
 )
 
-var errTrimStrategy = resp.Err("ERR syntax error, XTRIM must be called with a trimming strategy")
-
-func ParseTrim(argv [][]byte) (t TrimArgs, refusal *resp.Value) {
-	for i := 2; i < len(argv); i++ {
-		last, refusal := t.option(argv, i)
-		if refusal != nil {
-			return t, refusal
-		}
-		if last < i {
-			return t, &command.ErrSyntax
-		}
-		i = last
-	}
-	switch {
-	case t.Limit > 0 && t.By == TrimNone:
-		return t, &errLimitAlone
-	case t.By == TrimNone:
-		return t, &errTrimStrategy
-	}
-	return t, t.check()
-}
-
-// OfAddMark ends the XTRIM that takes the MINID of an XADD to the other partitions. Like the trim of the XADD itself, it takes
-// whole cold blocks, and so needs no bucket. The mark needs level 4, and Command.Check refuses it from clients.
-const OfAddMark = "_OFADD"
-
 // TrimBy is a trimming strategy.
 type TrimBy uint8
 
@@ -40,6 +14,28 @@ const (
 	TrimMaxLen        // keep the newest MaxLen entries
 	TrimMinID         // keep the entries from minID on
 )
+
+// RefPolicy decides how deleting an entry treats the pending entries of groups.
+type RefPolicy uint8
+
+const (
+	KeepRef  RefPolicy = iota // they stay pending, although the entry is gone
+	DelRef                    // they are deleted with the entry
+	AckedRef                  // the entry is deleted only if every group has read and acknowledged it
+)
+
+// ParseRefPolicy reads KEEPREF, DELREF or ACKED.
+func ParseRefPolicy(b []byte) (RefPolicy, bool) {
+	switch {
+	case command.IsWord(b, "KEEPREF"):
+		return KeepRef, true
+	case command.IsWord(b, "DELREF"):
+		return DelRef, true
+	case command.IsWord(b, "ACKED"):
+		return AckedRef, true
+	}
+	return KeepRef, false
+}
 
 // TrimArgs holds the trimming options of XADD and XTRIM.
 type TrimArgs struct {
@@ -72,6 +68,18 @@ type TrimArgs struct {
 	Stopped bool
 }
 
+// PassedBlocks describes the held blocks that the earlier runs of a trim have passed.
+type PassedBlocks struct {
+	Before  streamid.ID // the next run begins here
+	Entries uint64      // in these blocks
+}
+
+// MaxTrimChunks bounds the records of chunks that a trim reads from the start of a stream, and then from
+// its end, to find the first chunk that stays. If that lies deeper on both sides, the trim deletes the
+// chunks that it has read from the start, and leaves a rest. A chunk has up to 4 KiB by default, so this
+// happens only in streams of more than 256 MB.
+const MaxTrimChunks = 1 << 15
+
 // Refusals of trimming options.
 var (
 	errTrimTwice      = resp.Err("ERR syntax error, MAXLEN and MINID options at the same time are not compatible")
@@ -80,6 +88,28 @@ var (
 	errLimitAlone     = resp.Err("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
 	errLimitExact     = resp.Err("ERR syntax error, LIMIT cannot be used without the special ~ option")
 )
+
+var errTrimStrategy = resp.Err("ERR syntax error, XTRIM must be called with a trimming strategy")
+
+func ParseTrim(argv [][]byte) (t TrimArgs, refusal *resp.Value) {
+	for i := 2; i < len(argv); i++ {
+		last, refusal := t.option(argv, i)
+		if refusal != nil {
+			return t, refusal
+		}
+		if last < i {
+			return t, &command.ErrSyntax
+		}
+		i = last
+	}
+	switch {
+	case t.Limit > 0 && t.By == TrimNone:
+		return t, &errLimitAlone
+	case t.By == TrimNone:
+		return t, &errTrimStrategy
+	}
+	return t, t.check()
+}
 
 // option reads a trimming option at argv[i] and returns the index of its last word, or i-1
 // when there is no trimming option.
@@ -156,18 +186,6 @@ func (t *TrimArgs) ChunksOnly() bool { return t.Approx && t.Refs == KeepRef }
 
 // EndsBy reports whether until keeps the trim from the entry id.
 func (t *TrimArgs) EndsBy(id streamid.ID) bool { return !t.Until.IsZero() && !id.Less(t.Until) }
-
-// MaxTrimChunks bounds the records of chunks that a trim reads from the start of a stream, and then from
-// its end, to find the first chunk that stays. If that lies deeper on both sides, the trim deletes the
-// chunks that it has read from the start, and leaves a rest. A chunk has up to 4 KiB by default, so this
-// happens only in streams of more than 256 MB.
-const MaxTrimChunks = 1 << 15
-
-// PassedBlocks describes the held blocks that the earlier runs of a trim have passed.
-type PassedBlocks struct {
-	Before  streamid.ID // the next run begins here
-	Entries uint64      // in these blocks
-}
 
 // BlocksOnly reports whether the trim must not need a cold block.
 func (t *TrimArgs) BlocksOnly() bool { return t.Approx || t.Work > 0 || t.ByAdd }

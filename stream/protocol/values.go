@@ -11,6 +11,7 @@ import (
 
 	"millrace/internal/base/input"
 	"millrace/internal/protocol/command"
+	"millrace/resp"
 )
 
 // A client may write the value of one of Millrace's own options in any form of package input. A record has only *plain* values,
@@ -119,4 +120,11 @@ func PlainValue(option, value string) (string, error) {
 		return value, fmt.Errorf("%s: %w", option, err)
 	}
 	return value, nil
+}
+
+func YesOrNo(yes bool) resp.Value {
+	if yes {
+		return resp.BulkString("YES")
+	}
+	return resp.BulkString("NO")
 }

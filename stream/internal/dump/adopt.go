@@ -18,6 +18,11 @@ import (
 // An ordinary stream that is too large for one RESTORE arrives in pieces, as a partition does (partitions/draft.go). Its draft is
 // in the slot of its key, so one command gives it that name, and no client sees half a stream.
 
+// Commands are the commands of this package.
+var Commands = []*keyspace.Command{
+	&xadopt,
+}
+
 // _XADOPT draft key pieces expireAtMS options [REPLACE]: turns a draft with so many pieces into the ordinary stream key.
 var xadopt = keyspace.Command{
 	Command: command.Command{
@@ -34,6 +39,8 @@ var (
 	errAdoptLacking     = resp.Err("ERR the draft is missing or not whole, so the stream was not created")
 	errAdoptPartitioned = resp.Err("ERR the key belongs to a partitioned stream; delete that first")
 )
+
+var ErrRestoreTaken = resp.Err("BUSYKEY the key exists; only REPLACE overwrites it")
 
 func runXAdopt(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if tx.Level < level.StreamsLoadInPieces {

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"millrace/internal/base/level"
+	"millrace/stream/internal/groups"
 	"millrace/stream/internal/store"
 	"millrace/stream/rdb"
 )
@@ -51,5 +52,25 @@ func setGroupCounts(tx *store.Tx, h *store.Head, g *store.Group, c rdb.GroupCoun
 	if g.Ordered() {
 		g.Order.Keyless = c.Keyless
 	}
+	tx.ChangedGroup(h, g)
+}
+
+// RestoreCounts gives h the numbers of s that do not follow from its entries, options and items.
+func RestoreCounts(tx *store.Tx, h *store.Head, s *rdb.Stream) {
+	h.Fence = s.Fence
+	SetCounts(tx, h, s.Counts)
+	if s.IDMP != nil {
+		h.IDMP.Added, h.IDMP.Duplicates = s.IDMP.Added, s.IDMP.Duplicates
+	}
+	tx.Dirty(h)
+}
+
+// RestoreGroupCounts is RestoreCounts for a group.
+func RestoreGroupCounts(tx *store.Tx, h *store.Head, g *store.Group, from *rdb.Group) {
+	if p := g.Retry; p != nil {
+		counts, _, _ := groups.RestoredPolicy(from) // the caller has checked it
+		p.Redeliveries, p.DeadLetters, p.DeadRun = counts.Redeliveries, counts.DeadLetters, counts.DeadRun
+	}
+	setGroupCounts(tx, h, g, from.Counts)
 	tx.ChangedGroup(h, g)
 }

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"bytes"
+	"container/heap"
 	"fmt"
 	"math"
 
@@ -13,6 +14,18 @@ import (
 	"millrace/stream/rdb"
 	"millrace/stream/streamid"
 )
+
+// Export fills in out with the stream h. The entries are read only when the caller ranges over out.Chunks.
+func Export(tx *store.Tx, h *store.Head, out *rdb.Key, walkErr *error) error {
+	s, holders, err := exportStream(tx, h)
+	out.Stream = s
+	out.Chunks = func(yield func(*rdb.Chunk) bool) {
+		if *walkErr == nil {
+			*walkErr = exportChunks(h.Name, holders, s, yield)
+		}
+	}
+	return err
+}
 
 // holder is a stream that has entries of an exported stream, with the Tx that can read them.
 type holder struct {
@@ -78,18 +91,6 @@ func exportChunks(name []byte, holders []holder, s *rdb.Stream, yield func(*rdb.
 	return nil
 }
 
-// Export fills in out with the stream h. The entries are read only when the caller ranges over out.Chunks.
-func Export(tx *store.Tx, h *store.Head, out *rdb.Key, walkErr *error) error {
-	s, holders, err := exportStream(tx, h)
-	out.Stream = s
-	out.Chunks = func(yield func(*rdb.Chunk) bool) {
-		if *walkErr == nil {
-			*walkErr = exportChunks(h.Name, holders, s, yield)
-		}
-	}
-	return err
-}
-
 // RuleOf returns the options that stream-policies give to h, without the local limits.
 func RuleOf(tx *store.Tx, h *store.Head) (protocol.Options, error) {
 	p, err := retention.ShownPolicy(tx, h)
@@ -97,4 +98,62 @@ func RuleOf(tx *store.Tx, h *store.Head) (protocol.Options, error) {
 		return nil, err
 	}
 	return protocol.RetentionOf(&rdb.Stream{Policy: p.Given.Encoded()}), nil
+}
+
+// walkMerged calls f on the entries of all streams in the order of their IDs, until f returns false or an error. It holds one block of each stream.
+func walkMerged(streams []holder, f func(id streamid.ID, raw []byte) (bool, error)) (err error) {
+	var opened []*store.EntryIter
+	defer func() {
+		for _, it := range opened {
+			err = keyspace.FirstError(it.Close(), err)
+		}
+	}()
+	var next iterHeap
+	for _, s := range streams {
+		if s.h.Length == 0 {
+			continue
+		}
+		it, err := s.tx.EntryIter(s.h, streamid.ID{}, streamid.Max)
+		if err != nil {
+			return err
+		}
+		if opened = append(opened, it); it.First() {
+			next = append(next, it)
+		} else if it.Err != nil {
+			return it.Err
+		}
+	}
+	heap.Init(&next)
+	for len(next) > 0 {
+		it := next[0]
+		if more, err := f(it.ID(), it.Value()); err != nil || !more {
+			return err
+		}
+		clear(it.Tx.ColdUsed) // otherwise it grows with the stream
+		switch {
+		case it.Next():
+			heap.Fix(&next, 0)
+		case it.Err != nil:
+			return it.Err
+		default:
+			heap.Pop(&next)
+		}
+	}
+	return nil
+}
+
+// iterHeap is a heap.Interface whose first iterator stands at the least ID.
+type iterHeap []*store.EntryIter
+
+func (q *iterHeap) Len() int { return len(*q) }
+
+func (q *iterHeap) Less(i, j int) bool { return (*q)[i].ID().Less((*q)[j].ID()) }
+
+func (q *iterHeap) Swap(i, j int) { (*q)[i], (*q)[j] = (*q)[j], (*q)[i] }
+
+func (q *iterHeap) Push(any) { panic("stream: a merge gains no stream") }
+
+func (q *iterHeap) Pop() any {
+	*q = (*q)[:len(*q)-1]
+	return nil
 }

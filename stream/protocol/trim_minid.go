@@ -2,12 +2,72 @@ package protocol
 
 import (
 	"encoding/binary"
+	"strconv"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/streamid"
 )
+
+// OfAddMark ends the XTRIM that takes the MINID of an XADD to the other partitions. Like the trim of the XADD itself, it takes
+// whole cold blocks, and so needs no bucket. The mark needs level 4, and Command.Check refuses it from clients.
+const OfAddMark = "_OFADD"
+
+// MinIDTrim is the option MINID of an XADD.
+type MinIDTrim struct {
+	MinID  streamid.ID
+	Approx bool
+	Argv   [][]byte // an XTRIM with the same effect
+}
+
+// MinIDTrimOf returns the trim of an XADD, or nil unless it has a MINID above 0-0 and suits a partitioned stream.
+func MinIDTrimOf(argv [][]byte) *MinIDTrim {
+	if string(argv[2]) == "*" {
+		return nil
+	}
+	a, refusal := ParseAdd(argv)
+	t := &a.Trim
+	if refusal != nil || t.By != TrimMinID || t.MinID.IsZero() || a.UnfitForPartitions() != nil {
+		return nil
+	}
+	refs := [...]string{KeepRef: "KEEPREF", DelRef: "DELREF", AckedRef: "ACKED"}[t.Refs]
+	words := [][]byte{[]byte("XTRIM"), argv[1], []byte(refs), []byte("MINID")}
+	if t.Approx {
+		words = append(words, []byte("~"))
+	}
+	words = append(words, t.MinID.Append(nil))
+	if t.LimitGiven {
+		words = append(words, []byte("LIMIT"), strconv.AppendUint(nil, t.Limit, 10))
+	}
+	return &MinIDTrim{t.MinID, t.Approx, append(words, []byte(OfAddMark))}
+}
+
+// UncheckedMinID returns the MINID of an XADD or an XTRIM, and its index in argv. ok is false for other commands, and for a trim that
+// cannot take an entry from a group, because it has ACKED or the MINID 0-0.
+func UncheckedMinID(argv [][]byte) (id streamid.ID, at int, ok bool) {
+	var t TrimArgs
+	var refusal *resp.Value
+	switch {
+	case command.IsWord(argv[0], "XADD") && string(argv[2]) != "*":
+		var a AddArgs
+		a, refusal = ParseAdd(argv)
+		t = a.Trim
+	case command.IsWord(argv[0], "XTRIM") && string(argv[len(argv)-1]) == OfAddMark:
+		t, refusal = ParseTrim(argv[:len(argv)-1])
+	case command.IsWord(argv[0], "XTRIM"):
+		t, refusal = ParseTrim(argv)
+	}
+	if refusal != nil || t.By != TrimMinID || t.Refs == AckedRef || t.MinID.IsZero() {
+		return streamid.ID{}, 0, false
+	}
+	for at = 2; !command.IsWord(argv[at], "MINID"); at++ {
+		last, _ := new(AddArgs).idempotency(argv, at) // a producer may be named MINID
+		at = max(at, last)
+	}
+	at, _ = new(TrimArgs).option(argv, at)
+	return t.MinID, at, true
+}
 
 // deliverySkewMS is how far the clock of a delivery may be behind that of an ID in another shard.
 const deliverySkewMS = 1000
@@ -88,30 +148,4 @@ func (s *Positions) Threshold(p int, wanted streamid.ID) streamid.ID {
 // below all future entries. So later trims may go as far without asking.
 func (s *Positions) Doomed(p int, wanted streamid.ID) streamid.ID {
 	return streamid.Lesser(s.Threshold(p, wanted), streamid.Following(s.partitions[p].Last))
-}
-
-// UncheckedMinID returns the MINID of an XADD or an XTRIM, and its index in argv. ok is false for other commands, and for a trim that
-// cannot take an entry from a group, because it has ACKED or the MINID 0-0.
-func UncheckedMinID(argv [][]byte) (id streamid.ID, at int, ok bool) {
-	var t TrimArgs
-	var refusal *resp.Value
-	switch {
-	case command.IsWord(argv[0], "XADD") && string(argv[2]) != "*":
-		var a AddArgs
-		a, refusal = ParseAdd(argv)
-		t = a.Trim
-	case command.IsWord(argv[0], "XTRIM") && string(argv[len(argv)-1]) == OfAddMark:
-		t, refusal = ParseTrim(argv[:len(argv)-1])
-	case command.IsWord(argv[0], "XTRIM"):
-		t, refusal = ParseTrim(argv)
-	}
-	if refusal != nil || t.By != TrimMinID || t.Refs == AckedRef || t.MinID.IsZero() {
-		return streamid.ID{}, 0, false
-	}
-	for at = 2; !command.IsWord(argv[at], "MINID"); at++ {
-		last, _ := new(AddArgs).idempotency(argv, at) // a producer may be named MINID
-		at = max(at, last)
-	}
-	at, _ = new(TrimArgs).option(argv, at)
-	return t.MinID, at, true
 }

@@ -1,95 +1,15 @@
 package dump
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 
 	"millrace/internal/keyspace"
-	"millrace/internal/lang/filter"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
-	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 	"millrace/stream/streamid"
 )
-
-// ScheduledIn dumps the scheduled entries from one ticket to another, and returns the ticket up to which it had room.
-func (d *Dumper) ScheduledIn(from, to streamid.ID) (upTo streamid.ID, err error) {
-	upTo = to
-	err = retention.EachScheduledIn(d.Tx, d.H, from, to, func(ticket streamid.ID, record []byte) (bool, error) {
-		d.Out.Scheduled = append(d.Out.Scheduled, rdb.Scheduled{Ticket: ticket, Record: bytes.Clone(record)})
-		if !d.Room.Take(len(record)) {
-			upTo = ticket
-		}
-		return !d.Room.Full(), d.budget.Entry(0, len(record))
-	})
-	return upTo, err
-}
-
-// DropDeadLetter takes DEAD-LETTER from a group of a stream that COPY has made. Nobody has checked whether the user may write
-// to that stream. Spent entries stay pending until the option is set again.
-func DropDeadLetter(tx *store.Tx, h *store.Head, name []byte) error {
-	g, err := tx.Group(h, name)
-	if err != nil {
-		return err
-	}
-	p := *g.Retry
-	p.DeadLetter = ""
-	return groups.ChangeRetry(tx, h, g, &p)
-}
-
-// FiltersCost returns the units for the filters that restorableQueue compiles at most. s may be nil.
-func FiltersCost(s *rdb.Stream) (units int) {
-	for i := 0; s != nil && i < len(s.Groups); i++ {
-		if p, _, _ := groups.RestoredPolicy(&s.Groups[i]); p.Filter != "" {
-			units += filter.CompileCost(p.Filter)
-		}
-	}
-	return min(units, keyspace.MaxCallCost)
-}
-
-// restorableQueue reports whether commands could have made the scheduled entries, the compaction and the retry policies of s.
-func restorableQueue(s *rdb.Stream) bool {
-	units := keyspace.MaxCallCost // for the compilation of filters: some hundred usual ones
-	for i := range s.Groups {
-		p, _, ok := groups.RestoredPolicy(&s.Groups[i])
-		if p.Filter != "" {
-			units -= filter.CompileCost(p.Filter)
-		}
-		if !ok || units < 0 || p.FilterRefusal() != nil || !restorableOrder(&s.Groups[i], p.Limits.KeyPending != 0) {
-			return false
-		}
-	}
-	names, numbers := map[string]bool{}, map[uint64]bool{0: true}
-	for _, e := range s.Scheduled {
-		one, err := protocol.DecodeScheduled(e.Record)
-		if err != nil || !one.Valid() || names[string(one.Name)] || numbers[e.Ticket.Seq] || e.Ticket.Seq > s.Tickets || e.Ticket.MS > entries.MaxTicketPart {
-			return false
-		}
-		if numbers[e.Ticket.Seq] = true; one.Repeats() {
-			names[string(one.Name)] = true
-		}
-	}
-	return len(names) <= entries.MaxRepeating && s.Tickets <= entries.MaxTicketPart && len(s.Compact) <= protocol.MaxCompactField
-}
-
-// RestoreQueue gives h the scheduled entries and the compaction of s.
-func RestoreQueue(tx *store.Tx, h *store.Head, s *rdb.Stream) error {
-	h.Sched.Last = s.Tickets
-	for _, e := range s.Scheduled {
-		one, err := protocol.DecodeScheduled(e.Record)
-		if err == nil {
-			err = entries.Schedule(tx, h, e.Ticket, one)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return retention.CompactBy(tx, h, string(s.Compact))
-}
 
 // A payload of DUMP has the field of an ordered group, the hashes of its pending entries' keys, and its parked IDs. The keys of the
 // parked entries follow from the entries. Those of pending entries do not, because these may have been deleted.
@@ -143,22 +63,6 @@ func EachParked(tx *store.Tx, h *store.Head, g *store.Group, from, to streamid.I
 		left--
 		return more && left > 0, err
 	})
-}
-
-// hasOrdered reports whether s, which may be nil, has an ordered group.
-func hasOrdered(s *rdb.Stream) bool {
-	return s != nil && slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return g.Order != nil })
-}
-
-// LimitsOf returns the limits of a group in a payload. Its KEY-PENDING says that a group with an order is fair.
-func LimitsOf(g *rdb.Group) protocol.GroupLimits {
-	p, _, _ := groups.RestoredPolicy(g)
-	return p.Limits
-}
-
-// hasLimits reports whether s, which may be nil, has a group with limits.
-func hasLimits(s *rdb.Stream) bool {
-	return s != nil && slices.ContainsFunc(s.Groups, func(g rdb.Group) bool { return !LimitsOf(&g).None() })
 }
 
 // restorableOrder reports whether commands could have led to the order of g.

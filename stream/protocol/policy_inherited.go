@@ -62,14 +62,6 @@ func (b *StateBase) Under(rule Options) (rdb.Stream, error) {
 	return s, err
 }
 
-// Encoded returns s for an rdb.Stream, or nil if s is empty.
-func (s *RuleSet) Encoded() []byte {
-	if *s == (RuleSet{}) {
-		return nil
-	}
-	return s.Append(nil)
-}
-
 // InheritedBy returns the options that the exported stream s has from stream-policies.
 func InheritedBy(s *rdb.Stream) Options { return RetentionOf(&rdb.Stream{Policy: s.Inherited}) }
 

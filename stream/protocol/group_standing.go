@@ -75,15 +75,6 @@ func (iso Isolation) BeginsWatch(a *command.Read) bool {
 	return a.Share == command.ShareWhole && iso.Standing.Has(Busy) && iso.Standing.Has(Unwatched)
 }
 
-// AdmitsLast reports whether the reply can take a last delivery. If so, it is full after its next entry.
-func (l *ReadLimit) AdmitsLast() bool {
-	if l.Entries > 0 || l.Joined {
-		return false
-	}
-	l.single = true
-	return true
-}
-
 // ReadyWithOwedLast is the answer of _XREADY for a stream whose last delivery an earlier reply has left out.
 const ReadyWithOwedLast = 2
 

@@ -2,7 +2,6 @@ package dump
 
 import (
 	"bytes"
-	"container/heap"
 	"fmt"
 	"math"
 	"slices"
@@ -272,60 +271,11 @@ func firstUnfinished(tx *store.Tx, h *store.Head, g *store.Group) (first streami
 	return first, ok, err
 }
 
-// walkMerged calls f on the entries of all streams in the order of their IDs, until f returns false or an error. It holds one block of each stream.
-func walkMerged(streams []holder, f func(id streamid.ID, raw []byte) (bool, error)) (err error) {
-	var opened []*store.EntryIter
-	defer func() {
-		for _, it := range opened {
-			err = keyspace.FirstError(it.Close(), err)
-		}
-	}()
-	var next iterHeap
-	for _, s := range streams {
-		if s.h.Length == 0 {
-			continue
-		}
-		it, err := s.tx.EntryIter(s.h, streamid.ID{}, streamid.Max)
-		if err != nil {
-			return err
-		}
-		if opened = append(opened, it); it.First() {
-			next = append(next, it)
-		} else if it.Err != nil {
-			return it.Err
-		}
-	}
-	heap.Init(&next)
-	for len(next) > 0 {
-		it := next[0]
-		if more, err := f(it.ID(), it.Value()); err != nil || !more {
-			return err
-		}
-		clear(it.Tx.ColdUsed) // otherwise it grows with the stream
-		switch {
-		case it.Next():
-			heap.Fix(&next, 0)
-		case it.Err != nil:
-			return it.Err
-		default:
-			heap.Pop(&next)
-		}
-	}
-	return nil
-}
-
-// iterHeap is a heap.Interface whose first iterator stands at the least ID.
-type iterHeap []*store.EntryIter
-
-func (q *iterHeap) Len() int { return len(*q) }
-
-func (q *iterHeap) Less(i, j int) bool { return (*q)[i].ID().Less((*q)[j].ID()) }
-
-func (q *iterHeap) Swap(i, j int) { (*q)[i], (*q)[j] = (*q)[j], (*q)[i] }
-
-func (q *iterHeap) Push(any) { panic("stream: a merge gains no stream") }
-
-func (q *iterHeap) Pop() any {
-	*q = (*q)[:len(*q)-1]
-	return nil
+// LastUpTo returns the last entry of h that is not behind an ID, or 0-0.
+func LastUpTo(tx *store.Tx, h *store.Head, id streamid.ID) (last streamid.ID, err error) {
+	err = tx.WalkEntries(h, streamid.ID{}, id, true, func(id streamid.ID, _ []byte) (bool, error) {
+		last = id
+		return false, nil
+	})
+	return last, err
 }

@@ -1,8 +1,0 @@
-package dump
-
-import "millrace/internal/keyspace"
-
-// Commands are the commands of this package.
-var Commands = []*keyspace.Command{
-	&xadopt,
-}
