@@ -27,7 +27,7 @@ func TestGroupsInOtherScripts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		own := strings.HasSuffix(filepath.Dir(path), filepath.Join("streams", "testdata"))
+		own := strings.HasSuffix(filepath.Dir(path), filepath.Join("stream", "testdata"))
 		if !own && bytes.Contains(script, []byte("XGROUP")) {
 			t.Run(filepath.Base(path), func(t *testing.T) { statetest.RunScript(t, path) })
 			ran++

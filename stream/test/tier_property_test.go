@@ -389,7 +389,7 @@ func (p *coldPlayer) readGroup() {
 	count, from := 1+p.rnd.IntN(12), p.any(">", ">", ">", ">", "0", p.id())
 	g, option := p.group(), p.any("", "", "", "CLAIM 1000", "NOACK")
 	format := fmt.Sprint("XREADGROUP GROUP ", g, " ", p.consumer(), " COUNT %d ", option, " STREAMS s %s")
-	mayPass := from == ">" && (g != "plain" && g != "filtered" || option == "CLAIM 1000") // cold_pass_test.go has the order with absent blocks
+	mayPass := from == ">" && (g != "plain" && g != "filtered" || option == "CLAIM 1000") // tier_pass_test.go has the order with absent blocks
 	if p.plain == nil || mayPass || p.oneIn(12) {
 		if p.plain != nil {
 			p.loadAll()
