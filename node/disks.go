@@ -123,7 +123,7 @@ func (d *disks) splitTables(o *pebble.Options) {
 // raise raises the formats of the databases to those of a feature level, unless they have them. The identity file
 // must have the level already, so that an older version refuses the directory before it opens a database.
 func (d *disks) raise(to uint8) error {
-	if to < level.Three {
+	if to < level.BlobFiles {
 		return nil
 	}
 	if err := d.state.SeparateValues(); err != nil {

@@ -51,7 +51,7 @@ type peerHandler struct {
 func (h peerHandler) Probe(id uint32) call.Probe {
 	p := h.Set.Probe(id)
 	p.Draining = p.Hosted && !h.fitness.TakesFrom(id, p.Leader)
-	p.Working = p.Working && h.roster.Level() >= level.Four
+	p.Working = p.Working && h.roster.Level() >= level.ProbesReportWork
 	return p
 }
 

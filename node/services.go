@@ -86,7 +86,7 @@ func (n *Node) addMonitoring(s *services) {
 	cfg, ms, rs, shards := &n.cfg, n.members, n.replicas, n.shards
 	s.census = census.New(census.Config{
 		Led: rs.LedShards, Read: shards.ReadReplica, ShardOf: shards.ShardOf, Ask: shards.ReadLeader,
-		Changes: rs.ChangeLog, Waiting: rs.WaitingPops, Stamped: func() bool { return ms.Level() >= level.Four },
+		Changes: rs.ChangeLog, Waiting: rs.WaitingPops, Stamped: func() bool { return ms.Level() >= level.CensusStamps },
 		Bytes: int(min(cfg.MemoryBytes/censusShare, maxCensusBytes)),
 	})
 	s.monitor = monitor.New(monitor.Env{

@@ -92,7 +92,7 @@ func (up *upgrades) finalize(ctx context.Context) error {
 	if err := up.askVersions(ctx, m, to); err != nil {
 		return err
 	}
-	if m.Level < level.Three {
+	if m.Level < level.Databases {
 		if err := up.checkPrefixes(ctx); err != nil {
 			return err
 		}

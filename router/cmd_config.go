@@ -90,7 +90,7 @@ func runConfigGet(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	first, read := c.r.topology().Shards()[0].ID, op.Settings()
-	if c.r.level != nil && c.r.level() >= level.Four {
+	if c.r.level != nil && c.r.level() >= level.LargerScriptBudget {
 		read = append(read, []byte("UPGRADED"))
 	}
 	c.send(q, func(q *request, r round) ([]byte, error) {

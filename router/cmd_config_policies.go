@@ -32,8 +32,8 @@ func (c *conn) replacePolicies(q *request, old, text []byte) {
 	case !r.awaitLevel():
 		c.refuse(q, textNoSlot)
 		return
-	case r.level != nil && r.level() < level.Four:
-		c.refuse(q, fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", ifPolicies, level.Four, r.level()))
+	case r.level != nil && r.level() < level.ConditionalPolicies:
+		c.refuse(q, fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", ifPolicies, level.ConditionalPolicies, r.level()))
 		return
 	}
 	if refusal := protocol.RefuseUnitsOfPolicies(text, old); refusal != nil {

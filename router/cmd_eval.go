@@ -143,7 +143,7 @@ func (c *conn) sealScript(q *request, it *queued) {
 
 // beforeScripts reports whether the cluster is known to be below the feature level of scripts. Then no script is kept.
 func (r *Router) beforeScripts() bool {
-	return r.level != nil && r.awaitLevel() && r.level() < level.Three
+	return r.level != nil && r.awaitLevel() && r.level() < level.Scripts
 }
 
 // refuseScripts returns the refusal of cmd while the cluster is below the feature level of scripts, or "".
@@ -152,7 +152,7 @@ func (r *Router) refuseScripts(cmd *command.Command) string {
 	case !r.awaitLevel():
 		return textNoSlot
 	case r.beforeScripts():
-		return fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, level.Three, r.level())
+		return fmt.Sprintf("ERR '%s' needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", cmd.Name, level.Scripts, r.level())
 	}
 	return ""
 }

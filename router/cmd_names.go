@@ -175,7 +175,7 @@ const (
 
 // maxKeys returns the number of names that KEYS may look at in a shard.
 func (r *Router) maxKeys() int {
-	if r.lim.Keys == defaultKeys && r.level != nil && r.level() < level.Four {
+	if r.lim.Keys == defaultKeys && r.level != nil && r.level() < level.LargeKeySearches {
 		return defaultKeysLevel3
 	}
 	return r.lim.Keys

@@ -22,7 +22,7 @@ import (
 func pubsubLines() []line {
 	cmd := func(usage string, arity int, since, summary string, run handler) line {
 		l := serverLine(usage, arity, command.NoScript, since, summary, run).inGroup(command.PubSub).inCategories("pubsub", "slow")
-		l.cmd.Level = level.Three
+		l.cmd.Level = level.PubSub
 		return l.costs("O(N) for N names.")
 	}
 	return []line{

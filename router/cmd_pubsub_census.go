@@ -20,7 +20,7 @@ import (
 func pubsubContainer() line {
 	sub := func(usage string, arity int, since, summary, complexity string, run handler) line {
 		l := serverLine(usage, arity, 0, since, summary, run).inCategories("pubsub", "slow").costs(complexity)
-		l.cmd.Level = level.Three
+		l.cmd.Level = level.PubSub
 		return l
 	}
 	const ofActive, ofNamed = "O(N) for N channels with subscribers.", "O(N) for N named channels."

@@ -25,18 +25,18 @@ func xpartLines() []line {
 		}
 		return line{run: run, cmd: command.Command{
 			Name: usage, Arity: arity, Flags: flags | command.NoMulti, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: access},
-			Categories: []string{kind, "stream", "slow"}, Since: since, Level: level.Three,
+			Categories: []string{kind, "stream", "slow"}, Since: since, Level: level.PartitionedStreams,
 			Summary: summary, Complexity: "O(P) for P partitions.",
 		}}
 	}
 	forImport := func(l line) line {
-		l.cmd.Level = level.Four
+		l.cmd.Level = level.PartitionedImports
 		return l.inCategories("write", "stream", "slow", "dangerous").since("1.0.0")
 	}
 	convert := sub("convert key partitions:int BY field [FORCE]", -6, command.Write|command.DenyOOM, "RW update",
 		"Turns an ordinary stream into a partitioned one, with its groups and while it is in use.", runXPartConvert).
 		costs("O(P*G) for P partitions and G groups, whatever the length of the stream is.")
-	convert.cmd.Level = level.Four
+	convert.cmd.Level = level.Conversions
 	adopt := forImport(sub("adopt draft:key key pieces:int unix-time-milliseconds:int options [REPLACE]", -7, command.Write, "RW update",
 		"Turns a draft into an ordinary stream, for millrace import.", runXPartAdopt)).costs("O(1)").since("1.3.0")
 	adopt.cmd.Level = level.StreamsLoadInPieces

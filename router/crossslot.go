@@ -53,10 +53,10 @@ func (r *Router) refuseSlots(queue []queued, watched []op.Watch) error {
 	switch {
 	case !r.awaitLevel():
 		return fanout.ErrNoShard
-	case r.level != nil && r.level() < level.Three && word == "":
+	case r.level != nil && r.level() < level.CrossSlotTransactions && word == "":
 		return fanout.Refusal(fmt.Sprintf("%s. A transaction over several slots needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
-			textCrossSlot, level.Three, r.level()))
-	case r.level != nil && r.level() < level.Three, word != "" && !mayShareAPartition(queue, watched):
+			textCrossSlot, level.CrossSlotTransactions, r.level()))
+	case r.level != nil && r.level() < level.CrossSlotTransactions, word != "" && !mayShareAPartition(queue, watched):
 		return slotsError(textConfined(word))
 	}
 	return nil

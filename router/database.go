@@ -82,14 +82,14 @@ func (r *Router) refuseDatabase(db database.Number) string {
 	case db == 0 || r.level == nil:
 	case !r.awaitLevel():
 		return textNoSlot
-	case r.level() < level.Three:
-		return fmt.Sprintf("ERR database %d needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", db, level.Three, r.level())
+	case r.level() < level.Databases:
+		return fmt.Sprintf("ERR database %d needs feature level %d, and the cluster is at %d: see millrace cluster upgrade", db, level.Databases, r.level())
 	}
 	return ""
 }
 
 // hasDatabases reports whether the cluster is known to have numbered databases.
-func (r *Router) hasDatabases() bool { return r.level == nil || r.level() >= level.Three }
+func (r *Router) hasDatabases() bool { return r.level == nil || r.level() >= level.Databases }
 
 // refusedAsStandalone refuses a command that a connection which sees a standalone Redis cannot run, and reports whether it did.
 // The database may be too new for the cluster if it is the default one. Then the commands that lead to an upgrade still run.

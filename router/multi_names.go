@@ -48,9 +48,9 @@ func (c *conn) sealNames(q *request, it *queued, keysLimit int) {
 	default:
 		return
 	}
-	if it.denied == "" && c.r.level != nil && c.r.level() < level.Four {
+	if it.denied == "" && c.r.level != nil && c.r.level() < level.KeyspaceInMulti {
 		it.denied = fmt.Sprintf("ERR %s in a transaction needs feature level %d, and the cluster is at %d: see millrace cluster upgrade",
-			strings.ToUpper(it.cmd.Name), level.Four, c.r.level())
+			strings.ToUpper(it.cmd.Name), level.KeyspaceInMulti, c.r.level())
 	}
 	if it.denied == "" {
 		it.argv, it.sealed, it.slot = argv, kind, q.db.Slot()

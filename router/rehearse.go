@@ -19,7 +19,9 @@ import (
 const rehearsalParts = 64
 
 // rehearses reports whether the cluster may have cold entries, and knows rehearsals.
-func (r *Router) rehearses() bool { return r.tiered && (r.level == nil || r.level() >= level.Four) }
+func (r *Router) rehearses() bool {
+	return r.tiered && (r.level == nil || r.level() >= level.Rehearsals)
+}
 
 // rehearsesParts reports whether the partitions or steps of cmd need a rehearsal.
 func (r *Router) rehearsesParts(cmd *command.Command) bool {

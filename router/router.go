@@ -147,7 +147,7 @@ func New(cfg Config) (*Router, error) {
 		reviewOthers: cfg.ReviewOthers, flushDB: cfg.FlushDB, sentinel: cmp.Or(cfg.Sentinel, sentinel.New(nil, nil)),
 	}
 	memory := cmp.Or(cfg.Account, account.New(defaultAccount))
-	r.sizes, r.sizesBeforeFour = newSizeLimits(level.Four, cfg.Limits, memory.Limit()), newSizeLimits(level.Three, cfg.Limits, memory.Limit())
+	r.sizes, r.sizesBeforeFour = newSizeLimits(level.LargeValues, cfg.Limits, memory.Limit()), newSizeLimits(level.LargeValues-1, cfg.Limits, memory.Limit())
 	r.lim.Input = cmp.Or(r.lim.Input, r.sizes.input())
 	r.settings.logLevel = cmp.Or(cfg.LogLevel, new(slog.LevelVar))
 	r.settings.largeRate = cmp.Or(cfg.LargeRate, new(atomic.Int64))

@@ -27,9 +27,9 @@ const maxMultiMemory = defaultAccount * 3 / 4
 // newSizeLimits returns the limits at a level, for the configured ones and an account of so many bytes. With less than the
 // default account, the limits in bytes shrink in proportion, but not below those of the first level.
 func newSizeLimits(featureLevel uint8, set Limits, accountBytes int64) sizeLimits {
-	s, least := sizeLimits{Sizes: limit.At(featureLevel)}, limit.At(level.Three)
+	s, least := sizeLimits{Sizes: limit.At(featureLevel)}, limit.At(level.LargeValues-1)
 	s.multiMemory = int(min(accountBytes*3/4, maxMultiMemory))
-	if featureLevel >= level.Four && accountBytes < defaultAccount {
+	if featureLevel >= level.LargeValues && accountBytes < defaultAccount {
 		shrink := func(n *int, least int) { *n = max(least, int(int64(*n)*accountBytes/defaultAccount)) }
 		shrink(&s.ValueBytes, least.ValueBytes)
 		shrink(&s.CommandBytes, least.CommandBytes)
@@ -61,7 +61,7 @@ func (r *Router) sizeLimits() *sizeLimits {
 
 // activeSizes returns the limits at the active feature level.
 func (r *Router) activeSizes() *sizeLimits {
-	if r.level != nil && r.level() < level.Four {
+	if r.level != nil && r.level() < level.LargeValues {
 		return &r.sizesBeforeFour
 	}
 	return &r.sizes

@@ -74,7 +74,7 @@ func (p *proposer) queueLocked(c *call.Call, wt *waiter, now int64) error {
 		return p.hint()
 	case isLoad(c): // parallelLoads bounds them, and they could not change their lane after a refusal
 	case p.refused.has(c.Lane, now), wt == nil && !p.queue.admits(size, &p.cfg.Limits): // Limits.Waiters bounds blocked calls
-		if p.cfg.Level() >= level.Four { // an older sender would repeat the call in the same lane
+		if p.cfg.Level() >= level.LanesStayRefused { // an older sender would repeat the call in the same lane
 			p.refused.add(c.Lane, now)
 		}
 		p.counters.overloaded.Add(1)

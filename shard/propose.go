@@ -337,14 +337,14 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	if len(prop.calls) == 0 { // it may follow a reset that is not applied here yet, and must not undo that
 		header.NowMS, header.ResetsTime = min(header.NowMS, p.clock.own()), prop.resetsTime
 	}
-	if active < level.Four {
+	if active < level.ClockSkewInRecords {
 		header.JumpMS = 0
 	} else if causeMS > max(header.NowMS, 0) { // too far ahead to follow
 		header.CutMS = causeMS
 	}
 	data := format.AppendHeader(make([]byte, 0, prop.bytes+format.MaxExtensionLen), header, len(prop.calls))
 	var halvings uint8
-	if active >= level.Four {
+	if active >= level.MemoryBudgets {
 		halvings = p.cfg.Machine.OwnMemoryHalvings()
 	}
 	for i := range prop.calls {
@@ -361,7 +361,7 @@ func (p *proposer) encode(prop *proposal) raft.Log {
 	p.meter.bytes.Add(uint64(len(data)))
 	p.counters.proposals.Add(1)
 	p.counters.proposedBytes.Add(uint64(len(data)))
-	if active < level.Four {
+	if active < level.CommitIndexInRecords {
 		return raft.Log{Data: data}
 	}
 	return raft.Log{Data: slices.Clip(data), Extensions: format.AppendExtension(data[len(data):], p.gate.index.Load())}

@@ -128,7 +128,7 @@ func (tx *call) setBudget(cmds [][][]byte) (undoable bool, err error) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	} else if c, _ := Lookup(partition.Inner(cmds[0])); c != nil && c.Is(command.Large) {
 		tx.Budget, undoable = tx.largeBudget(), true
-	} else if tx.Level >= level.Four && meteredAlone(c) {
+	} else if tx.Level >= level.MemoryBudgets && meteredAlone(c) {
 		tx.Budget, undoable = keyspace.MaxCallCost, true
 	}
 	if mutant.BudgetOnLeaderOnly && tx.state.spendthrift {
@@ -155,7 +155,7 @@ func (tx *call) largeBudget() int {
 
 // needsMeter reports whether a write has the budgets of level 4 for an EXEC or a script, in place of those from setBudget.
 func (tx *call) needsMeter(cmds [][][]byte) bool {
-	if tx.Level < level.Four || tx.Budget == math.MaxInt {
+	if tx.Level < level.MemoryBudgets || tx.Budget == math.MaxInt {
 		return false
 	}
 	return len(cmds) > 1 || script.IsEval(cmds[0]) || meteredAlone(invoke(cmds[0]).Cmd)
@@ -263,7 +263,7 @@ func (tx *call) refusalOfUndone(cmds [][][]byte) *resp.Value {
 	case len(cmds) == 1 && invoke(cmds[0]).Cmd.Metered:
 		return new(resp.Err(fmt.Sprintf("ERR the command needs more than %d steps or %d MiB of memory, and has changed nothing; combine fewer members at a time",
 			tx.Budget, tx.Memory.Budget>>20)))
-	case tx.Level < level.Four:
+	case tx.Level < level.MemoryBudgets:
 		return &errLevel3Budget
 	case tx.Memory.Exceeded:
 		return memoryRefusal(&tx.Memory)
@@ -322,7 +322,7 @@ func (s *State) recordLevel() uint8 { return uint8(s.level.Load()) }
 // noteLevel keeps the level of a call that was applied in the system record. Release 0.1 cannot read that note, so levels
 // below 3 leave none. Neither does a shard that has never had a key, because it has no state that rules could disagree about.
 func (s *State) noteLevel(l uint8) {
-	if l >= level.Three && l > s.store.Sys.Level && s.store.Sys.Modified > 0 {
+	if l >= level.LevelIsStored && l > s.store.Sys.Level && s.store.Sys.Modified > 0 {
 		s.store.Sys.Level, s.store.Sys.Dirty = l, true
 	}
 }

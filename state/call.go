@@ -92,7 +92,7 @@ func (tx *call) Intents() *txn.State { return &tx.state.intents }
 func (tx *call) Run(argv [][]byte) (resp.Value, error) {
 	in := invoke(argv)
 	v, _, err := tx.run(&in)
-	if tx.Level >= level.Four && tx.IsMiss(err) { // otherwise each block of a command's IDs would cost a repetition
+	if tx.Level >= level.MissesNameAllBlocks && tx.IsMiss(err) { // otherwise each block of a command's IDs would cost a repetition
 		return v, keyspace.FirstError(tx.CompleteMiss(in.Cmd, in.Args), tx.Miss())
 	}
 	return v, err

@@ -46,7 +46,7 @@ const flushCost = 4096
 // removes them as _FLUSH does.
 var flushDBCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Three,
+		Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Databases,
 		Summary: "Removes some keys of one database.",
 	},
 	Work: keyspace.Work{Fixed: keyspace.KeysWork.Most(2*flushMaxNames, 0) + 4*flushMaxNames + keyspace.MaxScanCount + flushCmd.Work.Fixed},
@@ -131,7 +131,7 @@ func namesToFlush(tx *keyspace.Tx, from keyspace.Place) (names [][]byte, next ke
 // call is undone. The flag Large allows that also if the command is alone in its call.
 var flushAtOnceCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.Four,
+		Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.KeyspaceInMulti,
 		Summary: "Removes all keys of one database.",
 	},
 	Work: keyspace.Work{Fixed: keyspace.MaxWork + flushDBCmd.Work.Fixed},

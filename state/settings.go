@@ -51,7 +51,7 @@ var setting = keyspace.Command{
 		if string(argv[1]) == script.BudgetSetting {
 			return script.SetBudgetFactor(tx, argv[2])
 		}
-		if string(argv[1]) == pop.LeaseSetting && tx.Level < level.Three {
+		if string(argv[1]) == pop.LeaseSetting && tx.Level < level.BlockingPops {
 			return pop.ErrLeaseLevel, nil
 		}
 		field, n, refusal := parseSetting(tx.Settings(), argv)
@@ -67,12 +67,12 @@ var setting = keyspace.Command{
 // _SETPOLICIES old text: sets stream-policies to a plain text if this shard has stored exactly old. It answers 1 if so, and otherwise 0.
 var setPolicies = keyspace.Command{
 	Command: command.Command{
-		Name: "_setpolicies", Arity: 3, Flags: command.Write | command.Internal, Group: "server", Level: level.Four,
+		Name: "_setpolicies", Arity: 3, Flags: command.Write | command.Internal, Group: "server", Level: level.ConditionalPolicies,
 		Summary: "Sets stream-policies of one shard unless they have changed.",
 	},
 	Work: keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-		if tx.Level < level.Four {
+		if tx.Level < level.ConditionalPolicies {
 			return keyspace.ErrEarly, nil
 		}
 		stored, err := callOf(tx).PoliciesText()
@@ -96,7 +96,7 @@ var settingsCmd = keyspace.Command{
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if len(argv) > 1 && tx.Batch == nil {
-			tx.Level = max(tx.Level, level.Four)
+			tx.Level = max(tx.Level, level.LargerScriptBudget)
 		}
 		sys, err := tx.System()
 		if err != nil {

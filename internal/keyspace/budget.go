@@ -73,7 +73,7 @@ func (tx *Tx) StepWrite(n int) error {
 // StepUnanswered takes n units for work that neither a reply nor a write pays for, as that before a refusal. Otherwise a
 // transaction or a script could repeat it for nothing. Below feature level 3 it is free.
 func (tx *Tx) StepUnanswered(n int) error {
-	if tx.Level < level.Three {
+	if tx.Level < level.RefusalsCostUnits {
 		return nil
 	}
 	return tx.Step(n)

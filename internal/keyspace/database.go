@@ -43,7 +43,7 @@ func (k *KeyCounts) Add(answer resp.Value) {
 // countKey adds keys and expires, each 1, 0 or -1, to the counts of sec if name is in a numbered database.
 // A name that was created while the level was raised has not been counted, so the counts must not fall below zero.
 func (tx *Tx) countKey(sec *Section, name []byte, keys, expires int64) {
-	if database.Of(name) == 0 || tx.Level < level.Three {
+	if database.Of(name) == 0 || tx.Level < level.Databases {
 		return
 	}
 	c := &sec.Database

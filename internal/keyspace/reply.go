@@ -30,7 +30,7 @@ var ErrEarly = resp.Err("TRYAGAIN The shard has yet to hear of the upgrade. The 
 // Reworded returns refusal, or below feature level 4 its earlier wording. Scripts and receipts store refusals, and their
 // length counts for the budget, so all replicas must use the same text in a record.
 func (tx *Tx) Reworded(refusal, atLevel3 *resp.Value) *resp.Value {
-	if tx.Level < level.Four {
+	if tx.Level < level.RewordedRefusals {
 		return atLevel3
 	}
 	return refusal

@@ -35,7 +35,7 @@ type System struct {
 	Walk      uint64 // the place from which on _DUE looks for streams with other rules of stream-policies, plus 1; zero: nowhere
 	Cleanups  uint64 // number of groups that _CLEANUP has to look at
 	Settings  Settings
-	Level     uint8 // the highest feature level of the records so far; zero below level.Three
+	Level     uint8 // the highest feature level of the records so far; zero below level.LevelIsStored
 	// Partitioned says that the shard has had a root or a partition. Until then no write needs a check of its keys.
 	Partitioned bool
 	Partitions  uint64 // number of the keys that are partitions, which clients do not see

@@ -30,7 +30,7 @@ var (
 // describe returns the description of a command of the protocol in package intent.
 func describe(name string, flags command.Flags, summary string) command.Command {
 	return command.Command{
-		Name: name, Arity: -intent.HeadWords, Flags: flags | command.Internal, Group: "transactions", Level: level.Three, Summary: summary,
+		Name: name, Arity: -intent.HeadWords, Flags: flags | command.Internal, Group: "transactions", Level: level.CrossSlotTransactions, Summary: summary,
 	}
 }
 
@@ -47,7 +47,7 @@ func (h handler) run(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	switch {
 	case err != nil:
 		return resp.Value{}, err
-	case cutMS < causeMS, tx.Batch != nil && tx.Level < level.Three: // this leader has yet to hear of the upgrade
+	case cutMS < causeMS, tx.Batch != nil && tx.Level < level.CrossSlotTransactions: // this leader has yet to hear of the upgrade
 		return answer(tx, intent.NotYet, nil), nil
 	}
 	reply, err := h(tx, kv.SectionSlot(tx.FirstSlot, slot), argv[intent.HeadWords-1], argv[intent.HeadWords:])

@@ -46,7 +46,7 @@ func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, args [][]byte) (re
 	if err != nil || c.ran >= uint64(len(d.Cmds)) {
 		return answer(tx, intent.Done, c.replies), err
 	}
-	if tx.Level >= level.Four {
+	if tx.Level >= level.DeliveriesCarryLosses {
 		stateOf(tx).lost = args
 	}
 	status, err := runPart(tx, d, &c)

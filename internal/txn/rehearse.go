@@ -25,7 +25,7 @@ var rehearseCmd = keyspace.Command{
 }
 
 func ofLevelFour(c command.Command) command.Command {
-	c.Level = level.Four
+	c.Level = level.Rehearsals
 	return c
 }
 
@@ -50,7 +50,7 @@ func runRehearse(tx *keyspace.Tx, _ uint16, payload []byte, _ [][]byte) (resp.Va
 	switch {
 	case err != nil:
 		return errMalformed, nil
-	case tx.Level < level.Four || !tx.Store.Sys.Tiered: // without cold entries, the call has no savepoint
+	case tx.Level < level.Rehearsals || !tx.Store.Sys.Tiered: // without cold entries, the call has no savepoint
 		return answer(tx, intent.Done, nil), nil
 	}
 	done := answer(tx, intent.Done, nil)

@@ -247,7 +247,7 @@ const fenceGap = 1 << 32
 // the copy is ahead of the source by fenceGap.
 func (c *copier) copyFence(ctx context.Context) error {
 	want := c.there.Fence
-	if want != 0 && c.Level() < level.Three {
+	if want != 0 && c.Level() < level.FenceFloors {
 		want = min(want+fenceGap, math.MaxInt64)
 	}
 	if want == c.here.Fence {

@@ -60,10 +60,10 @@ func (c *copier) copyGroups(ctx context.Context, whole bool) error {
 		case !keeps && c.here.IsPartition():
 			lacking = errWaits
 			continue
-		case g.Fair != nil && c.Level() < level.Four:
+		case g.Fair != nil && c.Level() < level.GroupLimits:
 			lacking = errFair
 			continue
-		case g.Ordered != nil && c.Level() < level.Three:
+		case g.Ordered != nil && c.Level() < level.OrderedGroups:
 			lacking = errOrdered
 			continue
 		case keeps:

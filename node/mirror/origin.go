@@ -37,7 +37,7 @@ func (c *copier) convertCopy(ctx context.Context) (done bool, err error) {
 	if !c.there.IsRoot() || !c.converted() {
 		return false, nil
 	}
-	if c.Level() < level.Four {
+	if c.Level() < level.Conversions {
 		return false, errConvertedLevel
 	}
 	origin, err := c.source.head(ctx, c.there.Part.Layout.OriginName())
@@ -97,7 +97,7 @@ func (c *copier) prepareConvert(ctx context.Context, origin *protocol.FeedHead) 
 
 // convert repeats the CONVERT of the source on the ordinary stream here, or on the free name.
 func (c *copier) convert(ctx context.Context) (err error) {
-	if c.Level() < level.Four {
+	if c.Level() < level.Conversions {
 		return errConvertedLevel
 	}
 	l := c.there.Part.Layout

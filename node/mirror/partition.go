@@ -28,7 +28,7 @@ var (
 // runPartitioned is run for a name that is a root or a partition on one side at least.
 func (c *copier) runPartitioned(ctx context.Context) error {
 	switch {
-	case c.Level() < level.Three:
+	case c.Level() < level.MirrorsCarryPartitions:
 		return errPartitionedLevel
 	case c.here.Number != 0 && c.here.Part == nil: // an ordinary stream is in the way, unless the source has converted it
 		if done, err := c.convertCopy(ctx); done || err != nil {

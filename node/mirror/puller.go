@@ -240,7 +240,7 @@ func (p *Puller) note(part Part, r *round) {
 // noteLags stores in the shards since when they are behind, and clears that when they have caught up. A failure is repeated
 // at the next call.
 func (p *Puller) noteLags(ctx context.Context) {
-	if p.Level() < level.Three {
+	if p.Level() < level.MirrorTagsAndLag {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

@@ -144,7 +144,7 @@ func (m *Map) appendRefs(dst []byte, ids []string) []byte {
 func DecodeMap(b []byte) (*Map, error) {
 	d := decoder{Reader: wire.Reader{Rest: b}}
 	m := d.readMap()
-	if d.err == nil && len(d.Rest) > 0 && m.Level >= level.Three {
+	if d.err == nil && len(d.Rest) > 0 && m.Level >= level.Tiering {
 		d.optionalParts(m)
 	}
 	if d.err == nil && len(d.Rest) > 0 {
@@ -275,7 +275,7 @@ func (d *decoder) readMap() *Map {
 func (d *decoder) optionalParts(m *Map) {
 	d.tier(m)
 	empty := !m.HasTier()
-	if len(d.Rest) > 0 && m.Level >= level.Four {
+	if len(d.Rest) > 0 && m.Level >= level.LeaderLocality {
 		home := d.text("leader-locality")
 		empty = home == ""
 		if !empty {

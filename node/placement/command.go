@@ -103,7 +103,7 @@ func (c *command) leastLevel() uint8 {
 	case "NODE.CHANGE", "NODE.DRAINFOR", "NODE.UNDRAIN", "SETTINGS.SET", "SHARD.MOVE", "SHARD.PIN":
 		return level.Operations
 	case "TIER.MARKER", "TIER.ADOPT":
-		return level.Three
+		return level.Tiering
 	case "TIER.CLAIM", "TIER.CLAIMS":
 		return level.BucketsAreClaimed
 	case "SESSION.END":

@@ -26,7 +26,7 @@ func (m *Map) atHome(id string) bool {
 }
 
 func (m *Map) checkLeaderLocality() error {
-	if m.Settings.home() != "" && m.Level < level.Four {
+	if m.Settings.home() != "" && m.Level < level.LeaderLocality {
 		return fmt.Errorf("leader-locality at level %d", m.Level)
 	}
 	return CheckLocality(m.Settings.home())
@@ -37,8 +37,8 @@ func setLeaderLocality(m *Map, places string) (*Map, error) {
 	err := CheckLocality(places)
 	isWithin := func(id string) bool { return locality.Within(m.Node(id).Locality, places) }
 	switch {
-	case m.Level < level.Four:
-		return refuse("leader-locality needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", level.Four, m.Level)
+	case m.Level < level.LeaderLocality:
+		return refuse("leader-locality needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", level.LeaderLocality, m.Level)
 	case strings.EqualFold(places, "off"):
 		places = ""
 	case places == "":

@@ -193,7 +193,7 @@ func setReplicas(m *Map, args []string) (*Map, error) {
 	if err := next.Settings.check(); err != nil {
 		return refuse("%v", err)
 	}
-	if m.Level >= level.Three && n > m.Settings.Replicas && len(m.Shards) > 0 {
+	if m.Level >= level.ReplicasRaiseExpect && n > m.Settings.Replicas && len(m.Shards) > 0 {
 		next.Settings.Expect = max(m.Settings.Expect, n)
 	}
 	return next, nil

@@ -50,7 +50,7 @@ func (m *Map) HasTier() bool {
 func (m *Map) checkTier() error {
 	t := &m.Tier
 	switch grace := m.Settings.TierGrace(); {
-	case m.HasTier() && m.Level < level.Three:
+	case m.HasTier() && m.Level < level.Tiering:
 		return fmt.Errorf("tiered storage at level %d", m.Level)
 	case grace < minTierGrace || grace > maxTierGrace:
 		return fmt.Errorf("tier-grace %v", grace)
@@ -122,8 +122,8 @@ func tierAdopt(m *Map, args []string) (*Map, error) {
 func setTierGrace(m *Map, value string) (*Map, error) {
 	grace, err := input.Duration(value)
 	switch {
-	case m.Level < level.Three:
-		return refuse("tier-grace needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", level.Three, m.Level)
+	case m.Level < level.Tiering:
+		return refuse("tier-grace needs feature level %d, and the cluster is at %d: see millrace cluster upgrade status", level.Tiering, m.Level)
 	case err != nil:
 		return refuse("%v", err)
 	case grace < minTierGrace || grace > maxTierGrace:

@@ -76,7 +76,7 @@ func runCensus(tx *keyspace.Tx, argv [][]byte) (_ resp.Value, err error) {
 // waited. That is negative for a member that is not due yet, and null if it is unknown.
 var censusAges = keyspace.Command{
 	Command: command.Command{
-		Name: "_censusages", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Name: "_censusages", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
 		Summary: "Tells how long the oldest elements of some keys have waited.",
 	},
 	Run: keyspace.OnlyOnView(runCensusAges),
@@ -113,7 +113,7 @@ func oldestMS(tx *keyspace.Tx, name []byte) (sinceMS int64, size int, err error)
 // _CENSUSSTAMPS: the changes.Stamps of this replica, or null if it keeps none.
 var censusStamps = keyspace.Command{
 	Command: command.Command{
-		Name: "_censusstamps", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Name: "_censusstamps", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.CensusStamps,
 		Summary: "Returns counters that move when partitions change.",
 	},
 	Run: keyspace.OnlyOnView(func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {

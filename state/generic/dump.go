@@ -153,7 +153,7 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	}
 	v, restorer, refusal := decodePayload(tx.Types, tx.Level, key, argv[3])
-	if tx.Level < level.Three && (rdb.IsList(argv[3]) || rdb.IsSet(argv[3])) && refusal != &errRestoreChecksum {
+	if tx.Level < level.ListAndSetPayloads && (rdb.IsList(argv[3]) || rdb.IsSet(argv[3])) && refusal != &errRestoreChecksum {
 		return keyspace.ErrRestoreFormat, nil // as the releases without lists and sets answer
 	}
 	if restorer != nil && restorer.Admit != nil {
@@ -190,14 +190,14 @@ func runRestore(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // RefusePayload returns the refusal that RESTORE has for a payload whatever the state is, or nil.
 func RefusePayload(types keyspace.Types, key, payload []byte) *resp.Value {
-	_, _, refusal := decodePayload(types, level.Four, key, payload)
+	_, _, refusal := decodePayload(types, max(level.LargeValues, level.ShortBackLengths), key, payload)
 	return refusal
 }
 
 // decodePayload reads a payload for key. r is nil if the payload is of no type; then there is a refusal.
 func decodePayload(types keyspace.Types, featureLevel uint8, key, payload []byte) (v rdb.Value, r *keyspace.Restorer, refusal *resp.Value) {
 	decode := rdb.Decode
-	if featureLevel < level.Four {
+	if featureLevel < level.ShortBackLengths {
 		decode = rdb.DecodeLongForm
 	}
 	v, err := decode(payload, keyspace.DumpBudget(key))

@@ -46,7 +46,7 @@ func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	limit, _ := command.ParseInt(argv[2])
 	s := keySearch{tx: tx, limit: uint64(max(limit, 0)), maxWork: maxKeysWork, maxSize: tx.Room(maxKeysBytes), keys: []resp.Value{}}
-	if tx.Level < level.Four {
+	if tx.Level < level.LargeKeySearches {
 		s.maxWork = maxKeysWorkLevel3
 	}
 	if string(argv[1]) != "*" {
@@ -59,7 +59,7 @@ func RunKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 	literal := glob.Prefix(argv[1])
 	prefix := tx.DB.Key(literal)
 	slot, oneSlot := keyspace.PrefixSlot(prefix)
-	if tx.Level >= level.Four && len(literal) > 0 && oneSlot && database.Of(prefix) == tx.DB {
+	if tx.Level >= level.KeysByPrefix && len(literal) > 0 && oneSlot && database.Of(prefix) == tx.DB {
 		return s.withPrefix(slot, prefix)
 	}
 	return s.inIndex()
@@ -115,7 +115,7 @@ func (s *keySearch) inIndex() (resp.Value, error) {
 // visit adds a key to the answer if it is wanted, and reports whether the search may go on. own is false for a key of another database.
 func (s *keySearch) visit(key []byte, own bool) (more bool, err error) {
 	tx := s.tx
-	if tx.Level >= level.Four && !tx.WalkOnView() {
+	if tx.Level >= level.KeySearchesPayPerKey && !tx.WalkOnView() {
 		return false, keyspace.ErrOverspent
 	}
 	if !own {

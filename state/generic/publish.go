@@ -43,7 +43,7 @@ func publishCommand(name, usage, since, complexity string, sharded bool) keyspac
 			Name: name, Arity: 3, Flags: command.Write | command.Loading | command.Stale | command.Fast,
 			Usage:      usage,
 			Categories: []string{"pubsub", "fast"},
-			Since:      since, Group: command.PubSub, Level: level.Three,
+			Since:      since, Group: command.PubSub, Level: level.PubSub,
 			Summary:    summary,
 			Complexity: complexity,
 			Check:      checkPublish,

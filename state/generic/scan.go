@@ -109,7 +109,7 @@ func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost in
 		return false, cost, err
 	}
 	if !a.Alive || a.Typ != nil {
-		if tx.Level >= level.Four {
+		if tx.Level >= level.KeySearchesPayPerKey {
 			tx.Spend(lifeCost) // the walk checks the sum
 		}
 		t, alive, err := tx.Life(key)

@@ -22,7 +22,7 @@ const (
 // null if the leases are too many to read.
 var censusCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_censusleases", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Name: "_censusleases", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
 		Summary: "Counts the keys of one shard, and the leased elements of each.",
 	},
 	Run: keyspace.OnlyOnView(runCensus),

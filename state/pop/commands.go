@@ -36,7 +36,7 @@ var bzpopmax = ofKeys("bzpopmax", "sorted-set", "5.0.0", "Removes and answers th
 // BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout: LMOVE that waits for an element.
 var blmove = keyspace.Command{
 	Command: command.Command{
-		Name: "blmove", Arity: 6, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.Three,
+		Name: "blmove", Arity: 6, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
 		Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT) timeout:double",
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
 		Categories: []string{"write", "list", "slow", "blocking"},
@@ -52,7 +52,7 @@ var blmove = keyspace.Command{
 // BRPOPLPUSH source destination timeout: BLMOVE with RIGHT LEFT.
 var brpoplpush = keyspace.Command{
 	Command: command.Command{
-		Name: "brpoplpush", Arity: 4, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.Three,
+		Name: "brpoplpush", Arity: 4, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
 		Usage:      "source:key destination:key timeout:double",
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
 		Categories: []string{"write", "list", "slow", "blocking"},
@@ -72,7 +72,7 @@ const historyTimeout = "6.0.0 The timeout may have a fraction."
 // ofKeys returns a blocking pop that names any number of keys.
 func ofKeys(name, group, since, summary string) keyspace.Command {
 	c := command.Command{
-		Name: name, Arity: -3, Flags: command.Write | command.Blocking, Level: level.Three,
+		Name: name, Arity: -3, Flags: command.Write | command.Blocking, Level: level.BlockingPops,
 		Usage:      "key... timeout:double",
 		Keys:       command.Keys{First: 1, Last: -2, Step: 1, Access: "RW access delete"},
 		Categories: []string{"write", "list", "slow", "blocking"},

@@ -42,7 +42,7 @@ type LeaseID [16]byte
 //	WRONGTYPE              the same, but a source holds another type; see state.Blocked.Ignores
 var popCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_pop", Arity: -5, Flags: command.Write | command.Blocking | command.Internal, Group: "list", Level: level.Three,
+		Name: "_pop", Arity: -5, Flags: command.Write | command.Blocking | command.Internal, Group: "list", Level: level.BlockingPops,
 		Keys:    command.Keys{Find: findKeys, Access: "RW access delete"},
 		Summary: "Runs a blocking pop, and keeps its element until the reply is confirmed.",
 	},
@@ -57,7 +57,7 @@ func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return *refusal, nil
 	case len(argv[1]) != len(LeaseID{}):
 		return command.ErrSyntax, nil
-	case p.count > 0 && tx.Level < level.Four: // an earlier level cannot store the lease
+	case p.count > 0 && tx.Level < level.MultiPops: // an earlier level cannot store the lease
 		return keyspace.ErrEarly, nil
 	}
 	l, found, err := loadLease(tx, p.Sources[0], LeaseID(argv[1]))
@@ -197,7 +197,7 @@ func endLease(tx *keyspace.Tx, sec *keyspace.Section, atMS int64, name []byte) e
 // It may be repeated.
 var confirmCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_confirm", Arity: -2, Flags: command.Write | command.Internal, Group: "list", Level: level.Three,
+		Name: "_confirm", Arity: -2, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
 		Summary: "Ends the leases of pops whose replies have been sent.",
 	},
 	Work: keyspace.Work{Fixed: 10, Word: 4},
@@ -236,7 +236,7 @@ func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // _RETURN: puts back the elements of leases that were not confirmed in time.
 var returnCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.Three,
+		Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
 		Summary: "Puts back popped elements whose replies were not confirmed.",
 	},
 	Work: keyspace.Work{Fixed: manyWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases + keyspace.ElementsWork.Word*returnMaxElements},

@@ -34,7 +34,7 @@ var manyWork = keyspace.Work{
 // ofMany returns a pop with a count that does not wait.
 func ofMany(name string, typ keyspace.Type, summary string) keyspace.Command {
 	c := command.Command{
-		Name: name, Arity: -4, Flags: command.Write | command.MovableKeys, Level: level.Four,
+		Name: name, Arity: -4, Flags: command.Write | command.MovableKeys, Level: level.MultiPops,
 		Usage:      "numkeys:int key... where:(LEFT|RIGHT) [COUNT count:int]",
 		Keys:       command.Keys{Count: 1, Every: 1, Access: "RW access delete"},
 		Categories: []string{"write", "list", "slow"},

@@ -30,7 +30,7 @@ func BudgetFactor(tx *keyspace.Tx) (int, error) {
 	switch {
 	case err == nil && ok:
 		return decodeBudgetFactor(b)
-	case tx.Level < level.Four:
+	case tx.Level < level.LargerScriptBudget:
 		return 1, err
 	}
 	return DefaultBudgetFactor, err
@@ -54,7 +54,7 @@ func SetBudgetFactor(tx *keyspace.Tx, arg []byte) (resp.Value, error) {
 	switch {
 	case refusal != nil:
 		return *refusal, nil
-	case tx.Level < level.Three:
+	case tx.Level < level.Scripts:
 		return *keyspace.SettingRefusal(BudgetSetting, "it needs feature level 3: see millrace cluster upgrade"), nil
 	}
 	return resp.OK, tx.Batch.Set(kv.SystemKey(tx.FirstSlot, kv.SystemScriptBudget), []byte{formatVersion, factor})

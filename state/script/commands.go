@@ -95,7 +95,7 @@ func overDatabase(run func(*keyspace.Tx, [][]byte) (resp.Value, error)) func(*ke
 
 // KEYS pattern pays for the keys that it looks at. Below feature level 4 it pays once more for each key of the database.
 func runKeys(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.KeySearchesPayPerKey {
 		size, err := generic.DBSize.Run(tx, argv[:1])
 		if err = keyspace.FirstError(err, tx.Step(int(size.Int))); err != nil {
 			return resp.Value{}, err

@@ -28,7 +28,7 @@ func evalCommand(name, summary string, find finder) keyspace.Command {
 		Command: command.Command{
 			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: keyspace.ScriptGroup,
 			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
-			Summary: summary, Level: level.Three,
+			Summary: summary, Level: level.Scripts,
 		},
 		Work: keyspace.Work{Fixed: 12 * maxBudgetFactor * factorUnits},
 		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return observedEval(tx, argv, find) },
@@ -81,7 +81,7 @@ func eval(tx *keyspace.Tx, argv [][]byte, find finder) (resp.Value, error) {
 		return *refusal, nil
 	}
 	in := lua.Input{Keys: make([][]byte, n), Args: argv[3+n:], Host: h, Seed: uint64(tx.NowMS)<<20 ^ tx.Store.Sys.Modified}
-	in.Level3 = tx.Level < level.Four
+	in.Level3 = tx.Level < level.RevisedLua
 	in.SharedReply = tx.Level >= level.LargeScriptReplies && !tx.Machine.(Machine).InExec()
 	for i, key := range keys {
 		in.Keys[i] = tx.DB.Name(key)

@@ -160,7 +160,7 @@ func (h *host) call(argv [][]byte) (resp.Value, error) {
 	case !c.Is(command.Write):
 	case !h.lacksRoom(c, argv):
 		h.wrote = h.wrote || !generic.Publishes(&c.Command)
-	case c.Name == "xadd" && h.context.Room == RoomLow && tx.Level >= level.Four:
+	case c.Name == "xadd" && h.context.Room == RoomLow && tx.Level >= level.AddsWithoutSpace:
 		argv = op.WithoutSpace(argv, 1) // it frees no more than it takes, so the next write still decides
 	case h.context.Room == RoomLow && tx.Level >= level.TakingStopsFirst:
 		h.mustRemove = true
@@ -275,7 +275,7 @@ func (h *host) prepare(c *keyspace.Command, argv [][]byte) ([][]byte, *resp.Valu
 
 // checkAt runs the Check of a command by the rules of a feature level.
 func checkAt(featureLevel uint8, c *keyspace.Command, argv [][]byte) *resp.Value {
-	if c.AtLevel3 != nil && featureLevel < level.Four {
+	if c.AtLevel3 != nil && featureLevel < level.GroupLimits {
 		argv = c.AtLevel3(argv)
 	}
 	if c.CheckAt != nil {

@@ -64,7 +64,7 @@ var flushCmd = keyspace.Command{
 }
 
 func storeCommand(name string, arity int, flags command.Flags, summary string) command.Command {
-	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: keyspace.ScriptGroup, Summary: summary, Level: level.Three}
+	return command.Command{Name: name, Arity: arity, Flags: flags | command.Internal, Group: keyspace.ScriptGroup, Summary: summary, Level: level.Scripts}
 }
 
 var (
@@ -128,7 +128,7 @@ const sourceUnit = 64
 
 // stepScript takes the units for fetching a script. A record that repeats a script pays less, because it is compiled by then.
 func stepScript(tx *keyspace.Tx, sha digest, source []byte) error {
-	if tx.Level < level.Four {
+	if tx.Level < level.CompiledScriptsCostLess {
 		return stepScriptLevel3(tx, sha, source)
 	}
 	switch cache := &stateOf(tx).compiled; {

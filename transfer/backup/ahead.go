@@ -95,7 +95,7 @@ func (r *Repository) moveInSlip(ctx context.Context, p *Point, in slip, until ti
 // Two clocks must agree that the moment lies ahead, because either may be wrong.
 func (o overview) taken(moment time.Time) time.Time {
 	clock := time.UnixMilli(o.clockMS + time.Since(o.received).Milliseconds()).UTC()
-	if o.Level < level.Four || min(moment.Sub(clock), time.Until(moment)) < minAhead {
+	if o.Level < level.BackupsFollowCutTimes || min(moment.Sub(clock), time.Until(moment)) < minAhead {
 		return time.Time{}
 	}
 	return clock

@@ -8,6 +8,9 @@
 //
 // The format byte of a map, a record and a snapshot, the format of a data directory and the
 // version of the protocol between nodes are all levels.
+//
+// Each level from 3 on has a file, such as four.go, with a constant for each rule that it brings. A check names the
+// rule and not the number, so that its reader learns what changes.
 package level
 
 import (
@@ -26,13 +29,6 @@ var newest = "7"
 // Operations is the level from which nodes know the settings of a cluster that can change, and the
 // state that a command of the controller is based on.
 const Operations = 2
-
-// Three is the level after release 0.1. A command that stores or refuses anything else than it did in that release
-// does so only in a record of this level, so that replicas of both versions compute the same state.
-const Three = 3
-
-// Four is the level after release 0.2. Until it is active, nodes send and keep only bytes that 0.2 can read.
-const Four = 4
 
 // first is the lowest level that a node can serve. Directories of level 1 are carried over by an import.
 const first = 2

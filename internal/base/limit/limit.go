@@ -34,7 +34,7 @@ type Sizes struct {
 
 // At returns the limits of a feature level.
 func At(featureLevel uint8) Sizes {
-	if featureLevel < level.Four {
+	if featureLevel < level.LargeValues {
 		return Sizes{
 			ValueBytes: 4 << 20, CommandBytes: 4 << 20, MultiBytes: 4 << 20, MultiCommands: 10_000,
 			WatchedBytes: 1 << 20, WatchedKeys: 1_000, CallBytes: 4 << 20,

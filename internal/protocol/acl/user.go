@@ -305,7 +305,7 @@ var (
 )
 
 // ruleLevels has the feature levels of the rules that not every release reads. A rule with a value is named without it.
-var ruleLevels = map[string]uint8{closeRule: level.Four, standaloneRule: level.Four, scriptRule: level.Four}
+var ruleLevels = map[string]uint8{closeRule: level.AdaptingRules, standaloneRule: level.AdaptingRules, scriptRule: level.AdaptingRules}
 
 // Rules returns the rules of u as ACL LIST shows them. A new user to which they are applied
 // is equal to u.

@@ -29,7 +29,7 @@ const (
 
 // momentMS returns the present, as the moment of a backup.
 func (b *Service) momentMS(ctx context.Context) int64 {
-	if b.Members.Level() < level.Four {
+	if b.Members.Level() < level.BackupsFollowCutTimes {
 		return b.NowMS()
 	}
 	cutMS := b.highestCutMS(ctx, b.Members.Table().Map().Shards...)
@@ -43,7 +43,7 @@ func (b *Service) momentMS(ctx context.Context) int64 {
 // markAfter returns the command for a record of s that lies after a moment, as soon as that has passed. It raises the cut time of s only
 // beyond a moment that some shard has reached, so that a tool with a wrong moment does no harm.
 func (b *Service) markAfter(ctx context.Context, s *placement.Shard, momentMS int64) [][]byte {
-	farAhead := b.Members.Level() >= level.Four && momentMS > b.NowMS()+farAheadMS
+	farAhead := b.Members.Level() >= level.BackupsFollowCutTimes && momentMS > b.NowMS()+farAheadMS
 	if farAhead && (momentMS <= b.highestCutMS(ctx, *s) || momentMS <= b.momentMS(ctx)) {
 		return intent.Command(intent.CmdForget, s.First, momentMS+1, nil) // it forgets nothing
 	}

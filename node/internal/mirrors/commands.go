@@ -37,7 +37,7 @@ func (mr *Service) create(ctx context.Context, argv []string) resp.Value {
 		state = protocol.MirrorPaused
 	}
 	change := []string{argv[0], state, argv[2], from, cluster}
-	if !has["exact"] && mr.Members.Level() >= level.Three {
+	if !has["exact"] && mr.Members.Level() >= level.MirrorTagsAndLag {
 		change = append(change, "TAGGED")
 	}
 	return mr.changeMirror(ctx, change...)

@@ -77,7 +77,7 @@ func (mr *Service) feed(kind string) subcommand.Func {
 		if argv[0] != mr.Members.Dir.ClusterID() {
 			return resp.Err("ERR another cluster answers at this address")
 		}
-		if kind != "HEADS" && kind != "ENTRIES" && mr.Members.Level() < level.Three { // the leader may not know it
+		if kind != "HEADS" && kind != "ENTRIES" && mr.Members.Level() < level.MirrorsCarryPartitions { // the leader may not know it
 			return resp.Err(string(mirror.ErrUnserved))
 		}
 		if kind == "STATE" && mr.Members.Level() < level.MirrorsCarryState {

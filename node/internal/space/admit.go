@@ -98,7 +98,7 @@ func (s *Disk) try(c *call.Call, stage room.Stage, featureLevel uint8) (_ *call.
 	switch {
 	case !grows(c, stage >= room.Scarce):
 		return withoutHandovers(withScripts(c, func(cmds [][][]byte) [][][]byte { return script.WithRoom(cmds, scriptRoom) })), res
-	case stage == room.Low && featureLevel >= level.Four && (s.FullShard(c.Shard) == room.Low || !s.low.Load()):
+	case stage == room.Low && featureLevel >= level.AddsWithoutSpace && (s.FullShard(c.Shard) == room.Low || !s.low.Load()):
 		return s.withoutGrowth(c, func([][]byte) bool { return true }, noSpace)
 	}
 	return nil, noSpace // if most replicas have room, one of them is about to lead, and takes the call as it is
@@ -161,7 +161,7 @@ func (s *Disk) brakeLagging(c *call.Call, featureLevel uint8) (_ *call.Call, res
 	switch {
 	case b.Stalled:
 		refusal := call.Result{Reply: resp.Encode(errLagging, int(c.Proto))}
-		if featureLevel < level.Four && slices.ContainsFunc(c.Cmds, isXAdd) {
+		if featureLevel < level.AddsWithoutSpace && slices.ContainsFunc(c.Cmds, isXAdd) {
 			return nil, refusal
 		}
 		return s.withoutGrowth(c, func(argv [][]byte) bool { return s.brakeOf(c.Shard, argv).Stalled }, refusal)

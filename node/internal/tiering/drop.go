@@ -46,8 +46,8 @@ func (o *Operator) dropSegment(ctx context.Context, key []byte, object, id strin
 	switch {
 	case shard == nil:
 		return 0, members.ErrNoCluster
-	case table.Map().Level < level.Four:
-		return 0, fmt.Errorf("%w: that needs feature level %d; see millrace cluster upgrade", errNotDropped, level.Four)
+	case table.Map().Level < level.LostSegments:
+		return 0, fmt.Errorf("%w: that needs feature level %d; see millrace cluster upgrade", errNotDropped, level.LostSegments)
 	}
 	v, err := o.Shards.Caller.Do(ctx, shard.ID, call.Read, cold.UsedCommand(cold.UsedCursor(key, id))...)
 	if err != nil {

@@ -152,7 +152,7 @@ func (o *Operator) locateLosses(ctx context.Context) error {
 	}
 	table := o.Members.Table()
 	for _, shard := range table.Shards() {
-		at := checkCursor{named: table.Map().Level >= level.Four}
+		at := checkCursor{named: table.Map().Level >= level.LostSegments}
 		for more := true; more && len(unseen) > 0; more = len(at.page) > 0 {
 			page, err := o.usedPage(ctx, shard.ID, at)
 			if err != nil {

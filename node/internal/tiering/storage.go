@@ -60,7 +60,7 @@ type keeperEnv struct{ shards *shardclient.Client }
 
 func (e keeperEnv) cluster() keeper.Cluster {
 	m := e.shards.Members.Table().Map()
-	if m.Level < level.Three {
+	if m.Level < level.Tiering {
 		return keeper.Cluster{}
 	}
 	return keeper.Cluster{ID: m.ClusterID, Marker: m.Tier.Marker, Grace: m.Settings.TierGrace(), Owns: m.OwnsObjectsOf}

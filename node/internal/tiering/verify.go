@@ -106,7 +106,7 @@ func (o *Operator) check(ctx context.Context, argv []string) resp.Value {
 		return subcommand.Unexpected(argv[1])
 	}
 	if argv[1] == "0" {
-		from.named = o.Members.Table().Map().Level >= level.Four
+		from.named = o.Members.Table().Map().Level >= level.LostSegments
 	}
 	return o.exclusively(ctx, func(ctx context.Context) (any, error) { return o.checkPage(ctx, s.ID, from, has["deep"]) })
 }

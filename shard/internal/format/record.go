@@ -278,11 +278,11 @@ func (d *Decoder) Decode(data []byte) (Record, error) {
 	ncalls := r.U32()
 	if ncalls&flagCut != 0 {
 		ncalls, rec.CutMS = ncalls&^flagCut, int64(r.U64())
-		r.Require(rec.Level >= level.Four && rec.CutMS > max(rec.NowMS, 0))
+		r.Require(rec.Level >= level.ClockSkewInRecords && rec.CutMS > max(rec.NowMS, 0))
 	}
 	if ncalls&flagJump != 0 {
 		ncalls, rec.JumpMS = ncalls&^flagJump, int64(r.U64())
-		r.Require(rec.Level >= level.Four && rec.JumpMS > 0)
+		r.Require(rec.Level >= level.ClockSkewInRecords && rec.JumpMS > 0)
 	}
 	if ncalls&flagUnmeasured != 0 {
 		ncalls &^= flagUnmeasured

@@ -311,7 +311,7 @@ var errLookaheadBytes = resp.Err("ERR the fields that the command names hold mor
 // lookupAhead is lookup, and also reads the records that the command is going to ask for: those of every step-th of args,
 // from the first on. Unless it refuses or fails, the caller must call endLookahead.
 func lookupAhead(tx *keyspace.Tx, key []byte, t keyspace.Type, args [][]byte, step int) (*meta, *resp.Value, error) {
-	if tx.Level < level.Four && len(args)/step > keyspace.MaxElements {
+	if tx.Level < level.ManyElements && len(args)/step > keyspace.MaxElements {
 		return nil, &errManyAtLevel3, nil
 	}
 	m, refusal, err := lookup(tx, key, t)

@@ -34,7 +34,7 @@ var hscan = keyspace.Command{
 // continue with, 0 at the end. A small set is answered as a whole.
 var sscan = keyspace.Command{
 	Command: command.Command{
-		Name: "sscan", Arity: -3, Flags: command.ReadOnly, Level: level.Three,
+		Name: "sscan", Arity: -3, Flags: command.ReadOnly, Level: level.Sets,
 		Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "set", "slow"},

@@ -23,7 +23,7 @@ import (
 // how many are new.
 var sadd = keyspace.Command{
 	Command: command.Command{
-		Name: "sadd", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Name: "sadd", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Sets,
 		Usage:      "key member...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
 		Categories: []string{"write", "set", "fast"},
@@ -78,7 +78,7 @@ func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // empty set is removed.
 var srem = keyspace.Command{
 	Command: command.Command{
-		Name: "srem", Arity: -3, Flags: command.Write | command.Fast, Level: level.Three,
+		Name: "srem", Arity: -3, Flags: command.Write | command.Fast, Level: level.Sets,
 		Usage:      "key member...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
 		Categories: []string{"write", "set", "fast"},
@@ -105,7 +105,7 @@ func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // SCARD key: the number of members of the set at key, 0 if there is none.
 var scard = keyspace.Command{
 	Command: command.Command{
-		Name: "scard", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Name: "scard", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
 		Usage:      "key",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Categories: []string{"read", "set", "fast"},
@@ -121,7 +121,7 @@ var scard = keyspace.Command{
 // SISMEMBER key member: whether the set at key has a member.
 var sismember = keyspace.Command{
 	Command: command.Command{
-		Name: "sismember", Arity: 3, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Name: "sismember", Arity: 3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
 		Usage:      "key member",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Categories: []string{"read", "set", "fast"},
@@ -144,7 +144,7 @@ func answerContains(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error)
 // SMISMEMBER key member [member …]: the reply of SISMEMBER for each member.
 var smismember = keyspace.Command{
 	Command: command.Command{
-		Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
 		Usage:      "key member...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "set", "fast"},
@@ -159,7 +159,7 @@ var smismember = keyspace.Command{
 // SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see sortSet.
 var smembers = keyspace.Command{
 	Command: command.Command{
-		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Three,
+		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Sets,
 		Usage:      "key",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "set", "slow"},

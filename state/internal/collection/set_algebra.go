@@ -76,7 +76,7 @@ func (p setPlan) reads() uint64 {
 func ofSets(name, summary, complexity string, plan func(sets []*meta) setPlan) keyspace.Command {
 	return keyspace.Command{
 		Command: command.Command{
-			Name: name, Arity: -2, Flags: command.ReadOnly, Level: level.Four,
+			Name: name, Arity: -2, Flags: command.ReadOnly, Level: level.SetAlgebra,
 			Usage:      "key...",
 			Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO access"},
 			Categories: []string{"read", "set", "slow"},

@@ -15,7 +15,7 @@ import (
 // SPOP key [count]: removes a random member from the set at key, or so many, and answers them.
 var spop = keyspace.Command{
 	Command: command.Command{
-		Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Three,
+		Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Sets,
 		Usage:      "key [count:int]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
 		Categories: []string{"write", "set", "fast"},
@@ -79,7 +79,7 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // for exactly so many, each chosen anew.
 var srandmember = keyspace.Command{
 	Command: command.Command{
-		Name: "srandmember", Arity: -2, Flags: command.ReadOnly, Level: level.Three,
+		Name: "srandmember", Arity: -2, Flags: command.ReadOnly, Level: level.Sets,
 		Usage:      "key [count:int]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "set", "slow"},

@@ -340,7 +340,7 @@ var zremRanks = zremStep("_zremranks", func(tx *keyspace.Tx, argv [][]byte) (res
 func zremStep(name string, run func(*keyspace.Tx, [][]byte) (resp.Value, error)) keyspace.Command {
 	return keyspace.Command{
 		Command: command.Command{
-			Name: name, Arity: 4, Flags: command.Write | command.Internal, Group: "sorted-set", Level: level.Three,
+			Name: name, Arity: 4, Flags: command.Write | command.Internal, Group: "sorted-set", Level: level.RangeRemovalSteps,
 			Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
 			Summary: "Removes a part of a range of a sorted set, and answers the range that is left.",
 		},

@@ -141,7 +141,7 @@ func (l access) walk(position int64, toward End, f func(e *element) (bool, error
 // search is walk for a caller that only looks at most elements. From feature level 4 on, several of them share a unit.
 // f must change neither the list nor the element.
 func (l access) search(position int64, toward End, f func(e *element) (bool, error)) error {
-	if l.tx.Level < level.Four {
+	if l.tx.Level < level.LongListSearches {
 		return l.walk(position, toward, f)
 	}
 	copied, err := l.copyForSearch()

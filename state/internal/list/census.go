@@ -30,7 +30,7 @@ func (m *meta) noteRemoval(n uint64) {
 
 // pushTime returns element.pushedMS for a new element.
 func pushTime(tx *keyspace.Tx) int64 {
-	if tx.Level < level.Four {
+	if tx.Level < level.PushTimes {
 		return 0
 	}
 	return tx.NowMS

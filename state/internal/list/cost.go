@@ -74,7 +74,7 @@ func (b *bound) withList(tx *keyspace.Tx, key []byte, missing resp.Value, body f
 
 // updateList is withList for a write that may search.
 func updateList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(access) (resp.Value, error)) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.LongListSearches {
 		return smallBound.withList(tx, key, missing, body)
 	}
 	return searchBound.withList(tx, key, missing, body)
@@ -82,7 +82,7 @@ func updateList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(acces
 
 // searchList is withList for a read that may search.
 func searchList(tx *keyspace.Tx, key []byte, missing resp.Value, body func(access) (resp.Value, error)) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.LongListSearches {
 		return withList(tx, key, missing, body)
 	}
 	return searchBound.withList(tx, key, missing, body)
@@ -110,7 +110,7 @@ func (l access) payWrite(size int) error {
 
 // payRewrite is payWrite for an element that is first read again.
 func (l access) payRewrite(size int) error {
-	if l.tx.Level >= level.Four {
+	if l.tx.Level >= level.LongListSearches {
 		l.tx.Spend(seekCost) // payWrite checks the sum
 	}
 	return l.payWrite(size)

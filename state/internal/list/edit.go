@@ -13,7 +13,7 @@ import (
 // LSET key index element: replaces the element with an index.
 var lset = keyspace.Command{
 	Command: command.Command{
-		Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, Level: level.Lists,
 		Usage:      "key index:int element",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Categories: []string{"write", "list", "slow"},
@@ -52,7 +52,7 @@ func runLSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // A negative count searches from the right end, and 0 removes all.
 var lrem = keyspace.Command{
 	Command: command.Command{
-		Name: "lrem", Arity: 4, Flags: command.Write, Level: level.Three,
+		Name: "lrem", Arity: 4, Flags: command.Write, Level: level.Lists,
 		Usage:      "key count:int element",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
 		Categories: []string{"write", "list", "slow"},
@@ -156,7 +156,7 @@ func (l access) remove(r *removal) error {
 // LTRIM key start stop: removes all elements but those from one index to another.
 var ltrim = keyspace.Command{
 	Command: command.Command{
-		Name: "ltrim", Arity: 4, Flags: command.Write, Level: level.Three,
+		Name: "ltrim", Arity: 4, Flags: command.Write, Level: level.Lists,
 		Usage:      "key start:int stop:int",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
 		Categories: []string{"write", "list", "slow"},

@@ -17,7 +17,7 @@ import (
 // which is made if there is none. It answers the new length.
 var lpush = keyspace.Command{
 	Command: command.Command{
-		Name: "lpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Name: "lpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
 		Usage:      "key element...",
 		History:    []string{"2.4.0 Takes any number of elements."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
@@ -34,7 +34,7 @@ var lpush = keyspace.Command{
 // RPUSH key element [element …]: as LPUSH, at the right end.
 var rpush = keyspace.Command{
 	Command: command.Command{
-		Name: "rpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Name: "rpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
 		Usage:      "key element...",
 		History:    []string{"2.4.0 Takes any number of elements."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
@@ -51,7 +51,7 @@ var rpush = keyspace.Command{
 // LPUSHX key element [element …]: as LPUSH, but answers 0 if there is no list.
 var lpushx = keyspace.Command{
 	Command: command.Command{
-		Name: "lpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Name: "lpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
 		Usage:      "key element...",
 		History:    []string{"4.0.0 Takes any number of elements."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
@@ -68,7 +68,7 @@ var lpushx = keyspace.Command{
 // RPUSHX key element [element …]: as LPUSHX, at the right end.
 var rpushx = keyspace.Command{
 	Command: command.Command{
-		Name: "rpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Three,
+		Name: "rpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
 		Usage:      "key element...",
 		History:    []string{"4.0.0 Takes any number of elements."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
@@ -161,7 +161,7 @@ func (l access) push(end End, elements ...[]byte) error {
 // LPOP key [count]: removes the element at the left end of the list at key, or so many, and answers them.
 var lpop = keyspace.Command{
 	Command: command.Command{
-		Name: "lpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Three,
+		Name: "lpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
 		Usage:      "key [count:int]",
 		History:    []string{"6.2.0 `count` is new."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
@@ -178,7 +178,7 @@ var lpop = keyspace.Command{
 // RPOP key [count]: as LPOP, at the right end.
 var rpop = keyspace.Command{
 	Command: command.Command{
-		Name: "rpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Three,
+		Name: "rpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
 		Usage:      "key [count:int]",
 		History:    []string{"6.2.0 `count` is new."},
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
@@ -281,7 +281,7 @@ func (l access) cutAfter(end End, e *element) {
 // another, or of the same, and answers it.
 var lmove = keyspace.Command{
 	Command: command.Command{
-		Name: "lmove", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Name: "lmove", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
 		Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT)",
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
 		Categories: []string{"write", "list", "slow"},
@@ -300,7 +300,7 @@ var lmove = keyspace.Command{
 // RPOPLPUSH source destination: LMOVE with RIGHT LEFT.
 var rpoplpush = keyspace.Command{
 	Command: command.Command{
-		Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM, Level: level.Lists,
 		Usage:      "source:key destination:key",
 		Deprecated: "6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments",
 		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},

@@ -13,7 +13,7 @@ import (
 // the new length, or -1 if there is no pivot.
 var linsert = keyspace.Command{
 	Command: command.Command{
-		Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
 		Usage:      "key where:(BEFORE|AFTER) pivot element",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
 		Categories: []string{"write", "list", "slow"},

@@ -13,7 +13,7 @@ import (
 // LLEN key: the number of elements of the list at key, 0 where there is none.
 var llen = keyspace.Command{
 	Command: command.Command{
-		Name: "llen", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Name: "llen", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Lists,
 		Usage:      "key",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Categories: []string{"read", "list", "fast"},
@@ -31,7 +31,7 @@ func runLLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // LINDEX key index: the element with an index, or null. A negative index counts from the right end.
 var lindex = keyspace.Command{
 	Command: command.Command{
-		Name: "lindex", Arity: 3, Flags: command.ReadOnly, Level: level.Three,
+		Name: "lindex", Arity: 3, Flags: command.ReadOnly, Level: level.Lists,
 		Usage:      "key index:int",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "list", "slow"},
@@ -59,7 +59,7 @@ func runLIndex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // LRANGE key start stop: the elements from one index to another, both included.
 var lrange = keyspace.Command{
 	Command: command.Command{
-		Name: "lrange", Arity: 4, Flags: command.ReadOnly, Level: level.Three,
+		Name: "lrange", Arity: 4, Flags: command.ReadOnly, Level: level.Lists,
 		Usage:      "key start:int stop:int",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "list", "slow"},
@@ -129,7 +129,7 @@ func (r indexRange) within(length int64) (first, count int64) {
 // many indexes, and MAXLEN bounds the elements that are compared. For both, 0 means all.
 var lpos = keyspace.Command{
 	Command: command.Command{
-		Name: "lpos", Arity: -3, Flags: command.ReadOnly, Level: level.Three,
+		Name: "lpos", Arity: -3, Flags: command.ReadOnly, Level: level.Lists,
 		Usage:      "key element [RANK rank:int] [COUNT num-matches:int] [MAXLEN len:int]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "list", "slow"},

@@ -15,7 +15,7 @@ import (
 // integers of up to 64 bits within the string at key. Bit 0 is the highest bit of the first byte. The string grows with zeros.
 var bitfield = keyspace.Command{
 	Command: command.Command{
-		Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.Three,
+		Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.BitFields,
 		Usage: "key operation:[GET get-block:(encoding offset:int) | write:([OVERFLOW overflow-block:(WRAP|SAT|FAIL)] " +
 			"write-operation:(SET set-block:(encoding offset:int value:int) | INCRBY incrby-block:(encoding offset:int increment:int)))]...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
@@ -35,7 +35,7 @@ var bitfield = keyspace.Command{
 // BITFIELD_RO key [GET type offset …]: BITFIELD without changes.
 var bitfieldRO = keyspace.Command{
 	Command: command.Command{
-		Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, Level: level.Three,
+		Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, Level: level.BitFields,
 		Usage:      "key [GET get-block:(encoding offset:int)]...",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
 		Categories: []string{"read", "bitmap", "fast"},
