@@ -40,7 +40,7 @@ var duties []store.Duty
 
 // The list is set here, because commands refer to it.
 func init() {
-	duties = []store.Duty{retention.EndEntries, retention.SweepEnds, retention.FinishTrims, retention.Retain, partitions.TrimCapped, groups.EvictSpared, groups.TendRetries, entries.Promote, retention.TendCompaction, partitions.FreeReleased, partitions.ReleaseChildren, partitions.Borrow, tier.TendTier, partitions.RetireOrigin}
+	duties = []store.Duty{retention.EndEntries, retention.SweepEnds, retention.FinishTrims, retention.Retain, partitions.TrimCapped, groups.EvictSpared, groups.TendRetries, entries.Promote, retention.TendCompaction, partitions.FreeReleased, partitions.ReleaseChildren, partitions.Borrow, tier.Tend, partitions.RetireOrigin}
 }
 
 // _DUE [NOSPACE] [SHORT]: does work of streams whose time has come. With NOSPACE, work that adds entries waits. With SHORT, it does less.
@@ -128,11 +128,11 @@ func allDuties(tx *store.Tx, h *store.Head, most int) (units int, err error) {
 	if err := tx.SetAgenda(h, 0); err != nil {
 		return 0, err
 	}
-	if entries.IsDraft(h) { // it stays on the agenda, so that its work is not forgotten under another name
+	if h.IsDraft() { // it stays on the agenda, so that its work is not forgotten under another name
 		return 0, tx.Wake(h, tx.NowMS+store.MirroredPauseMS)
 	}
-	if retention.MirrorOf(tx, h.Name) != nil { // only the source changes it
-		units, err = tx.DoDuties(h, []store.Duty{tier.TendTier}, most)
+	if tx.MirrorOf(h.Name) != nil { // only the source changes it
+		units, err = tx.DoDuties(h, []store.Duty{tier.Tend}, most)
 		return units, keyspace.FirstError(err, tx.Wake(h, tx.NowMS+store.MirroredPauseMS))
 	}
 	added, pending := h.Added, h.Pending

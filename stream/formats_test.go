@@ -9,7 +9,6 @@ import (
 
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -108,12 +107,12 @@ var records = []recordCase{
 			}
 			return *c, nil
 		}, "0101808080808040010200000000000000030000000000000004050163"},
-	{"idempotent ID", entries.IIDRecord{ID: streamid.ID{MS: 1, Seq: 2}, Seq: 3, RecordedMS: 1 << 40, LongPID: []byte("p")},
-		func(v any) []byte { return v.(entries.IIDRecord).Encode() },
-		func(b []byte) (any, error) { return entries.DecodeIID(&store.Head{}, b) }, "00000000000000010000000000000002038080808080400170"},
-	{"producer", entries.Producer{Count: 3, Oldest: 200},
-		func(v any) []byte { return v.(entries.Producer).Encode() },
-		func(b []byte) (any, error) { return entries.DecodeProducer(&store.Head{}, b) }, "03c801"},
+	{"idempotent ID", store.IIDRecord{ID: streamid.ID{MS: 1, Seq: 2}, Seq: 3, RecordedMS: 1 << 40, LongPID: []byte("p")},
+		func(v any) []byte { return v.(store.IIDRecord).Encode() },
+		func(b []byte) (any, error) { return store.DecodeIID(&store.Head{}, b) }, "00000000000000010000000000000002038080808080400170"},
+	{"producer", store.Producer{Count: 3, Oldest: 200},
+		func(v any) []byte { return v.(store.Producer).Encode() },
+		func(b []byte) (any, error) { return store.DecodeProducer(&store.Head{}, b) }, "03c801"},
 }
 
 func TestRecordBytes(t *testing.T) {

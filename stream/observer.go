@@ -92,7 +92,7 @@ func (tx *Tx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
 func (tx *Tx) CopySize(k *keyspace.Key) (uint64, *resp.Value) {
 	h := store.HeadOf(k)
 	if h.HasCold() {
-		return 0, entries.NotWithCold("COPY")
+		return 0, entries.RefuseWithCold("COPY")
 	}
 	return k.Value.RecordCount() - h.Trimmed.Count, nil
 }

@@ -269,14 +269,14 @@ func (w *resetWalk) iids(h *store.Head) (done bool, err error) {
 			return true, err
 		}
 		stored, _, err := tx.KV.Get(h.IIDKey(pid, iid))
-		rec, errDecode := entries.DecodeIID(h, stored)
+		rec, errDecode := store.DecodeIID(h, stored)
 		if err = keyspace.FirstError(err, errDecode); err != nil {
 			return false, err
 		}
 		rec.RecordedMS = tx.NowMS
 		return true, keyspace.FirstError(
 			tx.Batch.Set(h.IIDKey(pid, iid), rec.Encode()),
-			tx.Batch.Set(h.IIDAgeKey(rec.Seq), entries.EncodeIIDAge(rec.RecordedMS, pid, iid)))
+			tx.Batch.Set(h.IIDAgeKey(rec.Seq), store.EncodeIIDAge(rec.RecordedMS, pid, iid)))
 	})
 	if done && store.NotAfter(tx.NowMS, &m.NewestMS) {
 		tx.Dirty(h)

@@ -65,7 +65,7 @@ func (c content) Size(tx *keyspace.Tx, samples int64) (uint64, error) {
 // Dump returns the payload of DUMP. It refuses a stream with cold entries.
 func (c content) Dump(tx *keyspace.Tx) ([]byte, *resp.Value, error) {
 	if c.h.HasCold() {
-		return nil, entries.NotWithCold("DUMP"), nil
+		return nil, entries.RefuseWithCold("DUMP"), nil
 	}
 	s, err := dump.Stream(store.TxOf(tx), c.h)
 	if err != nil {

@@ -1,9 +1,12 @@
 package protocol
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 
+	"millrace/internal/format/database"
+	"millrace/internal/format/partition"
 	"millrace/internal/kv"
 	"millrace/stream/rdb"
 )
@@ -37,4 +40,26 @@ func StreamDraftName(token string, key []byte) []byte {
 // DraftOptions returns the argument of XPART ADOPT with the options of s that a draft cannot have.
 func DraftOptions(s *rdb.Stream) []byte {
 	return rdb.EncodeStream(&rdb.Stream{Fence: s.Fence, Policy: s.Policy, Compact: s.Compact})
+}
+
+// WholeStream is the partition number of a draft that is to become an ordinary stream.
+const WholeStream = -1
+
+// ParseDraftName returns the number of the partition that a draft is to become, or WholeStream.
+func ParseDraftName(name []byte) (p int, ok bool) {
+	if IsStreamDraftName(name) {
+		return WholeStream, true
+	}
+	tag := bytes.IndexByte(name, '{')
+	if tag < 0 || !bytes.HasPrefix(name, []byte(DraftPrefix)) {
+		return 0, false
+	}
+	_, p, ok = partition.ParseName(name[tag:])
+	return p, ok
+}
+
+// IsStreamDraftName reports whether StreamDraftName may have made a name. It may be in a numbered database.
+func IsStreamDraftName(name []byte) bool {
+	name = database.Of(name).Name(name)
+	return bytes.HasPrefix(name, []byte(DraftPrefix)) && bytes.HasSuffix(name, []byte(WholeSuffix))
 }

@@ -46,6 +46,12 @@ func (m Mirror) Covers(name []byte) bool {
 	return MirrorsName(m.Prefix, name) || m.Tagged && len(name) > 0 && name[0] == '{' && bytes.HasPrefix(name[1:], []byte(m.Prefix))
 }
 
+// The bounds of mirrors.
+const (
+	MaxMirrors    = 16   // of a cluster
+	MaxMirrorWord = 1024 // bytes of an argument of a command about a mirror
+)
+
 // The states of a mirror.
 const (
 	MirrorFollowing = "following" // only the mirror writes

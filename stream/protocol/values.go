@@ -128,3 +128,22 @@ func YesOrNo(yes bool) resp.Value {
 	}
 	return resp.BulkString("NO")
 }
+
+// CountValue returns n as an integer reply. A greater number than the reply can hold becomes the greatest.
+func CountValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }
+
+// NumberOrNull returns n as an integer reply, or null if n is zero.
+func NumberOrNull(n uint64) resp.Value {
+	if n == 0 {
+		return resp.Null()
+	}
+	return resp.Int(int64(n))
+}
+
+// TextOrNull returns s as a bulk reply, or null if s is empty.
+func TextOrNull(s string) resp.Value {
+	if s == "" {
+		return resp.Null()
+	}
+	return resp.BulkString(s)
+}

@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"fmt"
+
 	"millrace/internal/format/detail"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
@@ -59,3 +61,9 @@ const FloorPerMS = 1000
 
 // FenceFloor returns the floor of a cluster that takes over at a time.
 func FenceFloor(nowMS int64) uint64 { return uint64(max(nowMS, 1)) * FloorPerMS }
+
+// Fenced is the refusal of a writer that does not have the fence.
+func Fenced(fence uint64) *resp.Value {
+	e := resp.Err(fmt.Sprintf("FENCED The fence is %d. The command was not done.", fence))
+	return &e
+}

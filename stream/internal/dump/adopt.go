@@ -8,7 +8,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -72,7 +71,7 @@ func runXAdopt(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return ErrRestoreTaken, nil
 	}
 	h, err := tx.Head(draft)
-	if err != nil || !entries.IsDraft(h) || !entries.IsStreamDraftName(draft) || h.Fence != pieces {
+	if err != nil || !h.IsDraft() || !protocol.IsStreamDraftName(draft) || h.Fence != pieces {
 		return errAdoptLacking, err
 	}
 	if refusal, err := AdmitRestored(tx, key, options, nil); refusal != nil || err != nil {

@@ -6,8 +6,6 @@ import (
 	"math"
 
 	"millrace/internal/base/level"
-	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -22,13 +20,13 @@ type Dumper struct {
 	Out    *rdb.Stream
 	idmp   bool // whether out needs a format that has idempotent producers
 
-	Room      entries.PageRoom // for items; see feed/state_page.go
-	ForMirror bool             // whether out is a StatePage
-	producer  map[string]int   // the index of each producer in out
+	Room      store.PageRoom // for items; see feed/state_page.go
+	ForMirror bool           // whether out is a StatePage
+	producer  map[string]int // the index of each producer in out
 }
 
 func NewDumper(tx *store.Tx, h *store.Head, budget rdb.Budget) *Dumper {
-	return &Dumper{Tx: tx, H: h, budget: budget, Room: entries.PageRoom{Items: math.MaxInt, Bytes: math.MaxInt}, Out: &rdb.Stream{
+	return &Dumper{Tx: tx, H: h, budget: budget, Room: store.PageRoom{Items: math.MaxInt, Bytes: math.MaxInt}, Out: &rdb.Stream{
 		Length: h.Length, Last: h.Last, MaxDeleted: h.MaxDeleted, Added: h.Added, Fence: h.Fence, Policy: h.Policy.Rules(),
 		Compact: []byte(h.Compaction.Field), Tickets: h.Sched.Last, Counts: countsOf(tx, h),
 	}}
@@ -121,7 +119,7 @@ func (d *Dumper) firsts() ([]streamid.ID, error) {
 // ScheduledIn dumps the scheduled entries from one ticket to another, and returns the ticket up to which it had room.
 func (d *Dumper) ScheduledIn(from, to streamid.ID) (upTo streamid.ID, err error) {
 	upTo = to
-	err = retention.EachScheduledIn(d.Tx, d.H, from, to, func(ticket streamid.ID, record []byte) (bool, error) {
+	err = d.Tx.EachScheduledIn(d.H, from, to, func(ticket streamid.ID, record []byte) (bool, error) {
 		d.Out.Scheduled = append(d.Out.Scheduled, rdb.Scheduled{Ticket: ticket, Record: bytes.Clone(record)})
 		if !d.Room.Take(len(record)) {
 			upTo = ticket

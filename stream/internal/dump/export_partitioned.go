@@ -10,7 +10,6 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -29,7 +28,7 @@ func ExportPartitions(tx *store.Tx, h *store.Head, out *rdb.Key, walkErr *error)
 	if !h.IsRoot() {
 		return nil, nil
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +113,7 @@ func exportPartitioned(tx *store.Tx, root *store.Head) (*rdb.Stream, []holder, e
 
 // partitionsOf returns the partitions of root and its origin, whatever their shards are. It lacks those that a FLUSHALL has reached before the root.
 func partitionsOf(tx *store.Tx, root *store.Head) (parts []holder, err error) {
-	l, err := retention.LoadLayout(tx, root)
+	l, err := tx.LoadLayout(root)
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func readToken(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey) (Token, erro
 	if err != nil || !ok {
 		return Token{}, keyspace.FirstError(err, fmt.Errorf("stream: idempotent ID %.80q of %q has an age and no record", iid, pid))
 	}
-	rec, err := entries.DecodeIID(h, v)
+	rec, err := store.DecodeIID(h, v)
 	if err != nil {
 		return Token{}, err
 	}
@@ -95,7 +95,7 @@ func readToken(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey) (Token, erro
 	if len(rec.LongPID) > 0 {
 		t.PID = bytes.Clone(rec.LongPID)
 	}
-	if len(iid) == entries.IDMPKeyMax {
+	if len(iid) == store.IDMPKeyMax {
 		v, _, err = tx.KV.Get(h.IIDOrderKey(pid, rec.Seq))
 		t.Text = bytes.Clone(v)
 	}

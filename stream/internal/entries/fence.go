@@ -13,7 +13,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -36,7 +35,7 @@ import (
 func CheckCondition(c *protocol.AppendIf, fence uint64, last streamid.ID) *resp.Value {
 	switch {
 	case c.Fence < fence:
-		return retention.Fenced(fence)
+		return protocol.Fenced(fence)
 	case c.HasLast && c.Last != last:
 		e := resp.Err(fmt.Sprintf("WRONGLAST The last ID is %v. The command was not done.", last))
 		return &e
@@ -53,7 +52,7 @@ func CheckCondition(c *protocol.AppendIf, fence uint64, last streamid.ID) *resp.
 
 const (
 	// maxFloors bounds the prefixes. With more, the newest floor counts for all names.
-	maxFloors = 4 * MaxMirrors
+	maxFloors = 4 * protocol.MaxMirrors
 )
 
 func loadFloors(r kv.Reader, firstSlot uint16) (map[string]uint64, error) {
@@ -225,7 +224,7 @@ func runXFence(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	case uint64(n) < fence:
-		return *retention.Fenced(fence), nil
+		return *protocol.Fenced(fence), nil
 	}
 	if uint64(n) == fence {
 		return resp.Int(n), nil

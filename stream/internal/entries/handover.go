@@ -12,7 +12,6 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/txn"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -73,7 +72,7 @@ func beginHandover(tx *store.Tx, h *store.Head, o *handover) error {
 	if o.entries == 0 {
 		return nil
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil {
 		return err
 	}
@@ -132,7 +131,7 @@ func AskAncestors(tx *store.Tx, h *store.Head) error {
 	if c.Asking {
 		return nil
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,10 @@
 package entries
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"math"
 
-	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
@@ -17,73 +15,12 @@ import (
 
 // A producer repeats an XADD when it saw no answer. So that the stream does not add the
 // entry twice, the XADD carries the producer's name and an idempotent ID, and the stream
-// remembers the entry that each idempotent ID became. A remembered ID has three records and
-// is counted in a fourth:
-//
-//	kind 'd'  n u16, producer, idempotent ID → entry 16, number uvarint, recordedMS varint, length-prefixed long producer
-//	kind 'f'  n u16, producer, number u64    → idempotent ID, whole
-//	kind 'w'  number u64                     → recordedMS varint, length-prefixed producer, idempotent ID
-//	kind 'u'  producer                       → count uvarint, oldest number uvarint
-//
-// 'd' is for look-ups. 'f' orders the IDs of one producer, of which the newest MaxSize are
-// kept. 'w' orders all IDs of the stream, of which those older than Seconds are forgotten.
-// Each new ID gets the next higher number.
-//
-// Keys have short forms of long texts (see store.IDMPKey), and so has 'w'. The whole text of a long
-// producer is at the end of 'd', where DUMP finds it; for a short one that is empty.
+// remembers the entry that each idempotent ID became. The stream keeps the newest
+// IDMP-MAXSIZE IDs of each producer, for IDMP-DURATION. store/idmp.go draws the records.
 
 // graceMS is the shortest time for which an idempotent ID is remembered. Redis has the same
 // minimum in effect, because it removes expired IDs once in this time.
 const graceMS = 1000
-
-const IDMPKeyMax = 64
-
-func KeyOfText(text []byte) store.IDMPKey {
-	if len(text) < IDMPKeyMax {
-		return store.IDMPKey(text)
-	}
-	sum := sha256.Sum256(text)
-	return store.IDMPKey(text[:IDMPKeyMax-len(sum)]) + store.IDMPKey(sum[:])
-}
-
-// Producer is the record of one producer.
-type Producer struct {
-	Count  uint64 // its remembered idempotent IDs
-	Oldest uint64 // lower bound of their numbers
-}
-
-// IIDRecord is the record of one idempotent ID.
-type IIDRecord struct {
-	ID         streamid.ID // the entry that it became
-	Seq        uint64      // its number
-	RecordedMS int64       // when it counts as added; see recordedMS
-	LongPID    []byte      // its producer, if that is longer than a key
-}
-
-func (rec IIDRecord) Encode() []byte {
-	b := binary.AppendVarint(binary.AppendUvarint(rec.ID.AppendBytes(nil), rec.Seq), rec.RecordedMS)
-	return wire.AppendBytes(b, rec.LongPID)
-}
-
-func DecodeIID(h *store.Head, b []byte) (IIDRecord, error) {
-	r := keyspace.NewReader(b)
-	rec := IIDRecord{ID: protocol.ReadID(&r), Seq: r.Uvarint(), RecordedMS: r.Varint(), LongPID: r.Bytes()}
-	return rec, r.Err("idempotent ID", h.Name)
-}
-
-func EncodeIIDAge(recordedMS int64, pid, iid store.IDMPKey) []byte {
-	return wire.AppendBytes(wire.AppendBytes(binary.AppendVarint(nil, recordedMS), []byte(pid)), []byte(iid))
-}
-
-func (p Producer) Encode() []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(nil, p.Count), p.Oldest)
-}
-
-func DecodeProducer(h *store.Head, b []byte) (Producer, error) {
-	r := keyspace.NewReader(b)
-	p := Producer{Count: r.Uvarint(), Oldest: r.Uvarint()}
-	return p, r.Err("producer", h.Name)
-}
 
 // recordedMS returns the time from which the age of a new idempotent ID counts, when it
 // becomes the entry id. As in Redis this is the time in the entry's ID; it may be old when
@@ -97,16 +34,16 @@ func recordedMS(m *store.IDMPHead, id streamid.ID, nowMS int64) int64 {
 
 // findIID returns the record of an idempotent ID, and whether it is known. It forgets an
 // expired one.
-func findIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec IIDRecord, ok bool, err error) {
+func findIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec store.IIDRecord, ok bool, err error) {
 	if h.IDMP.IIDs == 0 {
 		return rec, false, nil
 	}
-	p, i := KeyOfText(pid), KeyOfText(iid)
+	p, i := store.IDMPKeyOf(pid), store.IDMPKeyOf(iid)
 	v, found, err := tx.KV.Get(h.IIDKey(p, i))
 	if err != nil || !found {
 		return rec, false, err
 	}
-	rec, err = DecodeIID(h, v)
+	rec, err = store.DecodeIID(h, v)
 	if err != nil {
 		return rec, false, err
 	}
@@ -117,15 +54,15 @@ func findIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec IIDRecord, ok bo
 }
 
 // LoadProducer returns the record of pid. Its count is zero when there is none.
-func LoadProducer(tx *store.Tx, h *store.Head, pid store.IDMPKey) (Producer, error) {
+func LoadProducer(tx *store.Tx, h *store.Head, pid store.IDMPKey) (store.Producer, error) {
 	v, ok, err := tx.KV.Get(h.ProducerKey(pid))
 	if err != nil || !ok {
-		return Producer{}, err
+		return store.Producer{}, err
 	}
-	return DecodeProducer(h, v)
+	return store.DecodeProducer(h, v)
 }
 
-func putProducer(tx *store.Tx, h *store.Head, pid store.IDMPKey, p Producer) error {
+func putProducer(tx *store.Tx, h *store.Head, pid store.IDMPKey, p store.Producer) error {
 	if p.Count == 0 {
 		h.IDMP.PIDs--
 		return tx.Batch.Delete(h.ProducerKey(pid))
@@ -145,7 +82,7 @@ func rememberIID(tx *store.Tx, h *store.Head, pid, iid []byte, id streamid.ID) e
 	if err != nil || count <= m.MaxSize {
 		return err
 	}
-	return EvictIIDs(tx, h, KeyOfText(pid), count-m.MaxSize)
+	return EvictIIDs(tx, h, store.IDMPKeyOf(pid), count-m.MaxSize)
 }
 
 // AddIID records that an idempotent ID, which is not known, became the entry id, and
@@ -153,19 +90,19 @@ func rememberIID(tx *store.Tx, h *store.Head, pid, iid []byte, id streamid.ID) e
 // they were added. So when an ID that was added earlier has a later recordedMS, both stay
 // until both are expired.
 func AddIID(tx *store.Tx, h *store.Head, pid, iid []byte, id streamid.ID, recordedMS int64) (count uint64, err error) {
-	return AddIIDAs(tx, h, pid, iid, IIDRecord{ID: id, Seq: h.IDMP.NextSeq, RecordedMS: recordedMS})
+	return AddIIDAs(tx, h, pid, iid, store.IIDRecord{ID: id, Seq: h.IDMP.NextSeq, RecordedMS: recordedMS})
 }
 
 // AddIIDAs is AddIID with any number that is free.
-func AddIIDAs(tx *store.Tx, h *store.Head, pid, iid []byte, rec IIDRecord) (count uint64, err error) {
+func AddIIDAs(tx *store.Tx, h *store.Head, pid, iid []byte, rec store.IIDRecord) (count uint64, err error) {
 	m := &h.IDMP
-	pidKey, iidKey := KeyOfText(pid), KeyOfText(iid)
+	pidKey, iidKey := store.IDMPKeyOf(pid), store.IDMPKeyOf(iid)
 	p, err := LoadProducer(tx, h, pidKey)
 	if err != nil {
 		return 0, err
 	}
 	seq, recordedMS := rec.Seq, rec.RecordedMS
-	noteItems(tx, h, protocol.SectionTokens, streamid.ID{Seq: seq}, streamid.ID{Seq: seq})
+	tx.NoteItems(h, protocol.SectionTokens, streamid.ID{Seq: seq}, streamid.ID{Seq: seq})
 	m.NextSeq = max(m.NextSeq, seq+1)
 	m.OldestSeq = min(m.OldestSeq, seq)
 	m.Added++
@@ -177,8 +114,8 @@ func AddIIDAs(tx *store.Tx, h *store.Head, pid, iid []byte, rec IIDRecord) (coun
 	p.Oldest = min(p.Oldest, seq)
 	p.Count++
 	m.NewestMS = max(m.NewestMS, uint64(max(recordedMS, 0)))
-	age := EncodeIIDAge(recordedMS, pidKey, iidKey)
-	if len(pid) >= IDMPKeyMax {
+	age := store.EncodeIIDAge(recordedMS, pidKey, iidKey)
+	if len(pid) >= store.IDMPKeyMax {
 		rec.LongPID = pid
 	}
 	return p.Count, keyspace.FirstError(
@@ -186,26 +123,6 @@ func AddIIDAs(tx *store.Tx, h *store.Head, pid, iid []byte, rec IIDRecord) (coun
 		tx.Batch.Set(h.IIDOrderKey(pidKey, seq), iid),
 		tx.Batch.Set(h.IIDAgeKey(seq), age),
 		putProducer(tx, h, pidKey, p))
-}
-
-// PrintIDMPRecord describes the value of a record about idempotent IDs.
-func PrintIDMPRecord(h *store.Head, kind byte, value []byte) (string, error) {
-	switch kind {
-	case store.KindIID:
-		rec, err := DecodeIID(h, value)
-		text := fmt.Sprintf("entry=%v number=%d recordedMS=%d", rec.ID, rec.Seq, rec.RecordedMS)
-		if len(rec.LongPID) > 0 {
-			text += fmt.Sprintf(" producer=%q", rec.LongPID)
-		}
-		return text, err
-	case store.KindIIDOrder:
-		return fmt.Sprintf("iid=%q", value), nil
-	case store.KindIIDAge:
-		recordedMS, pid, iid, err := store.DecodeIIDAge(h, value)
-		return fmt.Sprintf("recordedMS=%d producer=%q iid=%q", recordedMS, pid, iid), err
-	}
-	p, err := DecodeProducer(h, value)
-	return fmt.Sprintf("count=%d oldest=%d", p.Count, p.Oldest), err
 }
 
 // sweepMax is the largest number of expired idempotent IDs that one command forgets. It is
@@ -225,7 +142,7 @@ func EvictIIDs(tx *store.Tx, h *store.Head, pid store.IDMPKey, n uint64) error {
 	var gone []old
 	lo, hi := h.IIDOrderKey(pid, p.Oldest), keyspace.After(h.IIDOrderKey(pid, 0)[:len(h.Prefix)+3+len(pid)])
 	err = tx.Scan(lo, hi, func(key, iid []byte) (bool, error) {
-		gone = append(gone, old{binary.BigEndian.Uint64(key[len(key)-8:]), KeyOfText(iid)})
+		gone = append(gone, old{binary.BigEndian.Uint64(key[len(key)-8:]), store.IDMPKeyOf(iid)})
 		return uint64(len(gone)) < n, nil
 	})
 	for _, o := range gone {
@@ -242,7 +159,7 @@ func ForgetIID(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey, seq, oldest 
 		return err
 	}
 	tx.Dirty(h)
-	noteItems(tx, h, protocol.SectionTokens, streamid.ID{Seq: seq}, streamid.ID{Seq: seq})
+	tx.NoteItems(h, protocol.SectionTokens, streamid.ID{Seq: seq}, streamid.ID{Seq: seq})
 	h.IDMP.IIDs--
 	p.Count--
 	p.Oldest = max(p.Oldest, oldest)
@@ -312,7 +229,7 @@ func ForgetAllIIDs(tx *store.Tx, h *store.Head) error {
 			}
 		}
 	}
-	noteItems(tx, h, protocol.SectionTokens, streamid.ID{}, streamid.Max)
+	tx.NoteItems(h, protocol.SectionTokens, streamid.ID{}, streamid.Max)
 	m.PIDs, m.IIDs, m.OldestSeq, m.NewestMS = 0, 0, m.NextSeq, 0
 	tx.Dirty(h)
 	return nil
@@ -344,7 +261,7 @@ func LiveIIDs(tx *store.Tx, h *store.Head) (pids, iids uint64, err error) {
 		if err != nil {
 			break
 		}
-		var p Producer
+		var p store.Producer
 		if p, err = LoadProducer(tx, h, pid); err == nil && p.Count == n {
 			pids--
 		}
@@ -434,7 +351,7 @@ func runXIDMPRecord(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // PeekUntimedIID finds the XADD that a repeats, if that was done before the upgrade was finalized. Its ID is only the hash,
 // so its record has to show that it was for the same time.
 func PeekUntimedIID(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (id streamid.ID, ok bool, err error) {
-	rec, ok, err := PeekRecord(tx, h, a.PID, protocol.AutoIID(a.Words))
+	rec, ok, err := PeekIID(tx, h, a.PID, protocol.AutoIID(a.Words))
 	if err != nil || !ok {
 		return streamid.ID{}, false, err
 	}
@@ -445,27 +362,15 @@ func PeekUntimedIID(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (id stream
 	return rec.ID, dueMS <= rec.RecordedMS, nil // it was added at once, and so would a have been
 }
 
-// PeekRecord is findIID without any change.
-func PeekRecord(tx *store.Tx, h *store.Head, pid, iid []byte) (rec IIDRecord, ok bool, err error) {
+// PeekIID is findIID without any change.
+func PeekIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec store.IIDRecord, ok bool, err error) {
 	if h.IDMP.IIDs == 0 {
 		return rec, false, nil
 	}
-	v, found, err := tx.KV.Get(h.IIDKey(KeyOfText(pid), KeyOfText(iid)))
+	v, found, err := tx.KV.Get(h.IIDKey(store.IDMPKeyOf(pid), store.IDMPKeyOf(iid)))
 	if err != nil || !found {
 		return rec, false, err
 	}
-	rec, err = DecodeIID(h, v)
+	rec, err = store.DecodeIID(h, v)
 	return rec, err == nil && !h.IDMP.Expired(rec.RecordedMS, tx.NowMS), err
-}
-
-// PageRoom is the room that a page has left.
-type PageRoom struct{ Items, Bytes int }
-
-func (r PageRoom) Full() bool { return r.Items <= 0 || r.Bytes <= 0 }
-
-// Take counts an item of so many bytes, and reports whether there is room for another.
-func (r *PageRoom) Take(bytes int) bool {
-	r.Items--
-	r.Bytes -= bytes
-	return !r.Full()
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"millrace/internal/keyspace"
 	"millrace/resp"
@@ -95,21 +94,3 @@ func SizedReply(tx *store.Tx, v resp.Value, err error) (resp.Value, error) {
 }
 
 var errRangeTooLarge = resp.Err("ERR the reply would take more than 128 MiB of memory; ask for fewer entries with COUNT, if the command has it")
-
-func PrintEntry(value []byte) (string, error) {
-	words, err := protocol.EntryWords(value)
-	if err != nil {
-		return "", err
-	}
-	var b strings.Builder
-	for i := 0; i < len(words); i += 2 {
-		if i > 0 {
-			b.WriteByte(' ')
-		}
-		fmt.Fprintf(&b, "%q=%q", words[i], words[i+1])
-	}
-	if atMS := store.EndOf(value); atMS != 0 {
-		fmt.Fprintf(&b, " endMS=%d", atMS)
-	}
-	return b.String(), nil
-}

@@ -2,9 +2,7 @@ package entries
 
 import (
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
@@ -30,11 +28,6 @@ const (
 	maxScheduled = 1_000_000 // of a stream
 	MaxRepeating = 1000      // of a stream
 )
-
-func PrintScheduled(s *protocol.Scheduled) string {
-	entry, _ := PrintEntry(s.Entry) // Check finds an entry that cannot be read
-	return fmt.Sprintf("name=%q everyMS=%d times=%x untilMS=%d ttlMS=%d endMS=%d %s", s.Name, s.EveryMS, s.Times, s.UntilMS, s.TTLMS, s.EndMS, entry)
-}
 
 // TicketValue returns a ticket as a reply. No parser of IDs accepts it.
 func TicketValue(ticket streamid.ID) resp.Value { return resp.Bulk(ticket.Append([]byte{'@'})) }
@@ -89,7 +82,7 @@ func Schedule(tx *store.Tx, h *store.Head, ticket streamid.ID, s *protocol.Sched
 	if s.Expires() {
 		h.NoteExpiring()
 	}
-	noteItems(tx, h, protocol.SectionScheduled, ticket, ticket)
+	tx.NoteItems(h, protocol.SectionScheduled, ticket, ticket)
 	h.Sched.Count++
 	h.Sched.Bytes += uint64(len(s.Entry))
 	tx.Modify(&h.Key)
@@ -103,7 +96,7 @@ func Schedule(tx *store.Tx, h *store.Head, ticket streamid.ID, s *protocol.Sched
 
 // Unschedule deletes s, which has this ticket.
 func Unschedule(tx *store.Tx, h *store.Head, ticket streamid.ID, s *protocol.Scheduled) error {
-	noteItems(tx, h, protocol.SectionScheduled, ticket, ticket)
+	tx.NoteItems(h, protocol.SectionScheduled, ticket, ticket)
 	h.Sched.Count--
 	h.Sched.Bytes -= uint64(len(s.Entry))
 	tx.Modify(&h.Key)
@@ -157,7 +150,7 @@ func Promote(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, er
 	var waitsUntilMS int64 // for the ancestors of a partition
 	if max(h.Sched.First.MS, h.Sched.StuckUntilMS) <= uint64(tx.NowMS) {
 		h.Sched.StuckUntilMS = 0
-		err = retention.EachScheduled(tx, h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
+		err = tx.EachScheduled(h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
 			ok, err := ticket.MS <= uint64(tx.NowMS) && tx.Spent-before < most, error(nil)
 			if ok {
 				waitsUntilMS, err = awaitAncestors(tx, h, ticket)
@@ -201,7 +194,7 @@ func Promote(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, er
 
 // MayPromote reports whether h takes a scheduled entry now.
 func MayPromote(tx *store.Tx, h *store.Head, ticket streamid.ID, record []byte) (bool, error) {
-	return retention.TakesOwn(tx, h, func() ([][]byte, error) {
+	return retention.TakesOwnEntry(tx, h, func() ([][]byte, error) {
 		s, err := protocol.DecodeScheduled(record)
 		if err != nil {
 			return nil, err
@@ -250,42 +243,6 @@ func AppendScheduled(tx *store.Tx, h *store.Head, s *protocol.Scheduled, words [
 	}
 	tx.Count(protocol.Promoted, 1)
 	return AppendOwn(tx, h, h.Name, words, int64(endMS))
-}
-
-// SchedCheck collects the records about scheduled entries for Check.
-type SchedCheck struct {
-	Tickets        []streamid.ID
-	bytes          uint64
-	named, indexed map[string]streamid.ID // the tickets of repeating entries, by their records and by the keys of their names
-}
-
-func (c *SchedCheck) Add(kind byte, rest, value []byte) (err error) {
-	if c.named == nil {
-		c.named, c.indexed = map[string]streamid.ID{}, map[string]streamid.ID{}
-	}
-	if kind == store.KindRepeating {
-		c.indexed[string(rest)], err = protocol.StoredID(value)
-		return err
-	}
-	s, err := protocol.DecodeScheduled(value)
-	if err != nil || len(rest) != streamid.Size || !s.Valid() {
-		return keyspace.FirstError(err, fmt.Errorf("stream: a scheduled entry is not valid"))
-	}
-	c.Tickets, c.bytes = append(c.Tickets, store.IDOfKey(rest)), c.bytes+uint64(len(s.Entry))
-	if s.Repeats() {
-		c.named[string(s.Name)] = store.IDOfKey(rest)
-	}
-	return nil
-}
-
-func (c *SchedCheck) Finish(err *keyspace.Findings, h *store.Head) {
-	err.Count("scheduled entries", h.Sched.Count, uint64(len(c.Tickets)))
-	err.Count("bytes of scheduled entries", h.Sched.Bytes, c.bytes)
-	err.Count("repeating entries", h.Sched.Repeating, uint64(len(c.named)))
-	err.That(maps.Equal(c.named, c.indexed), "the repeating entries are %v, and their names lead to %v", c.named, c.indexed)
-	err.That(len(c.Tickets) == 0 || h.AgendaMS != 0, "it has scheduled entries, and is not on the agenda")
-	outside := slices.ContainsFunc(c.Tickets, func(t streamid.ID) bool { return t.Less(h.Sched.First) || t.Seq > h.Sched.Last })
-	err.That(!outside, "a ticket is before @%v, or has a number above %d", h.Sched.First, h.Sched.Last)
 }
 
 // A step of the clock can carry a repeating entry past its UNTIL. The step may be right, so the entry comes no more. But it may be

@@ -8,9 +8,7 @@ import (
 	"slices"
 
 	"millrace/internal/base/level"
-	"millrace/internal/format/database"
 	"millrace/internal/format/detail"
-	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
@@ -180,7 +178,7 @@ func refuseEntry(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value,
 	if a.End.Text != nil && h.Tiered() {
 		return &retention.ErrTierMixed, nil
 	}
-	return retention.FullFor(tx, h, a)
+	return retention.RefuseFullAdd(tx, h, a)
 }
 
 // PlaceEntry returns the ID under which the entry is added to a stream with this last ID, or the refusal. into is as in nextID.
@@ -320,46 +318,7 @@ func countKeyless(tx *store.Tx, h *store.Head, entry [][]byte) {
 // WithKeyless adds the number of keyless entries to a policy in a reply, unless it is zero.
 func WithKeyless(policy resp.Value, n uint64) resp.Value {
 	if n > 0 {
-		policy.Elems = append(policy.Elems, resp.BulkString("keyless"), retention.CountValue(n))
+		policy.Elems = append(policy.Elems, resp.BulkString("keyless"), protocol.CountValue(n))
 	}
 	return policy
-}
-
-// ParseDraftName returns the number of the partition that a draft is to become, or WholeStream.
-func ParseDraftName(name []byte) (p int, ok bool) {
-	if IsStreamDraftName(name) {
-		return WholeStream, true
-	}
-	tag := bytes.IndexByte(name, '{')
-	if tag < 0 || !bytes.HasPrefix(name, []byte(protocol.DraftPrefix)) {
-		return 0, false
-	}
-	_, p, ok = partition.ParseName(name[tag:])
-	return p, ok
-}
-
-// IsDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
-// but only _XLOAD sets the mark in its head.
-func IsDraft(h *store.Head) bool {
-	if h == nil || !h.Draft || h.Fence == 0 {
-		return false
-	}
-	_, named := ParseDraftName(h.Name)
-	return named && !h.UsesBucket() && h.Compaction.Field == ""
-}
-
-// WholeStream is the partition number of a draft that is to become an ordinary stream.
-const WholeStream = -1
-
-// IsStreamDraftName reports whether StreamDraftName may have made a name. It may be in a numbered database.
-func IsStreamDraftName(name []byte) bool {
-	name = database.Of(name).Name(name)
-	return bytes.HasPrefix(name, []byte(protocol.DraftPrefix)) && bytes.HasSuffix(name, []byte(protocol.WholeSuffix))
-}
-
-const MaxMirrors, MaxMirrorWord = 16, 1024
-
-// noteItems notes a change of the delayed entries or the idempotent IDs of h.
-func noteItems(tx *store.Tx, h *store.Head, section protocol.StateSection, from, to streamid.ID) {
-	tx.State.Journal.Add(h.Number, store.SpanChange{Section: section, From: from, To: to})
 }

@@ -227,13 +227,13 @@ func runXSchedSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(dueMS), Schedule(tx, h, h.NewTicket(dueMS), &a.Scheduled)
 }
 
-// admitsSchedule is retention.Admits for a repeating entry. A program declares it at each start, so a full stream takes it in place of
+// admitsSchedule is retention.RefuseAppend for a repeating entry. A program declares it at each start, so a full stream takes it in place of
 // one that is no smaller, and a stream with a fence in place of the same one.
 func admitsSchedule(tx *store.Tx, h *store.Head, s *protocol.Scheduled) (*resp.Value, error) {
 	if s.Expires() && h.Tiered() {
 		return &retention.ErrTierMixed, nil
 	}
-	refusal, err := retention.Admits(tx, h)
+	refusal, err := retention.RefuseAppend(tx, h)
 	if err != nil || refusal == nil || tx.Level < level.Three {
 		return refusal, err
 	}
@@ -321,7 +321,7 @@ func runXSchedList(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		return SizedReply(tx, resp.Array(rows...), err)
 	}
-	err = retention.EachScheduled(tx, h, a.After, func(ticket streamid.ID, record []byte) (bool, error) {
+	err = tx.EachScheduled(h, a.After, func(ticket streamid.ID, record []byte) (bool, error) {
 		s, err := protocol.DecodeScheduled(record)
 		if err != nil || ticket == a.After {
 			return true, err
@@ -335,7 +335,7 @@ func runXSchedList(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // ScheduledRow returns an element of the reply to XSCHED LIST.
 func ScheduledRow(tx *store.Tx, ticket streamid.ID, s *protocol.Scheduled, full bool) (resp.Value, error) {
 	fields, err := store.EntryElems(s.Entry, 0)
-	row := []resp.Value{TicketValue(ticket), resp.Int(int64(ticket.MS)), retention.TextOrNull(string(s.Name)), resp.Array(fields...)}
+	row := []resp.Value{TicketValue(ticket), resp.Int(int64(ticket.MS)), protocol.TextOrNull(string(s.Name)), resp.Array(fields...)}
 	if err != nil || !full {
 		return resp.Array(row...), err
 	}
@@ -346,15 +346,15 @@ func ScheduledRow(tx *store.Tx, ticket streamid.ID, s *protocol.Scheduled, full 
 			return resp.Value{}, err
 		}
 		expression, offset = resp.BulkString(times.Expression()), resp.Int(times.OffsetAt(int64(ticket.MS)))
-		zone, rules = retention.TextOrNull(times.Zone), retention.TextOrNull(times.Rules)
+		zone, rules = protocol.TextOrNull(times.Zone), protocol.TextOrNull(times.Rules)
 	}
 	rule := []resp.Value{
-		resp.BulkString("every-ms"), retention.NumberOrNull(s.EveryMS),
+		resp.BulkString("every-ms"), protocol.NumberOrNull(s.EveryMS),
 		resp.BulkString("cron"), expression,
 		resp.BulkString("utc-offset-minutes"), offset,
-		resp.BulkString("until-ms"), retention.NumberOrNull(s.UntilMS),
-		resp.BulkString("ttl-ms"), retention.NumberOrNull(s.TTLMS),
-		resp.BulkString("expire-at-ms"), retention.NumberOrNull(s.EndMS),
+		resp.BulkString("until-ms"), protocol.NumberOrNull(s.UntilMS),
+		resp.BulkString("ttl-ms"), protocol.NumberOrNull(s.TTLMS),
+		resp.BulkString("expire-at-ms"), protocol.NumberOrNull(s.EndMS),
 	}
 	if tx.Level >= level.SchedulesNameZones {
 		rule = append(rule, resp.BulkString("tz"), zone, resp.BulkString("tz-rules"), rules)

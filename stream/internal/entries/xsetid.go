@@ -93,13 +93,13 @@ func runXSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case h == nil:
 		return keyspace.ErrNoSuchKey, nil
 	case h.Fence != 0 && !tx.Mirroring:
-		return *retention.Fenced(h.Fence), nil
+		return *protocol.Fenced(h.Fence), nil
 	case a.last.Less(h.MaxDeleted) && !tx.Mirroring:
 		return errSetIDDeleted, nil
 	case h.Length > 0 && a.last.Less(h.LastEntry):
 		return errSetIDSmall, nil
 	case h.HasCold() && a.last.Less(h.Tier.Last):
-		return *NotWithCold("XSETID"), nil
+		return *RefuseWithCold("XSETID"), nil
 	case h.Length > 0 && a.added >= 0 && h.Length > uint64(a.added) && !tx.Mirroring:
 		return errSetIDLength, nil
 	}
@@ -166,15 +166,15 @@ func mayReturn(tx *store.Tx, h *store.Head) error {
 	return err
 }
 
-// NotWithCold returns the refusal of a command, which word names in capitals.
-func NotWithCold(word string) *resp.Value {
+// RefuseWithCold returns the refusal of a command, which word names in capitals.
+func RefuseWithCold(word string) *resp.Value {
 	return new(resp.Err("ERR " + word + " is not supported with cold entries"))
 }
 
 // cutUpload abandons the upload of h if its range goes beyond last, the new Head.Last. Otherwise new entries could get
 // IDs within the range, and would be neither in the segment nor hot.
 func cutUpload(tx *store.Tx, h *store.Head, last streamid.ID) error {
-	if !last.Less(retention.ColdPart(h).Upload.To) {
+	if !last.Less(h.ColdPart().Upload.To) {
 		return nil
 	}
 	return keyspace.FirstError(tx.AbandonUpload(h), tx.NoteTier(h))

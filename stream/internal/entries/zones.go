@@ -104,7 +104,7 @@ type outdatedSearch struct {
 	tx      *store.Tx
 	rules   string
 	mirrors []protocol.Mirror
-	room    PageRoom
+	room    store.PageRoom
 	found   []resp.Value
 
 	full     bool   // the page has ended at position and name
@@ -117,7 +117,7 @@ func runOutdated(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	s := outdatedSearch{tx: tx, rules: string(argv[1]), position: argv[2], name: argv[3], room: PageRoom{Items: outdatedItems, Bytes: outdatedBytes}}
+	s := outdatedSearch{tx: tx, rules: string(argv[1]), position: argv[2], name: argv[3], room: store.PageRoom{Items: outdatedItems, Bytes: outdatedBytes}}
 	if s.mirrors, err = store.LoadMirrors(tx.KV, tx.FirstSlot); err != nil {
 		return resp.Value{}, err
 	}
@@ -180,5 +180,5 @@ func (s *outdatedSearch) stream(h *store.Head) error {
 // rests reports whether the schedules of h do not run here yet. Those of a mirror's copy follow their source.
 func (s *outdatedSearch) rests(h *store.Head) bool {
 	mirrored := slices.ContainsFunc(s.mirrors, func(m protocol.Mirror) bool { return m.Holds() && m.Covers(h.Name) })
-	return mirrored || IsDraft(h)
+	return mirrored || h.IsDraft()
 }

@@ -8,7 +8,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -72,8 +71,8 @@ func runMirrorDue(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // goneTickets returns the first tickets of delayed entries before waiting, by their stored fields.
 func goneTickets(tx *store.Tx, h *store.Head, waiting streamid.ID) (map[string][]streamid.ID, error) {
-	tickets, room := make(map[string][]streamid.ID), entries.PageRoom{Items: maxDueTickets, Bytes: maxDueBytes}
-	err := retention.EachScheduled(tx, h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
+	tickets, room := make(map[string][]streamid.ID), store.PageRoom{Items: maxDueTickets, Bytes: maxDueBytes}
+	err := tx.EachScheduled(h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
 		if !ticket.Less(waiting) || h.Last.MS < ticket.MS {
 			return false, nil
 		}

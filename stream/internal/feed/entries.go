@@ -83,7 +83,7 @@ var cutsCmd = keyspace.Command{
 func runCuts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	ids, refusal := store.ParseIDs(argv[2:4])
 	chunks, ok := keyspace.ParseUnsigned(argv[4])
-	if refusal != nil || !ok || chunks == 0 || chunks > retention.FeedCountWork/feedCuts {
+	if refusal != nil || !ok || chunks == 0 || chunks > retention.MaxCountWork/feedCuts {
 		return command.ErrSyntax, nil
 	}
 	h, err := (&store.Walk{Tx: tx}).Stream(argv[1])
@@ -131,7 +131,7 @@ func runCounts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	out.Before, err = dump.LastUpTo(tx, h, ids[0])
 	for i := 1; i < len(ids) && err == nil; i++ {
 		var n uint64
-		if n, err = retention.CountRange(tx, h, ids[i-1], ids[i], &c.Work); c.Work >= retention.FeedCountWork {
+		if n, err = retention.CountRange(tx, h, ids[i-1], ids[i], &c.Work); c.Work >= retention.MaxCountWork {
 			break
 		}
 		out.Counts = append(out.Counts, n)

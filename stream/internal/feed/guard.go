@@ -48,7 +48,7 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	return nil
 }
 
-// mirrorOfKey is retention.MirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
+// mirrorOfKey is Tx.MirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
 func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirror {
 	root, p, ok := partition.ParseName(name)
 	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
@@ -56,14 +56,14 @@ func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirro
 			name = root
 		}
 	}
-	return retention.MirrorOf(tx, name)
+	return tx.MirrorOf(name)
 }
 
 var errFlushMirrored = resp.Err("MIRRORED some keys are written by a mirror; promote it first")
 
 // RefuseFlush returns the refusal of a FLUSHDB that would remove some keys, or nil. With all, it removes every key.
 func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
-	mirrored := func(name []byte) bool { return retention.MirrorOf(tx, name) != nil }
+	mirrored := func(name []byte) bool { return tx.MirrorOf(name) != nil }
 	if all && slices.ContainsFunc(tx.State.Mirrors, protocol.Mirror.Holds) || slices.ContainsFunc(names, mirrored) {
 		return &errFlushMirrored
 	}
@@ -96,7 +96,7 @@ func admitMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	epoch, _ := keyspace.ParseUnsigned(argv[2])
 	last, _ := protocol.ParseID(argv[3], 0)
 	number, _ := keyspace.ParseUnsigned(argv[4])
-	if m := retention.MirrorOf(tx, argv[1]); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch {
+	if m := tx.MirrorOf(argv[1]); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch {
 		return resp.Null(), nil
 	}
 	h, refusal, err := tx.Stream(argv[1])

@@ -13,7 +13,6 @@ import (
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/inspect"
 	"millrace/stream/internal/partitions"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -59,7 +58,7 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return false, nil
 		}
 		last = p
-		owner := retention.MatchedName(tx, name)
+		owner := tx.MatchedName(name)
 		wanted := protocol.MirrorsName(prefix, owner)
 		if !wanted && (tag == "" || page.Tagged != nil || !protocol.MirrorsName(tag, owner)) {
 			c.Read(name)
@@ -184,7 +183,7 @@ func feedPart(tx *store.Tx, h *store.Head) (*protocol.FeedPart, error) {
 		p.Source = source.Name
 	}
 	if err == nil {
-		p.Layout, err = retention.LoadLayout(tx, h)
+		p.Layout, err = tx.LoadLayout(h)
 	}
 	return p, err
 }

@@ -75,7 +75,7 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State) ||
-		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > entries.MaxMirrorWord || !utf8.Valid(w) }) {
+		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > protocol.MaxMirrorWord || !utf8.Valid(w) }) {
 		return command.ErrSyntax, nil
 	}
 	if len(argv) == 6 {
@@ -107,8 +107,8 @@ func withMirror(all []protocol.Mirror, m protocol.Mirror) ([]protocol.Mirror, er
 	case m.From == "":
 		old.State = m.State
 		return append(all, old), nil
-	case len(all) == entries.MaxMirrors:
-		return nil, fmt.Errorf("a cluster has at most %d mirrors", entries.MaxMirrors)
+	case len(all) == protocol.MaxMirrors:
+		return nil, fmt.Errorf("a cluster has at most %d mirrors", protocol.MaxMirrors)
 	case !old.Holds():
 		m.Epoch = max(m.Epoch, old.Epoch+1)
 	case old.Prefix != m.Prefix || old.Cluster != m.Cluster:

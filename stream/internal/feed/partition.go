@@ -9,7 +9,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/partitions"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -64,7 +63,7 @@ func runMirrorChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	epoch, _ := keyspace.ParseUnsigned(argv[2])
 	number, _ := keyspace.ParseUnsigned(argv[3])
 	origin, _ := keyspace.ParseUnsigned(argv[4])
-	if m := retention.MirrorOf(tx, name); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch || tx.Level < level.Three {
+	if m := tx.MirrorOf(name); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch || tx.Level < level.Three {
 		return resp.Null(), nil
 	}
 	h, err := tx.Head(name)

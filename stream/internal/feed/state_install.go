@@ -14,7 +14,6 @@ import (
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/partitions"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -160,7 +159,7 @@ func (in *installer) letters() error {
 		if g != nil && g.Retry != nil {
 			had = g.Retry.DeadLetters
 		}
-		if policy.DeadLetters != had && policy.DeadLetter != "" && retention.MirrorOf(in.tx, []byte(policy.DeadLetter)) != nil {
+		if policy.DeadLetters != had && policy.DeadLetter != "" && in.tx.MirrorOf([]byte(policy.DeadLetter)) != nil {
 			in.await(in.h.Beside(policy.DeadLetter))
 		}
 	}
@@ -173,7 +172,7 @@ func (in *installer) handedOver(record []byte) error {
 	if !moved || err != nil {
 		return err
 	}
-	l, err := retention.LoadLayout(in.tx, in.h)
+	l, err := in.tx.LoadLayout(in.h)
 	if err == nil {
 		in.await(l.NameOf(p))
 	}
@@ -213,7 +212,7 @@ func (in *installer) scheduled() error {
 	}
 	var stale []streamid.ID
 	for _, s := range in.spans(protocol.SectionScheduled, nil) {
-		err := retention.EachScheduledIn(tx, h, s.From, s.To, func(ticket streamid.ID, record []byte) (bool, error) {
+		err := tx.EachScheduledIn(h, s.From, s.To, func(ticket streamid.ID, record []byte) (bool, error) {
 			if bytes.Equal(lacking[ticket], record) {
 				delete(lacking, ticket)
 				return true, nil
@@ -290,7 +289,7 @@ func dropTickets(tx *store.Tx, h *store.Head, tickets []streamid.ID) error {
 	if !wasFirst {
 		return nil
 	}
-	return retention.EachScheduled(tx, h, streamid.ID{}, func(ticket streamid.ID, _ []byte) (bool, error) {
+	return tx.EachScheduled(h, streamid.ID{}, func(ticket streamid.ID, _ []byte) (bool, error) {
 		h.Sched.First = ticket
 		return false, nil
 	})
@@ -332,13 +331,13 @@ func (in *installer) tokens() error {
 
 // replaceToken adds t in place of the idempotent IDs with its number and with its text.
 func replaceToken(tx *store.Tx, h *store.Head, t dump.Token) error {
-	pid, iid := entries.KeyOfText(t.PID), entries.KeyOfText(t.Text)
+	pid, iid := store.IDMPKeyOf(t.PID), store.IDMPKeyOf(t.Text)
 	v, known, err := tx.KV.Get(h.IIDKey(pid, iid))
 	if err != nil {
 		return err
 	}
 	if known {
-		old, err := entries.DecodeIID(h, v)
+		old, err := store.DecodeIID(h, v)
 		if err != nil || old.Seq == t.Number && old.ID == t.Entry && old.RecordedMS == t.RecordedMS {
 			return err
 		}
@@ -353,7 +352,7 @@ func replaceToken(tx *store.Tx, h *store.Head, t dump.Token) error {
 	if err != nil {
 		return err
 	}
-	count, err := entries.AddIIDAs(tx, h, t.PID, t.Text, entries.IIDRecord{ID: t.Entry, Seq: t.Number, RecordedMS: t.RecordedMS})
+	count, err := entries.AddIIDAs(tx, h, t.PID, t.Text, store.IIDRecord{ID: t.Entry, Seq: t.Number, RecordedMS: t.RecordedMS})
 	if err != nil || count <= h.IDMP.MaxSize {
 		return err
 	}

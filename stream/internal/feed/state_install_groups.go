@@ -7,7 +7,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/stream/internal/dump"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -64,7 +63,7 @@ func (in *installer) rules(g *store.Group, policy *store.RetryPolicy) error {
 	if h.IsPartition() {
 		return nil
 	}
-	if dead := []byte(policy.DeadLetter); len(dead) > 0 && (retention.MirrorOf(tx, dead) == nil || kv.Slot(dead) != kv.Slot(h.Name)) {
+	if dead := []byte(policy.DeadLetter); len(dead) > 0 && (tx.MirrorOf(dead) == nil || kv.Slot(dead) != kv.Slot(h.Name)) {
 		policy.DeadLetter = ""
 	}
 	var have protocol.GroupRules
@@ -99,7 +98,7 @@ func (in *installer) emptyGroup(g *store.Group) error {
 }
 
 func (in *installer) move(g *store.Group, to streamid.ID, entriesRead int64) {
-	retention.SkipTo(in.tx, in.h, g, to)
+	groups.SkipTo(in.tx, in.h, g, to)
 	g.EntriesRead = entriesRead
 	in.tx.ChangedGroup(in.h, g)
 }

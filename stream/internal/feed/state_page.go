@@ -12,7 +12,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/dump"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/rdb"
@@ -86,7 +85,7 @@ func newPager(tx *store.Tx, h *store.Head, noGroups bool) (*pager, error) {
 	}
 	d := dump.NewDumper(tx, h, rdb.Budget{Left: math.MaxInt})
 	d.ForMirror = true
-	d.Room = entries.PageRoom{Items: protocol.PageItems, Bytes: feedBytes}
+	d.Room = store.PageRoom{Items: protocol.PageItems, Bytes: feedBytes}
 	s := d.Out
 	s.Length, s.Added, s.Last, s.MaxDeleted = 0, 0, streamid.ID{}, streamid.ID{} // these follow the entries
 	s.IDMP = d.IDMPHead()

@@ -116,7 +116,7 @@ func burySpent(tx *store.Tx, h *store.Head, g *store.Group, most int) (units int
 		}
 	}
 	if p.DeadLetter != "" && !p.Paused {
-		if nextMS, err = retention.FirstTurn(tx, h, g, p.FinalFrom, store.KeptPlaces); nextMS != 0 {
+		if nextMS, err = tx.FirstTurn(h, g, p.FinalFrom, store.KeptPlaces); nextMS != 0 {
 			nextMS = max(nextMS, tx.NowMS, int64(p.StuckUntilMS))
 		}
 	}
@@ -178,11 +178,11 @@ func addLetter(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, e st
 	if err != nil {
 		return false, err
 	}
-	takes, err := retention.TakesOwn(tx, to, func() ([][]byte, error) { return letterWords(tx, h, g, id, e, raw) })
+	takes, err := retention.TakesOwnEntry(tx, to, func() ([][]byte, error) { return letterWords(tx, h, g, id, e, raw) })
 	if err != nil {
 		return false, err
 	}
-	if to == h || !takes || !h.SendsLettersTo(to) || retention.MirrorOf(tx, name) != nil { // to is h after a RENAME below level 3
+	if to == h || !takes || !h.SendsLettersTo(to) || tx.MirrorOf(name) != nil { // to is h after a RENAME below level 3
 		p.StuckMS = min(max(2*p.StuckMS, minStuckMS), maxStuckMS)
 		p.StuckUntilMS = uint64(tx.NowMS) + p.StuckMS
 		return false, tx.StepRead(len(raw))

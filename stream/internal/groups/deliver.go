@@ -113,7 +113,7 @@ func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.R
 			passes, err = passesPending(tx, r, id)
 		}
 		if err != nil || passes {
-			retention.AdvanceGroup(tx, r.H, r.G, id)
+			AdvanceGroup(tx, r.H, r.G, id)
 			tx.ChangedGroup(r.H, r.G)
 			limit.Skips--
 			return limit.Skips > 0, err
@@ -121,7 +121,7 @@ func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.R
 		if err := take.addNew(id, raw, extra); err != nil {
 			return false, err
 		}
-		retention.AdvanceGroup(tx, r.H, r.G, id)
+		AdvanceGroup(tx, r.H, r.G, id)
 		tx.ChangedGroup(r.H, r.G)
 		if !a.NoAck {
 			if err := deliverNew(tx, r, c, id); err != nil {

@@ -82,7 +82,7 @@ func walkForNewFilter(tx *store.Tx, h *store.Head, g *store.Group) (store.Refilt
 	if tx.Level < level.FilterFailuresStay {
 		return store.RefilterWalk{}, nil
 	}
-	spentMS, err := retention.FirstTurn(tx, h, g, g.Retry.FinalFrom, store.KeptPlaces)
+	spentMS, err := tx.FirstTurn(h, g, g.Retry.FinalFrom, store.KeptPlaces)
 	return store.RefilterWalk{On: spentMS != 0}, err
 }
 

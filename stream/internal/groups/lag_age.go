@@ -4,7 +4,6 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
@@ -27,7 +26,7 @@ const (
 var anywhere = store.Span{From: streamid.ID{}, To: streamid.Max}
 
 // withAge adds the age of the lag of g to its row in XINFO GROUPS key POLICY.
-func withAge(c *retention.LagCounter, g *store.Group, policy resp.Value) (resp.Value, error) {
+func withAge(c *LagCounter, g *store.Group, policy resp.Value) (resp.Value, error) {
 	if c.Tx.Level < level.LagHasAge {
 		return policy, nil
 	}
@@ -41,7 +40,7 @@ func withAge(c *retention.LagCounter, g *store.Group, policy resp.Value) (resp.V
 }
 
 // LagAgeMS returns the age of the lag of g: 0 if no entry waits, and null if it is not known.
-func LagAgeMS(c *retention.LagCounter, g *store.Group) (resp.Value, error) {
+func LagAgeMS(c *LagCounter, g *store.Group) (resp.Value, error) {
 	oldest, waits, err := firstParked(c, g)
 	comesFirst := waits && !g.Delivered.Less(oldest.From) // after a move backwards, parked IDs may lie after the position
 	if err == nil && !comesFirst {
@@ -62,7 +61,7 @@ func LagAgeMS(c *retention.LagCounter, g *store.Group) (resp.Value, error) {
 }
 
 // retryWaitMS returns for how long the first retry of g has been due, or 0 if none is. It leaves out the turns at protocol.LongAgoMS.
-func retryWaitMS(c *retention.LagCounter, g *store.Group) (int64, error) {
+func retryWaitMS(c *LagCounter, g *store.Group) (int64, error) {
 	if !g.Retry.On() || g.Pending == 0 {
 		return 0, nil
 	}
@@ -71,7 +70,7 @@ func retryWaitMS(c *retention.LagCounter, g *store.Group) (int64, error) {
 	if from.Less(g.Retry.From) {
 		from = g.Retry.From
 	}
-	atMS, err := retention.FirstTurn(c.Tx, c.H, g, from, readyBelow(c.Tx.NowMS))
+	atMS, err := c.Tx.FirstTurn(c.H, g, from, readyBelow(c.Tx.NowMS))
 	if err != nil || atMS == 0 {
 		return 0, err
 	}
@@ -92,7 +91,7 @@ func waitOf(ids store.Span, nowMS int64) resp.Value {
 }
 
 // firstUnread finds the first entry after the position of g, and reports whether there is one.
-func firstUnread(c *retention.LagCounter, g *store.Group) (_ store.Span, found bool, err error) {
+func firstUnread(c *LagCounter, g *store.Group) (_ store.Span, found bool, err error) {
 	h := c.H
 	switch {
 	case !g.Delivered.Less(h.LastEntry):
@@ -123,7 +122,7 @@ func firstUnread(c *retention.LagCounter, g *store.Group) (_ store.Span, found b
 }
 
 // firstParked finds the first parked entry of g, and reports whether there is one. It passes over the IDs of deleted entries.
-func firstParked(c *retention.LagCounter, g *store.Group) (first store.Span, found bool, err error) {
+func firstParked(c *LagCounter, g *store.Group) (first store.Span, found bool, err error) {
 	h := c.H
 	if g.Parked() == 0 || h.Length == 0 || g.Order.Last.Less(h.First) {
 		return store.Span{}, false, nil
@@ -132,7 +131,7 @@ func firstParked(c *retention.LagCounter, g *store.Group) (first store.Span, fou
 	hi := keyspace.After(prefix)
 	lo := streamid.Greater(g.Order.First, h.First).AppendBytes(prefix)
 	entries := c.Tx.EntryCursor(h)
-	end := max(c.Left-retention.LagRecords, 0)
+	end := max(c.Left-LagRecords, 0)
 	err = c.Tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
 		if c.Left <= end {
 			first, found = anywhere, true
@@ -151,6 +150,6 @@ func firstParked(c *retention.LagCounter, g *store.Group) (first store.Span, fou
 const lagsRecords = 50_000
 
 // NewLagCounter returns a counter for the groups in one reply. It leaves a call half of its budget.
-func NewLagCounter(tx *store.Tx, h *store.Head) *retention.LagCounter {
-	return &retention.LagCounter{Tx: tx, H: h, Left: min(lagsRecords, (tx.Budget-tx.Spent)/2)}
+func NewLagCounter(tx *store.Tx, h *store.Head) *LagCounter {
+	return &LagCounter{Tx: tx, H: h, Left: min(lagsRecords, (tx.Budget-tx.Spent)/2)}
 }

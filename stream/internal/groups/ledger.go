@@ -11,7 +11,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/txn"
 	"millrace/stream/internal/quota"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -132,7 +131,7 @@ func tendLedger(tx *store.Tx, root *store.Head, g *store.Group) (units int, next
 	if nextMS = keyspace.Earliest(d.Turns[protocol.OfMaxPending].EndMS, d.Turns[protocol.OfRate].EndMS); !d.Stale && (nextMS == 0 || nextMS > tx.NowMS) {
 		return 0, nextMS, nil
 	}
-	l, err := retention.LoadLayout(tx, root)
+	l, err := tx.LoadLayout(root)
 	if err != nil {
 		return 0, 0, err
 	}

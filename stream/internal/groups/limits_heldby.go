@@ -3,7 +3,6 @@ package groups
 import (
 	"millrace/internal/base/level"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -76,9 +75,9 @@ func withLimits(tx *store.Tx, h *store.Head, g *store.Group, policy resp.Value) 
 	}
 	held, err := ShownHeldBy(tx, h, g)
 	policy.Elems = append(policy.Elems,
-		resp.BulkString("max-pending"), retention.NumberOrNull(l.MaxPending),
-		resp.BulkString("rate"), retention.TextOrNull(l.RateText()),
-		resp.BulkString("key-pending"), retention.NumberOrNull(l.ShownKeyPending()),
-		resp.BulkString("held-by"), retention.TextOrNull(held))
+		resp.BulkString("max-pending"), protocol.NumberOrNull(l.MaxPending),
+		resp.BulkString("rate"), protocol.TextOrNull(l.RateText()),
+		resp.BulkString("key-pending"), protocol.NumberOrNull(l.ShownKeyPending()),
+		resp.BulkString("held-by"), protocol.TextOrNull(held))
 	return policy, err
 }

@@ -115,7 +115,7 @@ func groupOfAttempt(tx *store.Tx, key, name []byte) (*store.Head, *store.Group, 
 	if err != nil || !h.IsRoot() {
 		return h, g, err
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil || !l.HasOrigin() {
 		return nil, nil, err
 	}

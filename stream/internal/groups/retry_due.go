@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"millrace/internal/keyspace"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
@@ -91,6 +90,6 @@ func tendGroup(tx *store.Tx, h *store.Head, g *store.Group, most int) (units int
 	if later := (store.ClaimPlace{Due: readyBelow(tx.NowMS)}); next.Less(later) {
 		next = later
 	}
-	atMS, err := retention.FirstTurn(tx, h, g, next, store.FinalPlaces)
+	atMS, err := tx.FirstTurn(h, g, next, store.FinalPlaces)
 	return units, keyspace.Earliest(nextMS, atMS), err
 }

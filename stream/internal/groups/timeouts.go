@@ -2,7 +2,6 @@ package groups
 
 import (
 	"millrace/internal/keyspace"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -101,7 +100,7 @@ func endTimedOutIn(tx *store.Tx, h *store.Head, g *store.Group, base uint64, cur
 	if err != nil {
 		return units, 0, err
 	}
-	atMS, err := retention.FirstTurn(tx, h, g, store.MaxPlace(from, *cursor), end)
+	atMS, err := tx.FirstTurn(h, g, store.MaxPlace(from, *cursor), end)
 	if atMS != 0 {
 		nextMS = atMS - int64(base%protocol.TurnGroup)
 	}

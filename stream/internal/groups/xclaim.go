@@ -105,7 +105,7 @@ func runXClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return refuseForce(g), nil
 	}
 	if g.Delivered.Less(a.lastID) {
-		retention.SkipTo(tx, h, g, a.lastID)
+		SkipTo(tx, h, g, a.lastID)
 		tx.ChangedGroup(h, g)
 	}
 	c, err := tx.Attend(h, g, argv[3])

@@ -39,7 +39,7 @@ var XGroupCreate = keyspace.Command{
 			return command.CheckGroupNames(argv[3])
 		},
 	},
-	Work:     keyspace.Work{Fixed: 50 + retention.LagRecords},
+	Work:     keyspace.Work{Fixed: 50 + LagRecords},
 	Run:      store.WithTx(RunXGroupCreate),
 	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 5, 1, "FAIR") }, // a field may have any name
 }
@@ -92,9 +92,9 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return store.ErrManyGroups, nil
 	}
 	g = tx.CreateGroup(h, argv[3], delivered, h.ReadAtMost(o.entriesRead))
-	retention.SkipTo(tx, h, g, delivered)
+	SkipTo(tx, h, g, delivered)
 	g.Misses.Missed = 0 // earlier trims are not its losses
-	if err := retention.CountBehind(tx, h, g); err != nil {
+	if err := CountBehind(tx, h, g); err != nil {
 		return resp.Value{}, err
 	}
 	switch {
@@ -153,7 +153,7 @@ var XGroupSetID = keyspace.Command{
 			return refusal
 		},
 	},
-	Work: keyspace.Work{Fixed: 50 + 2*store.TablePages + retention.LagRecords + 12*rewindStep},
+	Work: keyspace.Work{Fixed: 50 + 2*store.TablePages + LagRecords + 12*rewindStep},
 	Run:  store.WithTx(RunXGroupSetID),
 }
 
@@ -184,14 +184,14 @@ func RunXGroupSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			settleParked = rewindParked
 		}
 	}
-	retention.SkipTo(tx, h, g, delivered)
+	SkipTo(tx, h, g, delivered)
 	retention.LimitCareful(tx, h, g)
 	g.EntriesRead = h.ReadAtMost(o.entriesRead)
 	tx.ChangedGroup(h, g)
 	if g.Retry != nil || g.Ordered() {
 		tx.TouchKey(&h.Key)
 	}
-	return resp.OK, keyspace.FirstError(retention.CountBehind(tx, h, g), settleParked(tx, h, g))
+	return resp.OK, keyspace.FirstError(CountBehind(tx, h, g), settleParked(tx, h, g))
 }
 
 // xgroupOptions holds the options of XGROUP CREATE and SETID.

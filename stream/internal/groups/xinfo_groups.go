@@ -5,7 +5,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -65,7 +64,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			if err != nil {
 				return entries.SizedReply(tx, resp.Value{}, err)
 			}
-			rows[i] = entries.WithKeyless(retention.WithMissed(tx, h, g, rows[i]), g.Keyless())
+			rows[i] = entries.WithKeyless(WithMissed(tx, h, g, rows[i]), g.Keyless())
 			continue
 		}
 		read, lag, err := lags.Progress(g)
@@ -109,7 +108,7 @@ func groupPolicy(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, error
 	if p == nil {
 		p = &store.RetryPolicy{}
 	} else if p.On() && !p.Paused {
-		atMS, err := retention.FirstTurn(tx, h, g, p.From, store.FinalPlaces)
+		atMS, err := tx.FirstTurn(h, g, p.From, store.FinalPlaces)
 		if err != nil {
 			return resp.Value{}, err
 		}
@@ -134,12 +133,12 @@ func groupPolicy(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, error
 	}
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),
-		resp.BulkString("ack-timeout"), retention.NumberOrNull(p.AckTimeoutMS),
+		resp.BulkString("ack-timeout"), protocol.NumberOrNull(p.AckTimeoutMS),
 		resp.BulkString("backoff"), backoff,
-		resp.BulkString("max-deliveries"), retention.NumberOrNull(p.MaxDeliveries),
-		resp.BulkString("dead-letter"), retention.TextOrNull(string(tx.DB.Name([]byte(p.DeadLetter)))),
-		resp.BulkString("dead-pause"), retention.NumberOrNull(p.DeadPause),
-		resp.BulkString("filter"), retention.TextOrNull(p.Filter),
+		resp.BulkString("max-deliveries"), protocol.NumberOrNull(p.MaxDeliveries),
+		resp.BulkString("dead-letter"), protocol.TextOrNull(string(tx.DB.Name([]byte(p.DeadLetter)))),
+		resp.BulkString("dead-pause"), protocol.NumberOrNull(p.DeadPause),
+		resp.BulkString("filter"), protocol.TextOrNull(p.Filter),
 		resp.BulkString("paused"), protocol.YesOrNo(p.Paused),
 		resp.BulkString("redeliveries"), resp.Int(int64(p.Redeliveries)),
 		resp.BulkString("spent"), resp.Int(spent),

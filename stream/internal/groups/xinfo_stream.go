@@ -111,7 +111,7 @@ func FullInfo(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
 }
 
 // fullGroup returns one group for FullInfo.
-func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *store.ReplySize, lags *retention.LagCounter) (resp.Value, error) {
+func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *store.ReplySize, lags *LagCounter) (resp.Value, error) {
 	pending, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
 		return tx.EachPending(h, g, streamid.ID{}, streamid.Max, visit)
 	}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {

@@ -58,7 +58,7 @@ func discardTwins(tx *store.Tx, h *store.Head, added *readded) error {
 		if err != nil {
 			return err
 		}
-		if dead == nil || dead == h || retention.MirrorOf(tx, dead.Name) != nil {
+		if dead == nil || dead == h || tx.MirrorOf(dead.Name) != nil {
 			continue
 		}
 		twins, err := findTwins(tx, dead, writers[name], added, twinUnits/2/len(writers))

@@ -8,7 +8,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -30,7 +29,7 @@ import (
 // Heads and groups are decoded past the caches, which belong to the streams that clients use.
 
 const (
-	// CensusStep is the number of records after which a step ends. The last group may add retention.LagRecords, censusReleased and censusActive.
+	// CensusStep is the number of records after which a step ends. The last group may add groups.LagRecords, censusReleased and censusActive.
 	// With twice as many, a step would be a large read, which waits behind those of clients.
 	CensusStep = 250
 	// censusReleased bounds the pending entries without an owner that are passed in search of one with a time of delivery.
@@ -128,14 +127,14 @@ func streamRow(c *store.Walk, name []byte) (resp.Value, error) {
 	}
 	if h.IsPartition() {
 		n, err := pendingIn(c, h)
-		return censusRow(h, retention.CountValue(n)), err
+		return censusRow(h, protocol.CountValue(n)), err
 	}
 	groups, err := walkGroups(c, h, nil)
 	row := censusRow(h, groups)
 	if err != nil || !h.IsRoot() {
 		return row, err
 	}
-	l, err := retention.LoadLayout(c.Tx, h)
+	l, err := c.Tx.LoadLayout(h)
 	if err != nil {
 		return row, err
 	}
@@ -144,10 +143,10 @@ func streamRow(c *store.Walk, name []byte) (resp.Value, error) {
 }
 
 func censusRow(h *store.Head, groups resp.Value) resp.Value {
-	row := resp.Array(resp.BulkString(string(h.Name)), retention.CountValue(h.Length), retention.CountValue(h.EstimatedBytes()),
-		retention.CountValue(h.Added), retention.CountValue(h.Last.MS), retention.CountValue(h.GroupCount), groups, retention.CountValue(h.Sched.Count))
+	row := resp.Array(resp.BulkString(string(h.Name)), protocol.CountValue(h.Length), protocol.CountValue(h.EstimatedBytes()),
+		protocol.CountValue(h.Added), protocol.CountValue(h.Last.MS), protocol.CountValue(h.GroupCount), groups, protocol.CountValue(h.Sched.Count))
 	if h.HasCold() {
-		row.Elems = append(row.Elems, resp.Null(), retention.CountValue(h.Tier.Bytes), retention.CountValue(h.Tier.Entries), retention.CountValue(h.Tier.Segments))
+		row.Elems = append(row.Elems, resp.Null(), protocol.CountValue(h.Tier.Bytes), protocol.CountValue(h.Tier.Entries), protocol.CountValue(h.Tier.Segments))
 	}
 	return row
 }
@@ -189,8 +188,8 @@ func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) 
 		letters, dead = g.Retry.DeadLetters, g.Retry.DeadLetter
 	}
 	depth, err := depth(c, h, dead)
-	row := resp.Array(resp.Bulk(g.Name), store.IDValue(g.Delivered), retention.CountValue(g.Consumers), resp.Int(lag), retention.CountValue(g.Pending), resp.Int(idleMS),
-		retention.CountValue(letters), resp.BulkString(dead), retention.CountValue(depth))
+	row := resp.Array(resp.Bulk(g.Name), store.IDValue(g.Delivered), protocol.CountValue(g.Consumers), resp.Int(lag), protocol.CountValue(g.Pending), resp.Int(idleMS),
+		protocol.CountValue(letters), resp.BulkString(dead), protocol.CountValue(depth))
 	l := g.Limits()
 	if err != nil || !g.Ordered() && !h.IsPartition() && l.None() {
 		return row, err
@@ -204,13 +203,13 @@ func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) 
 	if g.Fair() {
 		ordered, fair = "", ordered
 	}
-	row.Elems = append(row.Elems, resp.BulkString(ordered), retention.CountValue(g.Parked()), resp.Int(waits), resp.Bulk(hashes))
+	row.Elems = append(row.Elems, resp.BulkString(ordered), protocol.CountValue(g.Parked()), resp.Int(waits), resp.Bulk(hashes))
 	if err != nil || !groups.ShowsHeldBy(c.Tx, g) && !g.Order.Stopped() {
 		return row, err
 	}
 	held, err := groups.ShownHeldBy(c.Tx, h, g)
-	row.Elems = append(row.Elems, resp.BulkString(fair), retention.CountValue(l.MaxPending), retention.CountValue(l.Rate), retention.CountValue(l.PeriodMS),
-		retention.CountValue(l.ShownKeyPending()), resp.BulkString(held))
+	row.Elems = append(row.Elems, resp.BulkString(fair), protocol.CountValue(l.MaxPending), protocol.CountValue(l.Rate), protocol.CountValue(l.PeriodMS),
+		protocol.CountValue(l.ShownKeyPending()), resp.BulkString(held))
 	return row, err
 }
 
@@ -223,24 +222,24 @@ func endRow(c *store.Walk, h *store.Head, g *store.Group, row []resp.Value) ([]r
 		return row, nil
 	}
 	row = append(row, make([]resp.Value, censusMissedAt-len(row))...)
-	row = append(row, retention.CountValue(missed))
+	row = append(row, protocol.CountValue(missed))
 	if !hasFacts {
 		return row, nil
 	}
 	facts, err := groupFacts(c, h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
-	row = append(row, retention.CountValue(g.FilterFailures()), facts.Value())
+	row = append(row, protocol.CountValue(g.FilterFailures()), facts.Value())
 	hasAge := c.Tx.State == nil || c.Tx.Level >= level.LagHasAge
 	if err != nil || !hasAge {
 		return row, err
 	}
-	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
+	counter := groups.LagCounter{Tx: c.Tx, H: h, Left: groups.LagRecords}
 	ageMS, err := groups.LagAgeMS(&counter, g)
-	c.Work += retention.LagRecords - counter.Left
+	c.Work += groups.LagRecords - counter.Left
 	lostMS := g.Misses.LostMS
 	if lostMS > uint64(c.Tx.NowMS) { // the shard's time has been reset since
 		lostMS = 0
 	}
-	return append(row, ageMS, resp.Int(skipsUntilMS(g, h)), retention.CountValue(lostMS)), err
+	return append(row, ageMS, resp.Int(skipsUntilMS(g, h)), protocol.CountValue(lostMS)), err
 }
 
 // lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
@@ -250,9 +249,9 @@ func lag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
 	if n, known := g.Lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
 		return n, nil
 	}
-	counter := retention.LagCounter{Tx: c.Tx, H: h, Left: retention.LagRecords}
+	counter := groups.LagCounter{Tx: c.Tx, H: h, Left: groups.LagRecords}
 	n, exact, err := counter.Count(g)
-	if c.Work += retention.LagRecords - counter.Left; !exact && !h.CountsLags() {
+	if c.Work += groups.LagRecords - counter.Left; !exact && !h.CountsLags() {
 		return -1, err
 	}
 	return n, err

@@ -6,7 +6,6 @@ import (
 	"millrace/internal/format/groupstate"
 	"millrace/internal/keyspace"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -67,12 +66,12 @@ func addPolicy(c *store.Walk, f *groupstate.Facts, h *store.Head, g *store.Group
 		f.Ready = !g.Withholds()
 		return nil
 	}
-	f.RetryMS, err = retention.FirstTurn(c.Tx, h, g, p.From, store.FinalPlaces)
+	f.RetryMS, err = c.Tx.FirstTurn(h, g, p.From, store.FinalPlaces)
 	makesLetters := p.DeadLetter != "" && p.StuckMS == 0
 	if err != nil || makesLetters {
 		return err
 	}
-	f.SpentMS, err = retention.FirstTurn(c.Tx, h, g, p.FinalFrom, store.KeptPlaces)
+	f.SpentMS, err = c.Tx.FirstTurn(h, g, p.FinalFrom, store.KeptPlaces)
 	return err
 }
 
@@ -135,5 +134,5 @@ func skipsUntilMS(g *store.Group, h *store.Head) int64 {
 	if isNumbered {
 		return math.MaxInt64
 	}
-	return max(int64(min(g.Delivered.MS, math.MaxInt64))-retention.FutureMS, 0)
+	return max(int64(min(g.Delivered.MS, math.MaxInt64))-groups.FutureMS, 0)
 }

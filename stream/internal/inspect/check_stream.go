@@ -8,7 +8,6 @@ import (
 
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -29,7 +28,7 @@ type valueCheck struct {
 
 	retries []string // names of the groups that have a key for a retry policy
 
-	sched  entries.SchedCheck
+	sched  schedCheck
 	newest uint64            // keys for compaction
 	layout *partition.Layout // nil: there was none
 }
@@ -87,9 +86,9 @@ func (c *valueCheck) Add(kind byte, rest, value []byte) (err error) {
 		c.chunks = append(c.chunks, n)
 	case store.KindIID, store.KindIIDOrder, store.KindIIDAge, store.KindProducer:
 		c.iids[kind]++
-		if _, err = entries.PrintIDMPRecord(c.head, kind, value); err == nil && kind == store.KindProducer {
-			var p entries.Producer
-			p, err = entries.DecodeProducer(c.head, value)
+		if _, err = store.PrintIDMPRecord(c.head, kind, value); err == nil && kind == store.KindProducer {
+			var p store.Producer
+			p, err = store.DecodeProducer(c.head, value)
 			c.byPID += p.Count
 		}
 	case store.KindScheduled, store.KindRepeating:

@@ -13,7 +13,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -98,7 +97,7 @@ func (s *lateSurvey) stream(h *store.Head) error {
 		return nil
 	}
 	s.Delayed += h.Sched.Count - h.Sched.Repeating
-	return retention.EachScheduled(s.tx, h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
+	return s.tx.EachScheduled(h, streamid.ID{}, func(ticket streamid.ID, record []byte) (bool, error) {
 		entry, err := protocol.DecodeScheduled(record)
 		if err != nil || entry.Repeats() {
 			return true, err

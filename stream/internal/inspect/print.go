@@ -10,7 +10,6 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/internal/tier"
 	"millrace/stream/protocol"
@@ -41,7 +40,7 @@ func PrintValueRecord(kind byte, rest, value []byte) (string, error) {
 	case store.KindOrder:
 		return store.PrintOrderValue(rest, value)
 	case store.KindIID, store.KindIIDOrder, store.KindIIDAge, store.KindProducer:
-		return entries.PrintIDMPRecord(&store.Head{}, kind, value)
+		return store.PrintIDMPRecord(&store.Head{}, kind, value)
 	case store.KindLayout:
 		return printLayout(value)
 	case store.KindRetry:
@@ -51,7 +50,7 @@ func PrintValueRecord(kind byte, rest, value []byte) (string, error) {
 		return "-", nil
 	case store.KindScheduled:
 		s, err := protocol.DecodeScheduled(value)
-		return entries.PrintScheduled(s), err
+		return printScheduled(s), err
 	case store.KindRepeating, store.KindNewest:
 		id, err := protocol.StoredID(value)
 		return id.String(), err
@@ -119,7 +118,7 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 func printEntries(rest, value []byte) (string, error) {
 	last, several, _ := store.ParseEntryKey(rest)
 	if !several {
-		return entries.PrintEntry(value)
+		return printEntry(value)
 	}
 	var b store.Block
 	if err := b.Decode(last, value); err != nil {
@@ -127,7 +126,7 @@ func printEntries(rest, value []byte) (string, error) {
 	}
 	texts := make([]string, len(b.IDs))
 	for i, id := range b.IDs {
-		text, err := entries.PrintEntry(b.Values[i])
+		text, err := printEntry(b.Values[i])
 		if err != nil {
 			return "", err
 		}
@@ -213,4 +212,27 @@ func segmentOfKey(key []byte) (number uint64, last streamid.ID, ok bool) {
 		return 0, streamid.ID{}, false
 	}
 	return binary.BigEndian.Uint64(key[tier.SystemKeyLen:]), store.IDOfKey(key), true
+}
+
+func printEntry(value []byte) (string, error) {
+	words, err := protocol.EntryWords(value)
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	for i := 0; i < len(words); i += 2 {
+		if i > 0 {
+			b.WriteByte(' ')
+		}
+		fmt.Fprintf(&b, "%q=%q", words[i], words[i+1])
+	}
+	if atMS := store.EndOf(value); atMS != 0 {
+		fmt.Fprintf(&b, " endMS=%d", atMS)
+	}
+	return b.String(), nil
+}
+
+func printScheduled(s *protocol.Scheduled) string {
+	entry, _ := printEntry(s.Entry) // Check finds an entry that cannot be read
+	return fmt.Sprintf("name=%q everyMS=%d times=%x untilMS=%d ttlMS=%d endMS=%d %s", s.Name, s.EveryMS, s.Times, s.UntilMS, s.TTLMS, s.EndMS, entry)
 }

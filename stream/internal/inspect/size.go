@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"millrace/internal/keyspace"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
 )
@@ -18,7 +17,7 @@ func SampleRecords(tx *store.Tx, h *store.Head, n int64) (size uint64, err error
 		err = keyspace.FirstError(err, e)
 	}
 	prefix := func(kind byte) []byte { return append(slices.Clip(h.Prefix), kind) }
-	if h.Length > retention.ColdPart(h).Entries {
+	if h.Length > h.ColdPart().Entries {
 		add(sampleEntries(tx, h, n))
 	}
 	if h.Chunks > 1 {
@@ -69,7 +68,7 @@ func sampleEntries(tx *store.Tx, h *store.Head, n int64) (uint64, error) {
 			more = take(uint64(n)) && it.Prev()
 		}
 	}
-	return t.Of(h.Length - retention.ColdPart(h).Entries), keyspace.FirstError(it.Close(), err)
+	return t.Of(h.Length - h.ColdPart().Entries), keyspace.FirstError(it.Close(), err)
 }
 
 // sampleGroups estimates the size of all groups from n groups, and n consumers and n
@@ -154,7 +153,7 @@ func sampleIIDs(tx *store.Tx, h *store.Head, n int64) (uint64, error) {
 func MeasureRecords(tx *store.Tx, h *store.Head) (size uint64, err error) {
 	records, blocks := 0, !h.Span.None()
 	if blocks {
-		records = int(min(h.Length-retention.ColdPart(h).Entries, keyspace.MaxMeasured+1))
+		records = int(min(h.Length-h.ColdPart().Entries, keyspace.MaxMeasured+1))
 	}
 	err = tx.EachRecord(h, func(key, value []byte) (bool, error) {
 		size += uint64(len(key) + len(value))

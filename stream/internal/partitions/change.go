@@ -13,7 +13,6 @@ import (
 	"millrace/internal/txn"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -76,7 +75,7 @@ func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	l := &partition.Layout{Name: name}
 	if h.IsRoot() {
-		if l, err = retention.LoadLayout(tx, h); err != nil {
+		if l, err = tx.LoadLayout(h); err != nil {
 			return resp.Value{}, err
 		}
 		if h.Part.Phase != store.PhaseReady {
@@ -122,7 +121,7 @@ func beginStep(tx *store.Tx, c *change, step changeStep, own func(p int) ([]byte
 
 // beginUnattended begins a change of one step for which no client waits. For own, see beginStep.
 func beginUnattended(tx *store.Tx, root *store.Head, step changeStep, words [][]byte, own func(p int) ([]byte, bool)) error {
-	l, err := retention.LoadLayout(tx, root)
+	l, err := tx.LoadLayout(root)
 	if err != nil {
 		return err
 	}

@@ -183,7 +183,7 @@ func applyDelConsumer(tx *store.Tx, h *store.Head, g *store.Group, words [][]byt
 	before := c.Pending
 	reply, err := groups.RunXGroupDelConsumer(tx, words)
 	if reply.IsErr() {
-		return resp.Array(retention.CountValue(before-c.Pending), resp.Int(1)), err
+		return resp.Array(protocol.CountValue(before-c.Pending), resp.Int(1)), err
 	}
 	return resp.Array(reply, resp.Int(0)), err
 }

@@ -12,7 +12,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/internal/txn"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -180,7 +179,7 @@ func reservedFamily(tx *store.Tx, c *change, replies []resp.Value) (family []con
 	case tx.Level < level.Four:
 		return nil, &errDraftLevel, nil
 	case h.IsRoot():
-		theirs, err := retention.LoadLayout(tx, h)
+		theirs, err := tx.LoadLayout(h)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -232,7 +231,7 @@ func appendWaits(tx *store.Tx, b []byte, origin *store.Head) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	waits, copied := make([]byte, protocol.WaitsBytes), retention.MirrorOf(tx, origin.Name) != nil
+	waits, copied := make([]byte, protocol.WaitsBytes), tx.MirrorOf(origin.Name) != nil
 	for i, g := range groups {
 		g.Wait.OwedSince = convertChange
 		setOwed(tx, origin, g, 1)

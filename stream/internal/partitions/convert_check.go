@@ -12,7 +12,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -83,7 +82,7 @@ func inFamily(family []convertee, name string) bool {
 func refuseConvertee(tx *store.Tx, l *partition.Layout, name []byte, h *store.Head) (_ *resp.Value, err error) {
 	top, forMirror := bytes.Equal(name, l.Name), l.Origin != nil
 	cause := ""
-	switch mirrored := retention.MirrorOf(tx, name) != nil; {
+	switch mirrored := tx.MirrorOf(name) != nil; {
 	case h == nil && top && !forMirror:
 		return tx.NamingKey(&errConvertMissing, name), nil
 	case h == store.OtherType && top:

@@ -11,7 +11,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 )
 
@@ -137,7 +136,7 @@ func refuseMirroredLink(tx *store.Tx, words [][]byte) *resp.Value {
 		return nil
 	}
 	for _, i := range groups.XGroupCfgSet.KeyIndexes(words) {
-		if m := retention.MirrorOf(tx, words[i]); m != nil {
+		if m := tx.MirrorOf(words[i]); m != nil {
 			return m.RefuseWrite(words[i])
 		}
 	}
@@ -152,7 +151,7 @@ func refuseDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, dead *st
 	if !dead.IsRoot() {
 		return &errDeadUnrelated, nil
 	}
-	theirs, err := retention.LoadLayout(tx, dead)
+	theirs, err := tx.LoadLayout(dead)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +239,7 @@ func nameDeadLetter(tx *store.Tx, c *change) (resp.Value, error) {
 	}
 	endChange(tx, h)
 	cmd, _, refusal := changeCommand(tx, h.Name, c.words)
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}

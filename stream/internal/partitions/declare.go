@@ -106,7 +106,7 @@ func afterResume(tx *store.Tx, c *change, h *store.Head) (resp.Value, error) {
 	if g == nil || g.Paused() {
 		return c.reply, err
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil {
 		return resp.Value{}, err
 	}

@@ -52,8 +52,8 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return errDraftLevel, nil
 	}
 	name := argv[1]
-	p, named := entries.ParseDraftName(name)
-	if p == entries.WholeStream && tx.Level < level.StreamsLoadInPieces {
+	p, named := protocol.ParseDraftName(name)
+	if p == protocol.WholeStream && tx.Level < level.StreamsLoadInPieces {
 		named = false
 	}
 	number, ok := keyspace.ParseUnsigned(argv[2])
@@ -68,7 +68,7 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	switch {
 	case !ok || number > math.MaxInt32:
 		return command.ErrNotInteger, nil
-	case !named || h != nil && !entries.IsDraft(h):
+	case !named || h != nil && !h.IsDraft():
 		return errDraftName, nil
 	case number == loaded:
 		return resp.OK, nil
@@ -113,7 +113,7 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // CanHaveAssigned reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
 // only its definition has the cut, so the import checks them.
 func CanHaveAssigned(s *rdb.Stream, p int) bool {
-	if p == entries.WholeStream {
+	if p == protocol.WholeStream {
 		return len(s.Compact) == 0
 	}
 	if p == partition.OriginNumber {
@@ -158,11 +158,11 @@ func continuesDraft(tx *store.Tx, h *store.Head, s *rdb.Stream) (fits bool, err 
 	}
 	for i := 0; s.IDMP != nil && i < len(s.IDMP.Producers); i++ {
 		p := &s.IDMP.Producers[i]
-		have, errProducer := entries.LoadProducer(tx, h, entries.KeyOfText(p.Name))
+		have, errProducer := entries.LoadProducer(tx, h, store.IDMPKeyOf(p.Name))
 		fits = fits && s.IDMP.MaxSize == h.IDMP.MaxSize && have.Count+uint64(len(p.IIDs)) <= h.IDMP.MaxSize
 		err = keyspace.FirstError(err, errProducer)
 		for _, iid := range p.IIDs {
-			lacks(h.IIDKey(entries.KeyOfText(p.Name), entries.KeyOfText(iid.Text)))
+			lacks(h.IIDKey(store.IDMPKeyOf(p.Name), store.IDMPKeyOf(iid.Text)))
 		}
 	}
 	if fits = fits && repeating <= entries.MaxRepeating; !fits || err != nil || len(s.Groups) == 0 {
@@ -175,7 +175,7 @@ func continuesDraft(tx *store.Tx, h *store.Head, s *rdb.Stream) (fits bool, err 
 func continuesGroup(tx *store.Tx, h *store.Head, from *rdb.Group) (bool, error) {
 	g, err := tx.Group(h, from.Name)
 	if g == nil || err != nil {
-		return h.GroupCount < protocol.MaxPartitionedGroups || entries.IsStreamDraftName(h.Name) && h.GroupCount < store.MaxGroups, err
+		return h.GroupCount < protocol.MaxPartitionedGroups || protocol.IsStreamDraftName(h.Name) && h.GroupCount < store.MaxGroups, err
 	}
 	if g.Delivered != from.Delivered || g.Ordered() != (from.Order != nil) || g.Fair() != (dump.LimitsOf(from).KeyPending != 0) {
 		return false, nil

@@ -9,7 +9,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -150,7 +149,7 @@ func checkEnveloped(tx *store.Tx, in *keyspace.Invocation, at int, h *store.Head
 
 // redirectTo returns a redirect with the layout of the root or partition h.
 func redirectTo(tx *store.Tx, h *store.Head, busy bool) (Objection, error) {
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil {
 		return Objection{}, err
 	}

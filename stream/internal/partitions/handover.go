@@ -77,7 +77,7 @@ func takeHanded(tx *store.Tx, h *store.Head, record []byte, atMS uint64, merges 
 	if err != nil || !h.Part.Holds(words) {
 		return false, err
 	}
-	if ok, err := retention.TakesOwn(tx, h, func() ([][]byte, error) { return words, nil }); !ok || err != nil {
+	if ok, err := retention.TakesOwnEntry(tx, h, func() ([][]byte, error) { return words, nil }); !ok || err != nil {
 		return false, err
 	}
 	if merges {

@@ -7,7 +7,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -35,7 +34,7 @@ func mergesHandovers(tx *store.Tx, h *store.Head) (bool, error) {
 	if tx.Level < level.HandoversMerge {
 		return false, nil
 	}
-	l, err := retention.LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	return err == nil && len(entries.AncestorsOf(l, h.Part.Index)) > 1, err
 }
 
@@ -57,7 +56,7 @@ func runXEarliest(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	h, err := partitionOfStream(tx, argv[1], argv[2])
 	earliest, unfinished, before := streamid.Max, false, tx.Spent
 	if h != nil {
-		err = retention.EachScheduled(tx, h, from, func(ticket streamid.ID, record []byte) (bool, error) {
+		err = tx.EachScheduled(h, from, func(ticket streamid.ID, record []byte) (bool, error) {
 			_, moved, err := entries.MovedTo(tx, h, record)
 			if unfinished = !moved && tx.Spent-before >= store.DueUnits; moved || unfinished {
 				earliest = ticket
@@ -115,7 +114,7 @@ func promoteBefore(tx *store.Tx, h *store.Head, from *streamid.ID, atMS uint64, 
 		return true, nil
 	}
 	done = true
-	err = retention.EachScheduled(tx, h, *from, func(ticket streamid.ID, record []byte) (bool, error) {
+	err = tx.EachScheduled(h, *from, func(ticket streamid.ID, record []byte) (bool, error) {
 		if *from = ticket; atMS <= ticket.MS {
 			return false, nil
 		}

@@ -52,7 +52,7 @@ func peekIID(tx *store.Tx, h *store.Head, a *protocol.AddArgs, featureLevel uint
 		return streamid.ID{}, false, nil
 	}
 	a.TimedIID = a.HasTimedIID(featureLevel)
-	rec, ok, err := entries.PeekRecord(tx, h, a.PID, a.IdempotentID())
+	rec, ok, err := entries.PeekIID(tx, h, a.PID, a.IdempotentID())
 	if err == nil && !ok && a.TimedIID {
 		return entries.PeekUntimedIID(tx, h, a)
 	}

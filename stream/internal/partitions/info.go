@@ -10,7 +10,6 @@ import (
 	"millrace/resp"
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -91,7 +90,7 @@ func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 				waiting++
 			}
 		}
-		out = append(out, retention.CountValue(h.Length), retention.CountValue(waiting))
+		out = append(out, protocol.CountValue(h.Length), protocol.CountValue(waiting))
 	}
 	return resp.Array(out...), nil
 }
@@ -165,7 +164,7 @@ func (l *consumerList) names(h *store.Head, g *store.Group) (resp.Value, error) 
 
 // hashes returns eight bytes for each consumer of g, or none if that would exceed the share of h in maxHashedNames.
 func (l *consumerList) hashes(h *store.Head, g *store.Group) ([]byte, error) {
-	layout, err := retention.LoadLayout(l.tx, h)
+	layout, err := l.tx.LoadLayout(h)
 	if err != nil {
 		return nil, err
 	}

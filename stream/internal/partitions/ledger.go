@@ -9,7 +9,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -17,7 +16,7 @@ import (
 // firstAllowances leaves the whole limits to each group of a new origin for which the partitions wait. Otherwise the group would
 // deliver nothing until all accounts have answered. The new partitions begin without allowances, so the limits hold.
 func firstAllowances(tx *store.Tx, root, origin *store.Head) error {
-	if tx.Level < level.LimitsFollowTheCut || retention.MirrorOf(tx, origin.Name) != nil {
+	if tx.Level < level.LimitsFollowTheCut || tx.MirrorOf(origin.Name) != nil {
 		return nil
 	}
 	groups, err := tx.ListGroups(origin)

@@ -9,7 +9,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -144,7 +143,7 @@ func setLoans(tx *store.Tx, h *store.Head, g *store.Group, all protocol.Loans) e
 // delivers nothing, and borrows after its promotion.
 func firstLoans(tx *store.Tx, root, origin *store.Head) error {
 	groups, err := tx.ListGroups(origin)
-	if err != nil || retention.MirrorOf(tx, origin.Name) != nil || tx.Level >= level.GroupLedger {
+	if err != nil || tx.MirrorOf(origin.Name) != nil || tx.Level >= level.GroupLedger {
 		return err
 	}
 	for _, g := range groups {
@@ -180,7 +179,7 @@ func borrowAll(tx *store.Tx, root *store.Head) (words [][]byte, err error) {
 
 // watchLoans puts the origin h on the agenda if its loans need a look.
 func watchLoans(tx *store.Tx, h *store.Head) error {
-	if retention.MirrorOf(tx, h.Name) != nil { // it borrows after its promotion
+	if tx.MirrorOf(h.Name) != nil { // it borrows after its promotion
 		return tx.Wake(h, tx.NowMS+store.MirroredPauseMS)
 	}
 	if tx.Level >= level.GroupLedger {

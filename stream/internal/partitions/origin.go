@@ -12,7 +12,6 @@ import (
 	"millrace/internal/txn"
 	"millrace/resp"
 	"millrace/stream/internal/groups"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -43,7 +42,7 @@ const (
 
 // originOf returns the origin of a root, or nil if it has none.
 func originOf(tx *store.Tx, root *store.Head) (*store.Head, error) {
-	l, err := retention.LoadLayout(tx, root)
+	l, err := tx.LoadLayout(root)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +65,7 @@ func removeWithOrigin(tx *store.Tx, k *keyspace.Key) error {
 
 // addEmptyOrigin gives a new root an origin for the letters of the origin of source, if that has one. l is the layout of the root.
 func addEmptyOrigin(tx *store.Tx, root *store.Head, l *partition.Layout, source *store.Head) error {
-	theirs, err := retention.LoadLayout(tx, source)
+	theirs, err := tx.LoadLayout(source)
 	if err != nil || !theirs.HasOrigin() {
 		return err
 	}
@@ -217,7 +216,7 @@ func dropOrigin(tx *store.Tx, root *store.Head) error {
 	if origin == nil {
 		return err
 	}
-	l, err := retention.LoadLayout(tx, root)
+	l, err := tx.LoadLayout(root)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -75,7 +74,7 @@ type pageWriter struct {
 func (w *pageWriter) fill(h *store.Head, span protocol.PageSpan) error {
 	w.Page, w.left = protocol.Page{Length: h.Length, Last: h.Last, Closed: h.ClosedUpTo(), Copy: w.Copy, Rows: w.Rows[:0]}, span
 	if w.query.Scheduled {
-		return retention.EachScheduled(w.tx, h, span.From, w.addScheduled)
+		return w.tx.EachScheduled(h, span.From, w.addScheduled)
 	}
 	err := w.tx.EachEntry(h, span.From, span.To, w.query.Reverse, w.addEntry)
 	if err != nil && w.tx.IsMiss(err) && w.endsBeforeCold(h, span) {

@@ -72,7 +72,7 @@ func partitionOfStream(tx *store.Tx, name, word []byte) (*store.Head, error) {
 	return h, nil
 }
 
-// CopiedBy returns the mirror that writes the root or partition h, or nil. Unlike retention.MirrorOf, it also works in a read.
+// CopiedBy returns the mirror that writes the root or partition h, or nil. Unlike Tx.MirrorOf, it also works in a read.
 func CopiedBy(tx *store.Tx, h *store.Head) (*protocol.Mirror, error) {
 	all, err := store.LoadMirrors(tx.KV, tx.FirstSlot)
 	if i := slices.IndexFunc(all, func(m protocol.Mirror) bool { return m.Holds() && m.Covers(h.RootName()) }); i >= 0 {

@@ -11,7 +11,6 @@ import (
 	"millrace/resp"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/quota"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
@@ -30,7 +29,7 @@ const tokenPauseMS = 20
 
 // watchAllowances begins an _XWANT if g has news for the ledger. It puts h on the agenda if tokens will come back that others wait for.
 func watchAllowances(tx *store.Tx, h *store.Head, g *store.Group) error {
-	if !tx.HasAllowances(h, g) || g.Gone || retention.MirrorOf(tx, h.Name) != nil {
+	if !tx.HasAllowances(h, g) || g.Gone || tx.MirrorOf(h.Name) != nil {
 		return nil
 	}
 	needs, must, err := groups.MustAskLedger(tx, h, g)

@@ -13,7 +13,6 @@ import (
 	"millrace/internal/txn"
 	"millrace/resp"
 	"millrace/stream/internal/dump"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
@@ -125,7 +124,7 @@ func afterInspect(tx *store.Tx, c *change, replies []resp.Value) (resp.Value, er
 	var source *store.Head
 	theirs := r.layout
 	if old.IsRoot() {
-		if theirs, err = retention.LoadLayout(tx, old); err == nil {
+		if theirs, err = tx.LoadLayout(old); err == nil {
 			source, err = DeadLetterSource(tx, old)
 		}
 	}
@@ -263,7 +262,7 @@ func applyRestoreStep(tx *store.Tx, c *change, step changeStep, p int, word []by
 func wholeDraft(tx *store.Tx, c *change, p int, a *protocol.Adoption) (*store.Head, []*store.Group, error) {
 	l, t := c.layout(), &c.members[0].template
 	h, err := tx.Head(protocol.DraftName(a.Token, l.NameOf(p)))
-	if err != nil || !entries.IsDraft(h) || h.Fence != a.Pieces || h.GroupCount != uint64(len(t.Groups)) {
+	if err != nil || !h.IsDraft() || h.Fence != a.Pieces || h.GroupCount != uint64(len(t.Groups)) {
 		return nil, nil, err
 	}
 	if p == l.Len() && h.Sched.Last > l.Origin.Tickets {

@@ -11,7 +11,6 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 )
 
@@ -59,7 +58,7 @@ func alignSalts(tx *store.Tx, name, field []byte, salts []uint32, kept int) ([]u
 		if n < len(salts) && !tookLetters {
 			continue
 		}
-		l, err := retention.LoadLayout(tx, h)
+		l, err := tx.LoadLayout(h)
 		if err != nil {
 			return nil, err
 		}

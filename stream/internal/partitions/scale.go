@@ -74,7 +74,7 @@ func changeScale(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byt
 	}
 	c := &change{reply: resp.OK}
 	for _, root := range family {
-		next, err := retention.LoadLayout(tx, root)
+		next, err := tx.LoadLayout(root)
 		if err != nil {
 			return resp.Value{}, err
 		}

@@ -47,16 +47,16 @@ func RetainNow(tx *store.Tx, h *store.Head) error {
 	return err
 }
 
-// Admits returns the refusal of a writer that has no fence and wants to add entries to h, or nil.
-func Admits(tx *store.Tx, h *store.Head) (*resp.Value, error) {
+// RefuseAppend returns the refusal of a writer that has no fence and wants to add entries to h, or nil.
+func RefuseAppend(tx *store.Tx, h *store.Head) (*resp.Value, error) {
 	if h.Fence != 0 {
-		return Fenced(h.Fence), nil
+		return protocol.Fenced(h.Fence), nil
 	}
 	return RefuseFull(tx, h)
 }
 
-// FullFor is full for the XADD a, which may make its own room.
-func FullFor(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, error) {
+// RefuseFullAdd is full for the XADD a, which may make its own room.
+func RefuseFullAdd(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, error) {
 	refusal, err := RefuseFull(tx, h)
 	if err != nil || refusal == nil || a.Delay.DueMS(tx.NowMS) > tx.NowMS {
 		return refusal, err
@@ -67,8 +67,8 @@ func FullFor(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, err
 	return refusal, nil
 }
 
-// TakesOwn is MayAppend for the entry of a duty, which may make its own room. words is called only if h is full.
-func TakesOwn(tx *store.Tx, h *store.Head, words func() ([][]byte, error)) (bool, error) {
+// TakesOwnEntry is MayAppend for the entry of a duty, which may make its own room. words is called only if h is full.
+func TakesOwnEntry(tx *store.Tx, h *store.Head, words func() ([][]byte, error)) (bool, error) {
 	if ok := tx.MayAppend(h); ok || tx.NoSpace || h.Last == streamid.Max || h.Expired(tx.NowMS) || !h.FullWith(0) {
 		return ok, nil
 	}

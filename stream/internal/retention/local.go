@@ -74,7 +74,7 @@ const ScheduledLooks = 1000
 // schedulesExpiring reports whether one of the next scheduled entries of h will have a deadline.
 func schedulesExpiring(tx *store.Tx, h *store.Head) (found bool, err error) {
 	left := ScheduledLooks
-	err = EachScheduled(tx, h, streamid.ID{}, func(_ streamid.ID, record []byte) (bool, error) {
+	err = tx.EachScheduled(h, streamid.ID{}, func(_ streamid.ID, record []byte) (bool, error) {
 		s, err := protocol.DecodeScheduled(record)
 		found = err == nil && s.Expires()
 		left -= 1 + len(record)/keyspace.ReadUnit
@@ -88,27 +88,16 @@ func schedulesExpiring(tx *store.Tx, h *store.Head) (found bool, err error) {
 //
 // For example, with LOCAL-MAXAGE 8h, a stream uploads an hour of entries once an hour.
 
-// ColdPart returns h.tier, or zeros if there is none.
-func ColdPart(h *store.Head) *store.TierHead {
-	if h.Tier == nil {
-		return &noTier
-	}
-	return h.Tier
-}
-
-// noTier is never changed.
-var noTier store.TierHead
-
 // MayUpload reports whether h has hot entries that can become cold. They cannot while keys of deadlines or of compaction
 // lead to entries, because the duties that follow these keys must not need the bucket.
 func MayUpload(h *store.Head) bool {
-	return h.Measured() && h.Length > ColdPart(h).Entries && h.Ends.Count == 0 && h.Compaction.Field == "" && h.Compaction.Keys == 0
+	return h.Measured() && h.Length > h.ColdPart().Entries && h.Ends.Count == 0 && h.Compaction.Field == "" && h.Compaction.Keys == 0
 }
 
 // ExcessBytes is excess.bytes for a stream that may upload.
 func ExcessBytes(h *store.Head, draining bool) uint64 {
 	most, ok := h.Policy.LocalRules(h).LocalBytes.Get()
-	if hot := h.Policy.Sizes.Bytes - ColdPart(h).Bytes; ok && (hot > most || draining && hot > most/2) {
+	if hot := h.Policy.Sizes.Bytes - h.ColdPart().Bytes; ok && (hot > most || draining && hot > most/2) {
 		return hot - most/2
 	}
 	return 0
@@ -138,7 +127,7 @@ func WatchTier(tx *store.Tx, h *store.Head, exact bool) (nextMS int64, err error
 	if ageMS, ok := p.LocalAgeMS.Get(); ok {
 		p.Local.Ages.Keep(tx.NowMS - withMargin(int64(ageMS)))
 	}
-	switch t := ColdPart(h); {
+	switch t := h.ColdPart(); {
 	case !h.Tiered():
 		return 0, nil
 	case !h.Measured():
@@ -176,7 +165,7 @@ func noteTiered(tx *store.Tx, h *store.Head) error {
 
 // tierFields returns the fields of XINFO STREAM key POLICY about tiering. The bytes are null while they are not known.
 func tierFields(p *store.Policy, h *store.Head) []resp.Value {
-	rules, t := p.LocalRules(h), ColdPart(h)
+	rules, t := p.LocalRules(h), h.ColdPart()
 	local, cold := resp.Null(), resp.Null()
 	if p.Sizes.Complete() {
 		local = resp.Int(int64(p.Sizes.Bytes - t.Bytes))

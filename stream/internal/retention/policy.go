@@ -77,7 +77,7 @@ func ApplyPolicies(tx *store.Tx) error {
 			continue
 		}
 		r := retention{tx: tx, h: h, left: retainChunks}
-		if MirrorOf(tx, h.Name) != nil {
+		if tx.MirrorOf(h.Name) != nil {
 			r.nextMS = tx.NowMS + store.MirroredPauseMS
 		} else if err := r.run(); err != nil {
 			return err
@@ -420,12 +420,12 @@ func MeasureSizes(tx *store.Tx, h *store.Head, most int) (n int, err error) {
 // noteCapped follows a trim t that has removed entries of h, which may be any stream. refs is the rule of the command or policy behind t.
 func noteCapped(tx *store.Tx, h *store.Head, t *protocol.TrimArgs, refs protocol.RefPolicy) error {
 	isCap := t.By == protocol.TrimMaxLen && refs != protocol.AckedRef && !t.LimitGiven
-	if !isCap || !h.IsPartition() || h.IsOrigin() || tx.Level < level.CapsReachTheOrigin || h.Part.Family.Capped != 0 || MirrorOf(tx, h.Name) != nil {
+	if !isCap || !h.IsPartition() || h.IsOrigin() || tx.Level < level.CapsReachTheOrigin || h.Part.Family.Capped != 0 || tx.MirrorOf(h.Name) != nil {
 		return nil
 	}
 	h.Part.Family.Capped = protocol.Capping(refs) + 1
 	tx.Dirty(h)
-	l, err := LoadLayout(tx, h)
+	l, err := tx.LoadLayout(h)
 	if err != nil || !l.HasOrigin() {
 		return err
 	}

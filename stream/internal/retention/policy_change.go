@@ -67,7 +67,7 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 	}
 	out = append(out,
 		resp.BulkString("trim-refs"), resp.BulkString(refs),
-		resp.BulkString("compact"), TextOrNull(c.Field),
+		resp.BulkString("compact"), protocol.TextOrNull(c.Field),
 		resp.BulkString("own"), resp.Array(own...),
 		resp.BulkString("bytes"), bytes,
 		resp.BulkString("trimmed"), resp.Int(int64(p.Trimmed)),
@@ -75,7 +75,7 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 		resp.BulkString("expiring"), resp.Int(int64(h.Ends.Count)),
 		resp.BulkString("scheduled"), resp.Int(int64(h.Sched.Count)),
 		resp.BulkString("scheduled-bytes"), resp.Int(int64(h.Sched.Bytes)),
-		resp.BulkString("fence"), NumberOrNull(h.Fence),
+		resp.BulkString("fence"), protocol.NumberOrNull(h.Fence),
 		resp.BulkString("walk"), protocol.YesOrNo(c.Walking || p.Sized(h) && !p.Sizes.Complete()),
 		resp.BulkString("next-step-ms"), next)
 	if tx.Level >= level.Three {
@@ -153,18 +153,4 @@ func WalkPolicies(tx *store.Tx) error {
 		}
 	}
 	return nil
-}
-
-func NumberOrNull(n uint64) resp.Value {
-	if n == 0 {
-		return resp.Null()
-	}
-	return resp.Int(int64(n))
-}
-
-func TextOrNull(s string) resp.Value {
-	if s == "" {
-		return resp.Null()
-	}
-	return resp.BulkString(s)
 }

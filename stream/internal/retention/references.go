@@ -204,7 +204,7 @@ func mayHaveUnfiltered(tx *store.Tx, h *store.Head, g *store.Group) (bool, error
 	if !g.Filters() && !g.Refilters() {
 		return false, nil
 	}
-	spentMS, err := FirstTurn(tx, h, g, g.Retry.FinalFrom, store.KeptPlaces)
+	spentMS, err := tx.FirstTurn(h, g, g.Retry.FinalFrom, store.KeptPlaces)
 	return spentMS != 0, err
 }
 
@@ -288,18 +288,4 @@ func (f *Finder) unpark(g *store.Group, id streamid.ID) error {
 	f.missParked(g, id)
 	f.Tx.ChangedGroup(f.H, g)
 	return b.Drop(k, id)
-}
-
-// FirstTurn returns the time of the first turn from a place on and below another, or zero if there is none.
-func FirstTurn(tx *store.Tx, h *store.Head, g *store.Group, from store.ClaimPlace, below uint64) (atMS int64, err error) {
-	if from.Due >= below || g.Pending == 0 {
-		return 0, nil
-	}
-	lo := store.AppendDueKey(nil, h.Prefix, g.GID, from.Due, from.ID)
-	hi := store.AppendDueKey(nil, h.Prefix, g.GID, below, streamid.ID{})
-	err = tx.ScanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {
-		atMS = int64(store.DueOfKey(key) % protocol.TurnGroup)
-		return false, nil
-	})
-	return atMS, err
 }

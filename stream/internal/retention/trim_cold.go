@@ -212,7 +212,7 @@ func coldEntriesOver(tx *store.Tx, h *store.Head, overBytes uint64) (n uint64, e
 // although they stay until their whole block goes. Otherwise a full stream would never get there. So FULL-BYTES can be exceeded by a block.
 func (r *room) trimCold(f *Finder, t *protocol.TrimArgs) (passed bool, err error) {
 	tx, h, blocks := r.tx, r.h, 0
-	coldEntries := ColdPart(h).Entries
+	coldEntries := h.ColdPart().Entries
 	if h.First.Less(r.from) {
 		coldEntries -= h.Spared.Count
 	}

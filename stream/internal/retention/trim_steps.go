@@ -90,7 +90,7 @@ func entriesSince(tx *store.Tx, h *store.Head, p trimProgress) (uint64, error) {
 	}
 	work := 0
 	n, err := CountRange(tx, h, p.last, streamid.Max, &work)
-	if work >= FeedCountWork {
+	if work >= MaxCountWork {
 		n = max(n, added)
 	}
 	return n, err
@@ -116,11 +116,11 @@ func missedStep(tx *store.Tx, name []byte, number uint64) (resp.Value, error) {
 	return reply, nil
 }
 
-// FeedCountWork bounds the records that one call reads.
-const FeedCountWork = 1 << 14
+// MaxCountWork bounds the records that one call reads.
+const MaxCountWork = 1 << 14
 
 // CountRange returns the number of entries of h behind one ID and up to another. It adds the records that it reads to
-// work, and stops short when that reaches FeedCountWork.
+// work, and stops short when that reaches MaxCountWork.
 func CountRange(tx *store.Tx, h *store.Head, after, to streamid.ID, work *int) (n uint64, err error) {
 	if to = streamid.Lesser(to, h.LastEntry); h.Length == 0 || !after.Less(to) || to.Less(h.First) {
 		return 0, nil
@@ -132,7 +132,7 @@ func CountRange(tx *store.Tx, h *store.Head, after, to streamid.ID, work *int) (
 		return tx.WalkEntries(h, from, to, false, func(_ streamid.ID, raw []byte) (bool, error) {
 			n++
 			*work += 1 + len(raw)/keyspace.ReadUnit
-			return *work < FeedCountWork, nil
+			return *work < MaxCountWork, nil
 		})
 	}
 	if err == nil && from.Less(last.First) {
@@ -144,7 +144,7 @@ func CountRange(tx *store.Tx, h *store.Head, after, to streamid.ID, work *int) (
 				n, whole = n+next.Live, streamid.Lesser(whole, next.First)
 			}
 			*work++
-			return *work < FeedCountWork, err
+			return *work < MaxCountWork, err
 		})
 		end, _ := whole.Pred() // whole is not before from
 		err, from = keyspace.FirstError(err, walk(from, end)), last.First

@@ -137,6 +137,17 @@ func (h *Head) HotFrom() streamid.ID {
 	return streamid.Following(h.Tier.Last)
 }
 
+// ColdPart returns h.Tier, or zeros if there is none.
+func (h *Head) ColdPart() *TierHead {
+	if h.Tier == nil {
+		return &noTier
+	}
+	return h.Tier
+}
+
+// noTier is never changed.
+var noTier TierHead
+
 // WantUpload asks the leader to begin an upload of h.
 func (tx *Tx) WantUpload(h *Head) error {
 	if h.Tier == nil {

@@ -87,7 +87,7 @@ type Head struct {
 
 	Part *PartHead // nil: it is neither a root nor a partition; see partition.go
 
-	Draft bool // _XLOAD has made it; see entries.IsDraft
+	Draft bool // _XLOAD has made it; see Head.IsDraft
 
 	Tier *TierHead // nil: it has neither cold entries nor an upload; see cold.go
 

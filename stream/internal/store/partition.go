@@ -143,6 +143,19 @@ func (h *Head) IsRoot() bool { return h != nil && h.Part != nil && h.Part.Root }
 // IsPartition reports whether h, which may be nil, is a partition.
 func (h *Head) IsPartition() bool { return h != nil && h.Part != nil && !h.Part.Root }
 
+// LoadLayout returns the layout of the root or partition h.
+func (tx *Tx) LoadLayout(h *Head) (*partition.Layout, error) {
+	b, _, err := tx.KV.Get(h.NamedKey(KindLayout, nil))
+	if err != nil {
+		return nil, err
+	}
+	l, err := partition.DecodeLayout(b)
+	if err != nil {
+		return nil, fmt.Errorf("stream %q: %w", h.Name, err)
+	}
+	return l, nil
+}
+
 // ClosedUpTo returns the ID up to which the partition h gets no more entries.
 func (h *Head) ClosedUpTo() streamid.ID { return streamid.Greater(h.Last, h.Part.Watermark) }
 
@@ -223,6 +236,16 @@ func (h *Head) PromotionWaits() bool {
 
 // IsOrigin reports whether h, which may be nil, is the origin of a converted stream.
 func (h *Head) IsOrigin() bool { return h.IsPartition() && h.Part.Index == partition.OriginNumber }
+
+// IsDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
+// but only _XLOAD sets the mark in its head.
+func (h *Head) IsDraft() bool {
+	if h == nil || !h.Draft || h.Fence == 0 {
+		return false
+	}
+	_, named := protocol.ParseDraftName(h.Name)
+	return named && !h.UsesBucket() && h.Compaction.Field == ""
+}
 
 // KnowsIIDs reports whether h may have an idempotent ID that has not expired.
 func (h *Head) KnowsIIDs(nowMS int64) bool {

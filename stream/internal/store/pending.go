@@ -400,6 +400,20 @@ func (tx *Tx) ScanRuns(h *Head, g *Group, lo, hi, first []byte, f func(key, valu
 	return tx.ScanFrom(lo, hi, first, f)
 }
 
+// FirstTurn returns the time of the first turn from a place on and below another, or zero if there is none.
+func (tx *Tx) FirstTurn(h *Head, g *Group, from ClaimPlace, below uint64) (atMS int64, err error) {
+	if from.Due >= below || g.Pending == 0 {
+		return 0, nil
+	}
+	lo := AppendDueKey(nil, h.Prefix, g.GID, from.Due, from.ID)
+	hi := AppendDueKey(nil, h.Prefix, g.GID, below, streamid.ID{})
+	err = tx.ScanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {
+		atMS = int64(DueOfKey(key) % protocol.TurnGroup)
+		return false, nil
+	})
+	return atMS, err
+}
+
 // PendingEnds returns the least and the greatest ID of g's pending entries, of which there
 // must be one.
 func (tx *Tx) PendingEnds(h *Head, g *Group) (first, last streamid.ID, err error) {

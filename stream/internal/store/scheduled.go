@@ -37,3 +37,25 @@ func (h *Head) NewTicket(dueMS int64) streamid.ID {
 	}
 	return streamid.ID{MS: uint64(dueMS), Seq: h.Sched.Last}
 }
+
+// EachScheduled calls f on the records of the scheduled entries from a ticket on, until f returns false or an error.
+func (tx *Tx) EachScheduled(h *Head, from streamid.ID, f func(ticket streamid.ID, record []byte) (bool, error)) error {
+	return tx.EachScheduledIn(h, from, streamid.Max, f)
+}
+
+// EachScheduledIn is EachScheduled up to a ticket.
+func (tx *Tx) EachScheduledIn(h *Head, from, to streamid.ID, f func(ticket streamid.ID, record []byte) (bool, error)) error {
+	if h.Sched.Count == 0 || to.Less(h.Sched.First) {
+		return nil
+	}
+	if from.Less(h.Sched.First) {
+		from = h.Sched.First
+	}
+	left := h.Sched.Count // behind the last one there may be many deleted ones
+	lo, hi := h.IDSpan(KindScheduled, from, to)
+	return tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
+		more, err := f(IDOfKey(key), value)
+		left--
+		return more && left > 0, keyspace.FirstError(err, tx.Step(1))
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/changes"
 	"millrace/internal/format/cold"
+	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/protocol"
@@ -135,6 +136,28 @@ func LoadMirrors(r kv.Reader, firstSlot uint16) (all []protocol.Mirror, err erro
 	return all, err
 }
 
+// MirrorOf returns the mirror that keeps clients from writing to a name, or nil. Only a write may call it.
+func (tx *Tx) MirrorOf(name []byte) *protocol.Mirror {
+	if len(tx.State.Mirrors) > 0 {
+		name = tx.MatchedName(name)
+	}
+	for i := range tx.State.Mirrors {
+		if m := &tx.State.Mirrors[i]; m.Holds() && m.Covers(name) {
+			return m
+		}
+	}
+	return nil
+}
+
+// MatchedName returns the name that the prefixes of mirrors are compared with: that of the root for a partition. If the head
+// cannot be read, it returns name; the command meets the same error.
+func (tx *Tx) MatchedName(name []byte) []byte {
+	if hidden, _ := tx.Hidden(name); hidden {
+		name, _, _ = partition.ParseName(name)
+	}
+	return name
+}
+
 // Copying reports whether the call brings entries that a mirror must keep as they are, whatever rules their stream has here.
 func (tx *Tx) Copying() bool { return tx.Mirroring && tx.Level >= level.Three }
 
@@ -165,4 +188,9 @@ func (tx *Tx) NoteGroup(h *Head, g *Group, section protocol.StateSection, from, 
 	if g.CopiedExactly() {
 		tx.State.Journal.Add(h.Number, SpanChange{Section: section, GID: g.GID, From: from, To: to})
 	}
+}
+
+// NoteItems notes a change of the delayed entries or the idempotent IDs of h.
+func (tx *Tx) NoteItems(h *Head, section protocol.StateSection, from, to streamid.ID) {
+	tx.State.Journal.Add(h.Number, SpanChange{Section: section, From: from, To: to})
 }

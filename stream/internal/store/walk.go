@@ -71,3 +71,15 @@ func (c *Walk) EachGroup(h *Head, from []byte, f func(*Group) (bool, error)) err
 		return f(g)
 	})
 }
+
+// PageRoom is the room that a page has left.
+type PageRoom struct{ Items, Bytes int }
+
+func (r PageRoom) Full() bool { return r.Items <= 0 || r.Bytes <= 0 }
+
+// Take counts an item of so many bytes, and reports whether there is room for another.
+func (r *PageRoom) Take(bytes int) bool {
+	r.Items--
+	r.Bytes -= bytes
+	return !r.Full()
+}

@@ -10,6 +10,7 @@ import (
 	"millrace/resp"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
+	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -135,7 +136,7 @@ func runTierDrop(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 	}
-	return retention.CountValue(before - h.Length), nil
+	return protocol.CountValue(before - h.Length), nil
 }
 
 // dropLostBlock deletes the live entries of a block of h, if it has any. As after XDEL, they stay pending in groups.

@@ -42,7 +42,7 @@ func lagging(tx *store.Tx, names [][]byte) (all []cold.Lag, err error) {
 		if h == nil || !retention.MayUpload(h) {
 			continue
 		}
-		hot := h.Policy.Sizes.Bytes - retention.ColdPart(h).Bytes
+		hot := h.Policy.Sizes.Bytes - h.ColdPart().Bytes
 		switch lags, err := lags(tx, h, hot); {
 		case err != nil:
 			return nil, err
@@ -68,8 +68,8 @@ func lags(tx *store.Tx, h *store.Head, hot uint64) (bool, error) {
 	return dueMS <= tx.NowMS, err
 }
 
-// TendTier is the duty of local limits. It changes no entry, so it also runs for a mirrored stream.
-func TendTier(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
+// Tend is the duty of local limits. It changes no entry, so it also runs for a mirrored stream.
+func Tend(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
 	if h.Policy == nil || !h.Policy.HasLocal() && h.Tier == nil {
 		return 0, 0, nil
 	}

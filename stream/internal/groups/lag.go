@@ -1,8 +1,6 @@
-package retention
+package groups
 
 import (
-	"math"
-
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/resp"
@@ -165,9 +163,7 @@ func CountBehind(tx *store.Tx, h *store.Head, g *store.Group) error {
 // WithMissed adds the missed entries of g to its row in XINFO GROUPS key POLICY.
 func WithMissed(tx *store.Tx, h *store.Head, g *store.Group, policy resp.Value) resp.Value {
 	if tx.Level >= level.TrimsAreCounted {
-		policy.Elems = append(policy.Elems, resp.BulkString("missed"), CountValue(g.MissesNow(h).Missed))
+		policy.Elems = append(policy.Elems, resp.BulkString("missed"), protocol.CountValue(g.MissesNow(h).Missed))
 	}
 	return policy
 }
-
-func CountValue(n uint64) resp.Value { return resp.Int(int64(min(n, math.MaxInt64))) }
