@@ -83,7 +83,7 @@ func (tx *Tx) RefuseRename(k *keyspace.Key, name []byte) (*resp.Value, error) {
 func (tx *Tx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
 	if h, ok := k.Value.(*store.Head); ok {
 		err = keyspace.FirstError(tx.Resume(h, h.Renamed.DutiesMS), tx.SetReclaim(h, h.Renamed.ReclaimMS))
-		tx.WalkAgain()
+		walkAgainAfterReset(&tx.Tx)
 	}
 	return keyspace.FirstError(err, groups.MoveCleanups(&tx.Tx, from, k.Name))
 }
@@ -117,7 +117,7 @@ func (tx *Tx) KeyCopied(k, madeKey *keyspace.Key) error {
 	if !ok {
 		return nil
 	}
-	tx.WalkAgain()
+	walkAgainAfterReset(&tx.Tx)
 	made := store.HeadOf(madeKey)
 	groups, err := tx.ListGroups(h)
 	err = keyspace.FirstError(err, tx.Resume(made, h.AgendaMS), tx.SetReclaim(made, h.Garbage.DueMS))

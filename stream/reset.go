@@ -194,14 +194,14 @@ func (w *resetWalk) head(h *store.Head) (bool, error) {
 		return false, nil
 	}
 	tx, nowMS := w.tx, w.tx.NowMS
-	changed := store.NotAfter(nowMS, &h.Sched.StuckUntilMS)
+	changed := notAfter(nowMS, &h.Sched.StuckUntilMS)
 	if h.Tier != nil {
-		changed = store.NotAfter(nowMS, &h.Tier.DeletedMS) || changed
+		changed = notAfter(nowMS, &h.Tier.DeletedMS) || changed
 	}
 	if h.Part != nil {
-		changed = store.NotAfter(nowMS, &h.Part.ScaledMS) || changed
-		changed = store.NotAfter(nowMS+protocol.DraftLifeMS, &h.Part.KeptUntilMS) || changed
-		changed = store.NotAfter(nowMS, &h.Part.Family.Cleared.SinceMS) || changed
+		changed = notAfter(nowMS, &h.Part.ScaledMS) || changed
+		changed = notAfter(nowMS+protocol.DraftLifeMS, &h.Part.KeptUntilMS) || changed
+		changed = notAfter(nowMS, &h.Part.Family.Cleared.SinceMS) || changed
 	}
 	if p := h.Policy; p != nil {
 		p.Ages.Reset(h.Last, nowMS)
@@ -278,7 +278,7 @@ func (w *resetWalk) iids(h *store.Head) (done bool, err error) {
 			tx.Batch.Set(h.IIDKey(pid, iid), rec.Encode()),
 			tx.Batch.Set(h.IIDAgeKey(rec.Seq), store.EncodeIIDAge(rec.RecordedMS, pid, iid)))
 	})
-	if done && store.NotAfter(tx.NowMS, &m.NewestMS) {
+	if done && notAfter(tx.NowMS, &m.NewestMS) {
 		tx.Dirty(h)
 	}
 	return done, err
@@ -294,14 +294,14 @@ func (w *resetWalk) group(h *store.Head, g *store.Group) (bool, error) {
 		return true, nil
 	}
 	u := &p.Usage
-	store.NotAfter(nowMS, &p.StuckUntilMS, &p.ResumedMS, &p.Filtered.FailedMS, &p.Filtered.WorkedMS)
-	store.NotAfter(nowMS, &u.Allowances.AskedMS)
+	notAfter(nowMS, &p.StuckUntilMS, &p.ResumedMS, &p.Filtered.FailedMS, &p.Filtered.WorkedMS)
+	notAfter(nowMS, &u.Allowances.AskedMS)
 	if u.RecountMS != groups.CountIsExact {
-		store.NotAfter(nowMS, &u.RecountMS)
+		notAfter(nowMS, &u.RecountMS)
 	}
 	for k := range protocol.LimitKinds {
-		store.NotAfter(nowMS, &u.Loans[k].GrownMS, &u.Loans[k].AskedMS)
-		store.NotAfter(nowMS+groups.LedgerTurnMS, &u.Ledger.Turns[k].EndMS)
+		notAfter(nowMS, &u.Loans[k].GrownMS, &u.Loans[k].AskedMS)
+		notAfter(nowMS+groups.LedgerTurnMS, &u.Ledger.Turns[k].EndMS)
 		if u.Allowances.Refused[k].LastMS > nowMS {
 			u.Allowances.Refused[k] = store.RefusedClaims{}
 		}
@@ -323,7 +323,7 @@ func (w *resetWalk) consumers(h *store.Head, g *store.Group) (bool, error) {
 		case errors.Is(err, store.ErrNoConsumer): // it was deleted
 		case err != nil:
 			return false, err
-		case store.NotAfter(w.tx.NowMS, &c.SeenMS, &c.ActiveMS):
+		case notAfter(w.tx.NowMS, &c.SeenMS, &c.ActiveMS):
 			w.tx.ChangedConsumer(h, g, c)
 		}
 	}
@@ -352,7 +352,7 @@ func (w *resetWalk) pending(h *store.Head, g *store.Group) (done bool, err error
 		if _, err := r.Describe(record); err != nil || g.Hides(r.PendingEntry) {
 			return true, err
 		}
-		e := g.Retry.AfterReset(r.PendingEntry, w.fromMS, tx.NowMS)
+		e := pendingAfterReset(g.Retry, r.PendingEntry, w.fromMS, tx.NowMS)
 		if e == r.PendingEntry {
 			return true, nil
 		}
@@ -360,4 +360,45 @@ func (w *resetWalk) pending(h *store.Head, g *store.Group) (done bool, err error
 		return true, keyspace.FirstError(groups.RewriteRun(tx, h, g, start, e), tx.AwaitTimeout(h, g, e))
 	})
 	return done, err
+}
+
+// pendingAfterReset returns a pending entry with the times that it has after a reset from fromMS. p may be nil.
+func pendingAfterReset(p *store.RetryPolicy, e store.PendingEntry, fromMS, nowMS int64) store.PendingEntry {
+	if e.CID != 0 {
+		if notAfter(nowMS, &e.Time) {
+			e.Turn = p.Taken(e)
+		}
+		return e
+	}
+	if p == nil || e.State == protocol.TurnNone || e.Delayed {
+		return e
+	}
+	pauseMS := int64(p.PauseMS(e.Deliveries))
+	switch atMS := int64(e.At); {
+	case e.Final():
+		notAfter(nowMS, &e.At)
+	case atMS <= nowMS+pauseMS: // it may have been released since the reset
+	case atMS <= fromMS: // its pause was over
+		e.At = uint64(nowMS)
+	case atMS <= fromMS+pauseMS:
+		e.At = uint64(nowMS + pauseMS)
+	} // a later time is from XNACK DELAY, and stays like that of a delayed entry
+	return e
+}
+
+// notAfter lowers each of some times to mostMS, and reports whether one has changed.
+func notAfter[T int64 | uint64](mostMS int64, times ...*T) (changed bool) {
+	for _, t := range times {
+		if *t > T(mostMS) {
+			*t, changed = T(mostMS), true
+		}
+	}
+	return changed
+}
+
+// walkAgainAfterReset notes that a stream has got a name, which a walk that is under way may have passed.
+func walkAgainAfterReset(tx *store.Tx) {
+	if sys := tx.State.Sys; sys.Reset.Walks() {
+		sys.Reset.Again, sys.Dirty = true, true
+	}
 }

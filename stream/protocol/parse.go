@@ -112,7 +112,7 @@ func parseBound(b []byte, seq uint64, inward func(streamid.ID) (streamid.ID, err
 	return id, nil
 }
 
-// ParseNamedIDs is store.ParseIDs for a command that Redis lacks. Its refusal names the word that is no ID.
+// ParseNamedIDs is ParseIDs for a command that Redis lacks. Its refusal names the word that is no ID.
 func ParseNamedIDs(words [][]byte) ([]streamid.ID, *resp.Value) {
 	ids := make([]streamid.ID, len(words))
 	for i, w := range words {

@@ -147,3 +147,37 @@ func TextOrNull(s string) resp.Value {
 	}
 	return resp.BulkString(s)
 }
+
+// PlainOptions returns argv with plain values in argv[from:to], which holds options and their values in turn. It does not change argv.
+func PlainOptions(argv [][]byte, from, to int) ([][]byte, *resp.Value) {
+	out, copied := argv, false
+	for i := from; i+1 < to; i += 2 {
+		plain, err := PlainValue(string(argv[i]), string(argv[i+1]))
+		if err != nil {
+			return argv, new(resp.Err("ERR " + err.Error()))
+		}
+		if plain == string(argv[i+1]) {
+			continue
+		}
+		if !copied {
+			out, copied = slices.Clone(argv), true
+		}
+		out[i+1] = []byte(plain)
+	}
+	return out, nil
+}
+
+// Resolver returns the words for the record of a command. With a refusal it returns words that it would refuse again.
+type Resolver func(argv [][]byte) ([][]byte, *resp.Value)
+
+// Resolve serves as Command.Resolve.
+func (r Resolver) Resolve(argv [][]byte) [][]byte {
+	argv, _ = r(argv)
+	return argv
+}
+
+// Check serves as Command.Check.
+func (r Resolver) Check(argv [][]byte) *resp.Value {
+	_, refusal := r(argv)
+	return refusal
+}

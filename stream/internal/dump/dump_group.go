@@ -46,7 +46,7 @@ func (d *Dumper) GroupHead(g *store.Group) *GroupDump {
 }
 
 func (g *GroupDump) Finish() rdb.Group {
-	g.Policy = g.From.Retry.Dumped(g.turns, g.index)
+	g.Policy = dumpedPolicy(g.From.Retry, g.turns, g.index)
 	return g.Group
 }
 
@@ -140,4 +140,21 @@ func (d *Dumper) owner(g *GroupDump, cid uint64) error {
 		return err
 	}
 	return d.consumer(g, c)
+}
+
+// dumpedPolicy returns p for a payload, or nil if p is nil. turns are those of the entries without an owner, and
+// index has the index of each consumer by its number.
+func dumpedPolicy(p *store.RetryPolicy, turns []protocol.Turn, index map[uint64]int) []byte {
+	if p == nil {
+		return nil
+	}
+	b := keyspace.AppendUvarints(p.GroupRules.Append([]byte{protocol.DumpedPolicyVersion}), p.Redeliveries, p.DeadLetters, p.DeadRun)
+	for _, t := range turns {
+		place := 0
+		if i, ok := index[t.Owner]; ok {
+			place = i + 1
+		}
+		b = keyspace.AppendUvarints(append(b, byte(t.State)), t.At, uint64(place))
+	}
+	return b
 }

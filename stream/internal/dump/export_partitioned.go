@@ -235,7 +235,7 @@ func mergeGroup(s *rdb.Stream, of *store.Group, parts []holder) (rdb.Group, erro
 			policy.Paused = policy.Paused || p.Paused // DEAD-PAUSE pauses one partition
 		}
 	}
-	out.Policy = policy.Dumped(nil, nil)
+	out.Policy = dumpedPolicy(policy, nil, nil)
 	if out.EntriesRead != protocol.UnknownRead {
 		return out, nil
 	}

@@ -105,7 +105,7 @@ func restoreOrder(tx *store.Tx, h *store.Head, g *store.Group, from *rdb.Group) 
 	}
 	entries := tx.EntryCursor(h)
 	for i := 0; i < len(from.Order.Parked) && err == nil; i++ {
-		err = b.RestoreParked(entries, from.Order.Parked[i])
+		err = restoreParkedID(b, entries, from.Order.Parked[i])
 	}
 	if err = keyspace.FirstError(err, entries.Close()); err != nil {
 		return fmt.Errorf("order of group %q: %w", g.Name, err)
@@ -170,4 +170,16 @@ func ForgetHeld(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID) err
 	}
 	tx.ChangedGroup(h, g)
 	return b.Drop(k, id)
+}
+
+// restoreParkedID parks id, or makes it ready if its key is free.
+func restoreParkedID(b store.BusyKeys, entries *store.EntryCursor, id streamid.ID) error {
+	if b.H.Length == 0 {
+		return nil
+	}
+	raw, ok, err := entries.Get(id)
+	if err != nil || !ok {
+		return err
+	}
+	return b.LineUp(b.HashOf(raw), id)
 }

@@ -42,7 +42,7 @@ var XAdd = keyspace.Command{
 		Summary:    "Adds an entry to the end of a stream, which need not exist before.",
 		Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
 		Check:      func(argv [][]byte) *resp.Value { return checkAddAt(level.WrongUnitsAreRefused, argv) },
-		Resolve:    store.Resolver(resolveXAdd).Resolve,
+		Resolve:    protocol.Resolver(resolveXAdd).Resolve,
 	},
 	CheckAt: checkAddAt,
 	Work:    retention.TrimWork,
@@ -63,7 +63,7 @@ func resolveXAdd(argv [][]byte) ([][]byte, *resp.Value) {
 		return argv, nil
 	}
 	if a, _ := protocol.ParseAdd(argv); a.Delay.Index != 0 {
-		return store.PlainOptions(argv, a.Delay.Index, a.Delay.Index+2)
+		return protocol.PlainOptions(argv, a.Delay.Index, a.Delay.Index+2)
 	}
 	return argv, nil
 }
@@ -262,7 +262,7 @@ func checkAddAt(featureLevel uint8, argv [][]byte) *resp.Value {
 
 // checkSchedSet is groups.checkGroupCfgSetAt for XSCHED SET. No script can run that, so it needs no level.
 func checkSchedSet(argv [][]byte) *resp.Value {
-	refusal := store.Resolver(resolveSchedSet).Check(argv)
+	refusal := protocol.Resolver(resolveSchedSet).Check(argv)
 	outOfRange := refusal != nil && bytes.Equal(refusal.Str, errEvery.Str)
 	if !outOfRange {
 		return refusal

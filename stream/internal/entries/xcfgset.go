@@ -24,15 +24,15 @@ var XCfgSet = keyspace.Command{
 		Since:      "8.6.0", Group: "stream",
 		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, and which entries it deletes by itself or moves to the bucket.",
 		Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
-		Check:      store.Resolver(resolveCfgSet).Check,
-		Resolve:    store.Resolver(resolveCfgSet).Resolve,
+		Check:      protocol.Resolver(resolveCfgSet).Check,
+		Resolve:    protocol.Resolver(resolveCfgSet).Resolve,
 	},
 	Work: keyspace.Work{Fixed: 50 + retention.ScheduledLooks},
 	Run:  store.WithTx(runXCfgSet),
 }
 
 func resolveCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
-	return store.PlainOptions(argv, 2, len(argv))
+	return protocol.PlainOptions(argv, 2, len(argv))
 }
 
 func runXCfgSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -20,7 +20,7 @@ var xdel = keyspace.Command{
 		Since:      "5.0.0", Group: "stream",
 		Summary:    "Removes entries from a stream and counts them.",
 		Complexity: "O(K) for K IDs, however long the stream is.",
-		IDs:        store.IDsFrom(2, false),
+		IDs:        protocol.IDsFrom(2, false),
 	},
 	Work: keyspace.Work{Fixed: 100, Word: 10},
 	Run:  store.WithTx(runXDel),
@@ -35,13 +35,13 @@ func runXDel(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case h == nil:
 		return resp.Int(0), nil
 	}
-	ids, refusal := store.ParseIDs(argv[2:])
+	ids, refusal := protocol.ParseIDs(argv[2:])
 	if refusal != nil {
 		return *refusal, nil
 	}
 	n := int64(0)
 	f := retention.NewFinder(tx, h, len(ids))
-	err = store.EachRising(ids, func(i int, again bool) error {
+	err = retention.EachRising(ids, func(i int, again bool) error {
 		if again {
 			return nil
 		}
@@ -69,7 +69,7 @@ var xdelex = keyspace.Command{
 		Since:      "8.2.0", Group: "stream",
 		Summary:    "Removes entries from a stream, and says what happens to groups that still need them.",
 		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
-		IDs:        store.IDsCounted,
+		IDs:        protocol.IDsCounted,
 	},
 	Work: keyspace.Work{Fixed: 100, Word: 10, WordGroup: 24},
 	Run:  store.WithTx(runXDelEx), // without a Check, because Redis looks at the key before the options
@@ -130,13 +130,13 @@ func runXDelEx(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		return resp.Array(out...), nil
 	}
-	ids, refusal := store.ParseIDs(words)
+	ids, refusal := protocol.ParseIDs(words)
 	if refusal != nil {
 		return *refusal, nil
 	}
 	f := retention.NewFinder(tx, h, len(ids))
 	last := int64(IDMissing) // of the ID before
-	err = store.EachRising(ids, func(i int, again bool) error {
+	err = retention.EachRising(ids, func(i int, again bool) error {
 		if again && last == IDDeleted {
 			last = IDMissing
 		} else if !again {

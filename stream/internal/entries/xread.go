@@ -251,7 +251,7 @@ var lastID = keyspace.Command{
 			if h != nil {
 				last = h.Last
 			}
-			out[i] = store.IDValue(last)
+			out[i] = IDReply(last)
 		}
 		return resp.Array(out...), nil
 	}),

@@ -57,7 +57,7 @@ func selectEntries(tx *store.Tx, a *command.Read, f *filter.Filter, reads []Stre
 			continue
 		}
 		if !s.stoppedAt.IsZero() {
-			s.take.Add(resp.Array(store.IDValue(s.stoppedAt), resp.NullArray()))
+			s.take.Add(resp.Array(IDReply(s.stoppedAt), resp.NullArray()))
 		}
 		if len(s.take.Entries) > 0 {
 			tx.Served(a.Keys[i], len(a.Keys))
@@ -92,7 +92,7 @@ func selectNext(tx *store.Tx, s *selection, f *filter.Filter) error {
 		case err != nil:
 		case ok:
 			var v resp.Value
-			if v, err = store.EntryValue(id, raw); err == nil {
+			if v, err = Reply(id, raw); err == nil {
 				s.take.Add(v)
 			}
 		case limit.Skips <= 0:

@@ -62,7 +62,7 @@ var XSchedSet = keyspace.Command{
 		Summary:    "Adds an entry to a stream again and again, with a period or at the times of a cron expression.",
 		Complexity: "O(N) for an entry of N bytes.",
 		Check:      checkSchedSet,
-		Resolve:    store.Resolver(resolveSchedSet).Resolve,
+		Resolve:    protocol.Resolver(resolveSchedSet).Resolve,
 		ResolveAt: func(featureLevel uint8, argv [][]byte) [][]byte {
 			argv, _ = resolveSchedSetAt(featureLevel, argv)
 			return argv
@@ -97,7 +97,7 @@ func resolveSchedSetAt(featureLevel uint8, argv [][]byte) ([][]byte, *resp.Value
 	for id < len(argv) && string(argv[id]) != "*" {
 		id += 2
 	}
-	argv, refusal := store.PlainOptions(argv, 4, min(id, len(argv)))
+	argv, refusal := protocol.PlainOptions(argv, 4, min(id, len(argv)))
 	if refusal != nil {
 		return argv, refusal
 	}
@@ -334,7 +334,7 @@ func runXSchedList(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // ScheduledRow returns an element of the reply to XSCHED LIST.
 func ScheduledRow(tx *store.Tx, ticket streamid.ID, s *protocol.Scheduled, full bool) (resp.Value, error) {
-	fields, err := store.EntryElems(s.Entry, 0)
+	fields, err := replyElems(s.Entry, 0)
 	row := []resp.Value{TicketValue(ticket), resp.Int(int64(ticket.MS)), protocol.TextOrNull(string(s.Name)), resp.Array(fields...)}
 	if err != nil || !full {
 		return resp.Array(row...), err
@@ -361,3 +361,44 @@ func ScheduledRow(tx *store.Tx, ticket streamid.ID, s *protocol.Scheduled, full 
 	}
 	return resp.Array(append(row, resp.Map(rule...))...), nil
 }
+
+// Reply returns the reply [id, [field, value, …]]. It copies raw.
+func Reply(id streamid.ID, raw []byte) (resp.Value, error) { return ReplyWith(id, raw, 0) }
+
+// ReplyWith is Reply with extra more elements after the fields: Elems[2:],
+// which the caller fills.
+func ReplyWith(id streamid.ID, raw []byte, extra int) (resp.Value, error) {
+	// Two allocations: one for the text of the ID and the copy, one for all elements.
+	buf := id.Append(make([]byte, 0, 41+len(raw)))
+	n := len(buf)
+	buf = append(buf, raw...)
+	elems, err := replyElems(buf[n:], 2+extra)
+	if err != nil {
+		return resp.Value{}, fmt.Errorf("entry %v: %w", id, err)
+	}
+	elems[0] = resp.Bulk(buf[:n:n])
+	elems[1] = resp.Array(elems[2+extra:]...)
+	return resp.Array(elems[: 2+extra : 2+extra]...), nil
+}
+
+// replyElems returns the fields and values of raw as reply elements, after head empty
+// elements that the caller fills. They share memory with raw.
+func replyElems(raw []byte, head int) ([]resp.Value, error) {
+	r := keyspace.NewReader(raw)
+	pairs := r.Uvarint()
+	if pairs > uint64(len(raw)) {
+		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
+	}
+	elems := make([]resp.Value, head, head+2*int(pairs))
+	for range 2 * pairs {
+		elems = append(elems, resp.Bulk(r.Bytes()))
+	}
+	protocol.ReadEnd(&r)
+	if !r.Done() {
+		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
+	}
+	return elems, nil
+}
+
+// IDReply returns id as a bulk string.
+func IDReply(id streamid.ID) resp.Value { return resp.Bulk(id.Append(make([]byte, 0, 24))) }

@@ -34,7 +34,7 @@ var mirrorDue = keyspace.Command{
 const maxDueTickets, maxDueBytes = 16 * feedEntries, 16 * feedBytes
 
 func runMirrorDue(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	ids, refusal := store.ParseIDs(argv[2:])
+	ids, refusal := protocol.ParseIDs(argv[2:])
 	if refusal != nil {
 		return *refusal, nil
 	}

@@ -81,7 +81,7 @@ var cutsCmd = keyspace.Command{
 }
 
 func runCuts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	ids, refusal := store.ParseIDs(argv[2:4])
+	ids, refusal := protocol.ParseIDs(argv[2:4])
 	chunks, ok := keyspace.ParseUnsigned(argv[4])
 	if refusal != nil || !ok || chunks == 0 || chunks > retention.MaxCountWork/feedCuts {
 		return command.ErrSyntax, nil
@@ -118,7 +118,7 @@ var countsCmd = keyspace.Command{
 }
 
 func runCounts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	ids, refusal := store.ParseIDs(argv[2:])
+	ids, refusal := protocol.ParseIDs(argv[2:])
 	if refusal != nil || len(ids) > 1+feedCuts {
 		return command.ErrSyntax, nil
 	}

@@ -30,7 +30,7 @@ var mirrorPart = keyspace.Command{
 
 func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	number, _ := keyspace.ParseUnsigned(argv[5])
-	watermark, refusal := store.ParseIDs(argv[6:])
+	watermark, refusal := protocol.ParseIDs(argv[6:])
 	if refusal != nil || len(watermark) > 1 || len(watermark) == 1 && watermark[0].MS > math.MaxInt64 {
 		return command.ErrSyntax, nil
 	}

@@ -35,7 +35,7 @@ func LedgerNeeds(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.L
 			return needs, err
 		}
 		if waiting = uint64(retries); !g.Waits() {
-			waiting += uint64(min(g.CountFresh(h), protocol.MaxLimit))
+			waiting += uint64(min(CountFresh(g, h), protocol.MaxLimit))
 		}
 	}
 	for k := range protocol.LimitKinds {

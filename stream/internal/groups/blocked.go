@@ -58,7 +58,7 @@ func ReadyXReadGroup(tx *store.Tx, a *command.Read) (bool, error) {
 }
 
 // readAsks reports whether a read would make its partition ask for another allowance, or its group count its places again.
-func readAsks(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
+func readAsks(tx *store.Tx, r *StreamRead, a *command.Read) (bool, error) {
 	if mustRecount(tx, r.H, r.G) {
 		return true, nil
 	}
@@ -72,9 +72,9 @@ func readAsks(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
 // claims. The answer is also true after many entries that do not exist: then the call itself has to run,
 // because it notes that they can be skipped. In an ordered group one is enough, because the call frees its key. It is true at an absent
 // cold block too, because the call has the block loaded.
-func canClaim(tx *store.Tx, r *store.GroupRead, below uint64) (ok bool, err error) {
+func canClaim(tx *store.Tx, r *StreamRead, below uint64) (ok bool, err error) {
 	skips := protocol.MaxClaimSkips
-	_, err = tx.EachClaimable(r, below, &skips, func(streamid.ID, []byte, store.PendingEntry) (bool, error) {
+	_, err = eachClaimable(tx, r, below, &skips, func(streamid.ID, []byte, store.PendingEntry) (bool, error) {
 		ok = true
 		return false, nil
 	})
@@ -120,7 +120,7 @@ func Stock(tx *store.Tx, key []byte, group string) (int, error) {
 			return 0, err
 		}
 	}
-	fresh := g.CountFresh(h)
+	fresh := CountFresh(g, h)
 	if g.Waits() && tx.Level >= level.GroupLedger {
 		fresh = 0
 	}

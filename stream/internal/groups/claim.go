@@ -4,6 +4,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/lang/filter"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/streamid"
@@ -51,9 +52,9 @@ func (a *ClaimArgs) apply(p store.PendingEntry) store.PendingEntry {
 // Reply returns a claimed entry as it is answered: only its ID with JUSTID.
 func (a *ClaimArgs) Reply(id streamid.ID, raw []byte) (resp.Value, error) {
 	if a.JustID {
-		return store.IDValue(id), nil
+		return entries.IDReply(id), nil
 	}
-	return store.EntryValue(id, raw)
+	return entries.Reply(id, raw)
 }
 
 // Claimable is an ID with its pending entry, and with the entry of the stream.

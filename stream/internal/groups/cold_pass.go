@@ -36,7 +36,7 @@ const (
 )
 
 // passOver reports whether err is a miss after which the call goes on with other entries.
-func passOver(tx *store.Tx, r *store.GroupRead, limit *protocol.ReadLimit, err error) bool {
+func passOver(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, err error) bool {
 	m, ok := errors.AsType[*cold.Miss](err)
 	if !ok || tx.Level < level.Four || tx.Batch == nil {
 		return false
@@ -49,7 +49,7 @@ func passOver(tx *store.Tx, r *store.GroupRead, limit *protocol.ReadLimit, err e
 }
 
 // getOrPass is entries.get for an entry that the call may pass over. passed reports whether it has to.
-func getOrPass(tx *store.Tx, r *store.GroupRead, limit *protocol.ReadLimit, entries *store.EntryCursor, id streamid.ID) (raw []byte, exists, passed bool, err error) {
+func getOrPass(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, entries *store.EntryCursor, id streamid.ID) (raw []byte, exists, passed bool, err error) {
 	if len(r.Absent) > 0 && r.H.IsCold(id) && !id.Less(r.H.First) {
 		within := func(ref cold.Ref) bool { return !id.Less(ref.First) && !ref.Last.Less(id) }
 		if len(r.Absent) >= maxPassedBlocks || slices.ContainsFunc(r.Absent, within) {
@@ -113,11 +113,11 @@ func (o *orderedRead) takeLocal(below uint64, entries *store.EntryCursor) (err e
 
 // missUnanswered returns the miss of a call that has passed over entries and has none to answer. But a call that has
 // reached a bound of its work must not be undone, because the next one would get no further.
-func missUnanswered(tx *store.Tx, reads []store.GroupRead, limit *protocol.ReadLimit) error {
+func missUnanswered(tx *store.Tx, reads []StreamRead, limit *protocol.ReadLimit) error {
 	if limit.Passed == nil || limit.Entries > 0 {
 		return nil
 	}
-	if limit.Skips > 0 && limit.Examined < entries.MaxExamined && !limit.Dropped && tx.ColdWeight() < store.MaxColdPassed {
+	if limit.Skips > 0 && limit.Examined < entries.MaxExamined && !limit.Dropped && tx.ColdWeight() < MaxColdPassed {
 		tx.Missing = limit.Passed
 		tx.Missing.Passed = true
 		return tx.Missing

@@ -182,7 +182,7 @@ func addLetter(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, e st
 	if err != nil {
 		return false, err
 	}
-	if to == h || !takes || !h.SendsLettersTo(to) || tx.MirrorOf(name) != nil { // to is h after a RENAME below level 3
+	if to == h || !takes || !sendsLettersTo(h, to) || tx.MirrorOf(name) != nil { // to is h after a RENAME below level 3
 		p.StuckMS = min(max(2*p.StuckMS, minStuckMS), maxStuckMS)
 		p.StuckUntilMS = uint64(tx.NowMS) + p.StuckMS
 		return false, tx.StepRead(len(raw))
@@ -228,4 +228,12 @@ func nameInLetters(tx *store.Tx, key []byte) []byte {
 		return key
 	}
 	return database.Of(key).Name(key)
+}
+
+// sendsLettersTo reports whether to, which may be nil, is of the kind that takes the letters of h.
+func sendsLettersTo(h *store.Head, to *store.Head) bool {
+	if h.IsPartition() {
+		return to.IsPartition() && to.Part.Phase != store.PhaseClosed
+	}
+	return to == nil || to.Part == nil
 }

@@ -16,7 +16,7 @@ import (
 
 // deliver returns new entries and makes them pending for the consumer. If the call claims, entries that
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
-func deliver(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
+func deliver(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
 	c, err := tx.Attend(r.H, r.G, a.Consumer)
 	if err == nil {
 		err = prepareLimits(tx, r, a)
@@ -42,7 +42,7 @@ func deliver(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.
 }
 
 // fill is deliver for the consumer c, once RATE has bounded take.
-func fill(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
+func fill(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
 	if take.Limit.Isolation.OnlyLast {
 		return fillPending(tx, r, c, a, take)
 	}
@@ -64,7 +64,7 @@ func fill(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, 
 }
 
 // fillPending takes the pending entries that come again.
-func fillPending(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
+func fillPending(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
 	switch r.Owned = lacksPlace(tx, r.H, r.G); {
 	case r.G.Retry.On() && r.Owned:
 	case r.G.Retry.On() && !a.NoAck:
@@ -79,7 +79,7 @@ func fillPending(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command
 }
 
 // fillFresh takes the new entries, and the ready ones of an ordered group.
-func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
+func fillFresh(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
 	extra, limit := claimColumns(a), take.Limit
 	room := roomForNew(tx, r.H, r.G)
 	if r.Cut || room <= 0 || r.G.Waits() {
@@ -130,17 +130,17 @@ func fillFresh(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.R
 		}
 		return !take.Full() && (only == nil || limit.Skips > 0), nil
 	})
-	return tx.CutAt(r, limit, err)
+	return cutAtMiss(tx, r, limit, err)
 }
 
 // hasFresh reports whether the group has new or ready entries, and MAX-PENDING allows one.
-func hasFresh(tx *store.Tx, r *store.GroupRead) bool {
+func hasFresh(tx *store.Tx, r *StreamRead) bool {
 	return (r.HasNew() || r.G.ReadyParked(r.H) > 0 || r.G.Refilters()) && roomForNew(tx, r.H, r.G) > 0
 }
 
 // deliverNew makes id pending for c, delivered once. The entry may be pending already, if
 // XGROUP SETID moved the group back. Under a retry policy its earlier deliveries still count then.
-func deliverNew(tx *store.Tx, r *store.GroupRead, c *store.Consumer, id streamid.ID) error {
+func deliverNew(tx *store.Tx, r *StreamRead, c *store.Consumer, id streamid.ID) error {
 	c.ActiveMS = tx.NowMS
 	p := store.PendingEntry{Time: uint64(tx.NowMS), Deliveries: 1}
 	old, ok, err := tx.GetPending(r.H, r.G, id)
@@ -158,9 +158,9 @@ func deliverNew(tx *store.Tx, r *store.GroupRead, c *store.Consumer, id streamid
 
 // deliverClaimed gives c the entries of the group that have been pending for MinIdleMS, those
 // pending for the longest time first. Entries that were deleted from the stream are skipped, or leave an ordered group.
-func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdleMS int64, take *readTake) error {
+func deliverClaimed(tx *store.Tx, r *StreamRead, c *store.Consumer, minIdleMS int64, take *readTake) error {
 	gone := maxGoneRetries
-	next, err := tx.EachClaimable(r, store.ClaimableBelow(tx.NowMS, minIdleMS), &take.Limit.Skips, func(id streamid.ID, raw []byte, p store.PendingEntry) (bool, error) {
+	next, err := eachClaimable(tx, r, store.ClaimableBelow(tx.NowMS, minIdleMS), &take.Limit.Skips, func(id streamid.ID, raw []byte, p store.PendingEntry) (bool, error) {
 		if take.Full() || gone == 0 || p.CID == 0 && lacksPlace(tx, r.H, r.G) {
 			return false, nil
 		}
@@ -168,7 +168,7 @@ func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdle
 			gone--
 			return true, retention.DropGone(tx, r.H, r.G, id)
 		}
-		v, err := store.EntryValueWith(id, raw, 2)
+		v, err := entries.ReplyWith(id, raw, 2)
 		if err != nil {
 			return false, err
 		}
@@ -183,8 +183,8 @@ func deliverClaimed(tx *store.Tx, r *store.GroupRead, c *store.Consumer, minIdle
 	if err != nil && passOver(tx, r, take.Limit, err) {
 		err = nil
 	}
-	if err = tx.CutAt(r, take.Limit, err); err == nil && !r.Owned {
-		tx.SkippedTo(r.H, r.G, next)
+	if err = cutAtMiss(tx, r, take.Limit, err); err == nil && !r.Owned {
+		noteSkippedTo(tx, r.H, r.G, next)
 	}
 	return err
 }
@@ -200,8 +200,8 @@ func claimColumns(a *command.Read) int {
 // readTake collects the entries that an XREADGROUP takes from one stream.
 type readTake struct {
 	entries.Take
-	spare   []byte           // unused memory, into which addNew encodes the next entries
-	tracked *store.GroupRead // lists the entries; nil unless the result is stored
+	spare   []byte      // unused memory, into which addNew encodes the next entries
+	tracked *StreamRead // lists the entries; nil unless the result is stored
 }
 
 func newReadTake(key []byte, a *command.Read, limit *protocol.ReadLimit) readTake {
@@ -215,7 +215,7 @@ func (t *readTake) addNew(id streamid.ID, raw []byte, extra int) error {
 		listNew(t.tracked, id)
 	}
 	if extra > 0 || t.Fields != nil {
-		v, err := store.EntryValueWith(id, raw, extra)
+		v, err := entries.ReplyWith(id, raw, extra)
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func groupFilter(tx *store.Tx, g *store.Group, limit *protocol.ReadLimit) (*filt
 }
 
 // matchesNew is matches for a new entry of the group, whose filter is f. If f fails on the entry, the group keeps it as unfiltered.
-func matchesNew(tx *store.Tx, r *store.GroupRead, f *filter.Filter, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (bool, error) {
+func matchesNew(tx *store.Tx, r *StreamRead, f *filter.Filter, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (bool, error) {
 	ok, undecided, err := decide(tx, r.G, f, id, raw, limit)
 	if err != nil || !undecided || retention.MissEnded(tx, r.H, r.G, raw) {
 		return ok, err

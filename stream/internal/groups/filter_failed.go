@@ -89,7 +89,7 @@ func walkForNewFilter(tx *store.Tx, h *store.Head, g *store.Group) (store.Refilt
 // refilterRead is the part of an XREADGROUP that walks over the unfiltered entries of one group.
 type refilterRead struct {
 	tx      *store.Tx
-	r       *store.GroupRead
+	r       *StreamRead
 	c       *store.Consumer
 	a       *command.Read
 	take    *readTake
@@ -98,7 +98,7 @@ type refilterRead struct {
 }
 
 // deliverRefiltered gives c the unfiltered entries that the present filter accepts. It leaves half of the call's units to new entries.
-func deliverRefiltered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, a *command.Read, take *readTake) error {
+func deliverRefiltered(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
 	g, limit := r.G, take.Limit
 	if !g.Refilters() || take.Full() || limit.Skips <= 0 {
 		return nil
@@ -149,7 +149,7 @@ func (w *refilterRead) visit(id streamid.ID, p store.PendingEntry) (done bool, _
 	}
 	raw, exists, passed, err := getOrPass(tx, w.r, limit, w.entries, id)
 	if err != nil || passed {
-		return false, tx.CutAt(w.r, limit, err)
+		return false, cutAtMiss(tx, w.r, limit, err)
 	}
 	if !exists || tx.Ended(h, raw) {
 		return true, retention.DropGone(tx, h, g, id)

@@ -19,7 +19,7 @@ func runsLast(tx *store.Tx, g *store.Group, c *store.Consumer) bool {
 // entries has timed out within the length of a cycle. The latter counts because another consumer may have taken that entry.
 func leavesJobs(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer) (found bool, err error) {
 	leftMS, nowMS := c.Hand.LeftMS, uint64(tx.NowMS)
-	leftLately := leftMS != 0 && leftMS <= nowMS && nowMS < leftMS+g.HoldMS()+g.CycleMS()
+	leftLately := leftMS != 0 && leftMS <= nowMS && nowMS < leftMS+g.HoldMS()+isolationCycleMS(g)
 	if leftLately || c.Pending == 0 {
 		return leftLately, nil
 	}

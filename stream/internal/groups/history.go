@@ -4,6 +4,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -12,7 +13,7 @@ import (
 // history returns the pending entries of the consumer after r.after, and counts one more delivery of
 // each. A pending entry that was deleted from the stream is returned without fields, and not
 // counted.
-func history(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
+func history(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
 	defer Uncounted(tx, r.G)()
 	c, err := tx.Attend(r.H, r.G, a.Consumer)
 	if err != nil {
@@ -40,7 +41,7 @@ func history(tx *store.Tx, r *store.GroupRead, a *command.Read, limit *protocol.
 
 // historyRetaker returns the Retaker for a history of c. One that is a piece of a read leaves all last deliveries to ">", because
 // c may hold entries in the other pieces.
-func historyRetaker(tx *store.Tx, r *store.GroupRead, c *store.Consumer, isPiece bool) (Retaker, error) {
+func historyRetaker(tx *store.Tx, r *StreamRead, c *store.Consumer, isPiece bool) (Retaker, error) {
 	t, err := newRetaker(tx, r.H, r.G, c)
 	t.BarsLast = isPiece
 	return t, err
@@ -49,7 +50,7 @@ func historyRetaker(tx *store.Tx, r *store.GroupRead, c *store.Consumer, isPiece
 // eachOfHistory takes the pending entries of c after r.after, and then calls f on each. exists says whether
 // the entry is still in the stream. One that is withheld is not taken, but f gets it. The walk ends after some thousands
 // of those or at store.maxWalkBlockBytes, even if it has taken nothing.
-func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *readTake, withheld func(store.PendingEntry) bool,
+func eachOfHistory(tx *store.Tx, r *StreamRead, c *store.Consumer, take *readTake, withheld func(store.PendingEntry) bool,
 	f func(id streamid.ID, p store.PendingEntry, exists bool) error,
 ) error {
 	from, err := r.After.Succ()
@@ -66,7 +67,7 @@ func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *re
 		}
 		raw, ok, err := existing.Get(id)
 		if err != nil {
-			return false, tx.CutAt(r, take.Limit, err)
+			return false, cutAtMiss(tx, r, take.Limit, err)
 		}
 		if ok = ok && !tx.Ended(r.H, raw); ok && withheld(p) {
 			take.Limit.Skips -= 2 + len(raw)/keyspace.ReadUnit
@@ -77,9 +78,9 @@ func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *re
 			r.Unfinished = true
 			return false, nil
 		}
-		v := resp.Array(store.IDValue(id), resp.NullArray())
+		v := resp.Array(entries.IDReply(id), resp.NullArray())
 		if ok {
-			if v, err = store.EntryValue(id, raw); err != nil {
+			if v, err = entries.Reply(id, raw); err != nil {
 				return false, err
 			}
 		}
@@ -90,7 +91,7 @@ func eachOfHistory(tx *store.Tx, r *store.GroupRead, c *store.Consumer, take *re
 }
 
 // DeliverAgain counts one more delivery of the pending entry id to its owner c.
-func DeliverAgain(tx *store.Tx, r *store.GroupRead, c *store.Consumer, id streamid.ID, p store.PendingEntry) error {
+func DeliverAgain(tx *store.Tx, r *StreamRead, c *store.Consumer, id streamid.ID, p store.PendingEntry) error {
 	p.Time = uint64(tx.NowMS)
 	p.Delivered()
 	return tx.MovePending(r.H, r.G, id, c, p)

@@ -63,7 +63,7 @@ func allowed(tx *store.Tx, h *store.Head, g *store.Group, retries, fresh int) in
 }
 
 // prepareLimits frees the places of entries that have timed out, and lets a partition ask for what the read will lack.
-func prepareLimits(tx *store.Tx, r *store.GroupRead, a *command.Read) error {
+func prepareLimits(tx *store.Tx, r *StreamRead, a *command.Read) error {
 	_, _, err := endTimedOut(tx, r.H, r.G)
 	if err == nil && mustRecount(tx, r.H, r.G) {
 		err = recountOwnerless(tx, r.H, r.G)

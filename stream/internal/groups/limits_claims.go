@@ -130,10 +130,10 @@ func keptTokens(tx *store.Tx, g *store.Group) int64 {
 }
 
 // claimLacksAllowance reports whether a read with CLAIM could take an entry but for the allowances of its partition, and has yet to say so.
-func claimLacksAllowance(tx *store.Tx, r *store.GroupRead, a *command.Read) (bool, error) {
+func claimLacksAllowance(tx *store.Tx, r *StreamRead, a *command.Read) (bool, error) {
 	claims := a.Claims && tx.HasAllowances(r.H, r.G) && !r.G.Retry.On() && !r.G.Paused()
 	if !claims || tx.KeepsFor(r.G, protocol.OfMaxPending) || tx.KeepsFor(r.G, protocol.OfRate) || rateLeft(tx, r.H, r.G) > 0 && !lacksPlace(tx, r.H, r.G) {
 		return false, nil
 	}
-	return canClaim(tx, &store.GroupRead{H: r.H, G: r.G}, store.ClaimableBelow(tx.NowMS, a.MinIdleMS))
+	return canClaim(tx, &StreamRead{H: r.H, G: r.G}, store.ClaimableBelow(tx.NowMS, a.MinIdleMS))
 }

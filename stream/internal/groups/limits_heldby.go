@@ -16,7 +16,7 @@ func ShowsHeldBy(tx *store.Tx, g *store.Group) bool {
 // other partitions then lack their units only because nobody reads.
 func ShownHeldBy(tx *store.Tx, h *store.Head, g *store.Group) (string, error) {
 	held, err := heldBy(tx, h, g)
-	if held == "" && tx.HasAllowances(h, g) && !g.Withholds() && allowed(tx, h, g, 0, g.CountFresh(h)) > 0 {
+	if held == "" && tx.HasAllowances(h, g) && !g.Withholds() && allowed(tx, h, g, 0, CountFresh(g, h)) > 0 {
 		held = protocol.HeldByNothing
 	}
 	return held, err

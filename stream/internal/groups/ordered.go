@@ -22,14 +22,14 @@ var (
 // refuseNoAck and refuseForce return the refusals of these options by the ordered or fair group g.
 func refuseNoAck(g *store.Group) *resp.Value {
 	if g.Fair() {
-		return &store.ErrFairNoAck
+		return &errFairNoAck
 	}
 	return &errOrderedNoAck
 }
 
 func refuseForce(g *store.Group) resp.Value {
 	if g.Fair() {
-		return store.ErrFairForce
+		return errFairForce
 	}
 	return errOrderedForce
 }

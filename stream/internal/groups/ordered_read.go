@@ -15,7 +15,7 @@ const maxTrimmedParked = 1000
 // orderedRead is the part of an XREADGROUP that takes ready and new entries from one ordered group.
 type orderedRead struct {
 	store.BusyKeys
-	r      *store.GroupRead
+	r      *StreamRead
 	c      *store.Consumer
 	take   *readTake
 	extra  int    // see readTake.addNew
@@ -23,7 +23,7 @@ type orderedRead struct {
 }
 
 // deliverOrdered gives c the ready entries of an ordered group, and new entries whose keys are free.
-func deliverOrdered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra int, take *readTake) error {
+func deliverOrdered(tx *store.Tx, r *StreamRead, c *store.Consumer, extra int, take *readTake) error {
 	if !r.HasNew() && r.G.Parked() == 0 {
 		return nil
 	}
@@ -43,7 +43,7 @@ func deliverOrdered(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 	} else {
 		err = o.takeReadyFirst()
 	}
-	if err = tx.CutAt(r, take.Limit, err); err != nil {
+	if err = cutAtMiss(tx, r, take.Limit, err); err != nil {
 		return err
 	}
 	if len(take.Entries) == 0 && (r.HasNew() || o.Ready > 0 || r.G.Rewinding()) {

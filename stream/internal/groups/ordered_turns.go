@@ -39,7 +39,7 @@ const (
 	floodKeys       = 32
 	maxOrderedAhead = 1 << 15
 	// maxColdAhead bounds the cold blocks of the work before the line, in bytes.
-	maxColdAhead = store.MaxColdPassed / 2
+	maxColdAhead = MaxColdPassed / 2
 )
 
 // takesTurns reports whether the call has both the line and the position to serve in turn.

@@ -14,7 +14,7 @@ import (
 var onlyStream = entries.ReadOrder{Positions: []int{0}}
 
 // orderOfGroupReads returns the order of the streams of an XREADGROUP.
-func orderOfGroupReads(tx *store.Tx, a *command.Read, reads []store.GroupRead) (entries.ReadOrder, error) {
+func orderOfGroupReads(tx *store.Tx, a *command.Read, reads []StreamRead) (entries.ReadOrder, error) {
 	if len(reads) == 1 {
 		return onlyStream, nil
 	}
@@ -47,7 +47,7 @@ func orderOfGroupReads(tx *store.Tx, a *command.Read, reads []store.GroupRead) (
 }
 
 // repeatsStream reports whether a stream is named more than once.
-func repeatsStream(reads []store.GroupRead) bool {
+func repeatsStream(reads []StreamRead) bool {
 	seen := make(map[string]bool, len(reads))
 	for i := range reads {
 		seen[string(reads[i].H.Name)] = true
@@ -57,7 +57,7 @@ func repeatsStream(reads []store.GroupRead) bool {
 
 // longestWaitingFirst sorts the streams that seem to have entries by their last delivery to the consumer. The others keep their
 // places: if they came first, each call would visit them all, and if they came last, a busy stream would keep the call from them.
-func longestWaitingFirst(tx *store.Tx, positions []int, reads []store.GroupRead, name []byte) error {
+func longestWaitingFirst(tx *store.Tx, positions []int, reads []StreamRead, name []byte) error {
 	type waiting struct {
 		position int
 		sinceMS  int64

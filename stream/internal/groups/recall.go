@@ -179,7 +179,7 @@ func (r *recall) isMeantFor(h *store.Head, g *store.Group, c *store.Consumer, id
 
 // add puts an entry of a span into the reply, as the attempt has.
 func (r *recall) add(take *readTake, id streamid.ID, raw []byte, s store.IDSpan) error {
-	v, err := store.EntryValueWith(id, raw, claimColumns(r.args))
+	v, err := entries.ReplyWith(id, raw, claimColumns(r.args))
 	if err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func tracks(tx *store.Tx, a *command.Read) bool {
 }
 
 // isFenced reports whether an XREADGROUP, whose first stream is first, comes after its recall.
-func isFenced(tx *store.Tx, a *command.Read, first *store.GroupRead) (bool, error) {
+func isFenced(tx *store.Tx, a *command.Read, first *StreamRead) (bool, error) {
 	if !tracks(tx, a) {
 		return false, nil
 	}
@@ -222,7 +222,7 @@ func isFenced(tx *store.Tx, a *command.Read, first *store.GroupRead) (bool, erro
 }
 
 // storeResults notes what an XREADGROUP has delivered from each stream that it has come to.
-func storeResults(tx *store.Tx, a *command.Read, reads []store.GroupRead) error {
+func storeResults(tx *store.Tx, a *command.Read, reads []StreamRead) error {
 	if !tracks(tx, a) {
 		return nil
 	}
@@ -250,7 +250,7 @@ func storeResults(tx *store.Tx, a *command.Read, reads []store.GroupRead) error 
 }
 
 // listNew notes that the reply has an entry that was never delivered. The position of the group has yet to pass it, unless the group is ordered.
-func listNew(r *store.GroupRead, id streamid.ID) {
+func listNew(r *StreamRead, id streamid.ID) {
 	l := &r.Listed
 	isNext := l.Count > 0 && !l.Open.Again && !r.G.Ordered() && l.Open.Last == r.G.Delivered
 	if isNext {

@@ -42,7 +42,7 @@ const (
 
 // cyclePhase returns the facts that follow from the place of the present time in its cycle.
 func cyclePhase(tx *store.Tx, g *store.Group) protocol.Standing {
-	switch phaseMS := uint64(tx.NowMS) % g.CycleMS(); {
+	switch phaseMS := uint64(tx.NowMS) % isolationCycleMS(g); {
 	case phaseMS < g.RunningMS()*5/4: // a little more than a left entry needs to go silent
 		return protocol.CycleDrains | protocol.CycleServes
 	case phaseMS < g.RunningMS()*3: // the bound keeps the backlog of an outage from starving new entries
@@ -52,7 +52,7 @@ func cyclePhase(tx *store.Tx, g *store.Group) protocol.Standing {
 }
 
 // StandingOf returns the facts about a consumer in the stream of r. It finds Busy and leaves only on request, because they may take a scan.
-func StandingOf(tx *store.Tx, r *store.GroupRead, name []byte, withBusy bool) (s protocol.Standing, _ error) {
+func StandingOf(tx *store.Tx, r *StreamRead, name []byte, withBusy bool) (s protocol.Standing, _ error) {
 	c, err := tx.Consumer(r.H, r.G, name)
 	if err != nil {
 		return 0, err
@@ -137,7 +137,7 @@ func lastDueFor(tx *store.Tx, g *store.Group, c *store.Consumer, p store.Pending
 }
 
 // isolationOf applies the rules to a read. It changes nothing.
-func isolationOf(tx *store.Tx, a *command.Read, reads []store.GroupRead) (iso protocol.Isolation, err error) {
+func isolationOf(tx *store.Tx, a *command.Read, reads []StreamRead) (iso protocol.Isolation, err error) {
 	if tx.Level < level.LastDeliveriesAreAlone {
 		return iso, nil
 	}
@@ -169,7 +169,7 @@ func isolationOf(tx *store.Tx, a *command.Read, reads []store.GroupRead) (iso pr
 }
 
 // eachIsolated calls read for the streams of an XREADGROUP, in their order and under the rules of iso.
-func eachIsolated(iso protocol.Isolation, order entries.ReadOrder, reads []store.GroupRead, limit *protocol.ReadLimit, read func(i int) error) error {
+func eachIsolated(iso protocol.Isolation, order entries.ReadOrder, reads []StreamRead, limit *protocol.ReadLimit, read func(i int) error) error {
 	limit.Isolation = iso
 	limit.Isolation.BarsLast = iso.BarsLast || iso.DefersLast
 	if err := order.Each(limit, read); err != nil {
@@ -188,7 +188,7 @@ func eachIsolated(iso protocol.Isolation, order entries.ReadOrder, reads []store
 }
 
 // standingInAll returns the union of the standings in the streams of a read.
-func standingInAll(tx *store.Tx, a *command.Read, reads []store.GroupRead, withBusy bool) (all protocol.Standing, _ error) {
+func standingInAll(tx *store.Tx, a *command.Read, reads []StreamRead, withBusy bool) (all protocol.Standing, _ error) {
 	for i := range reads {
 		s, err := StandingOf(tx, &reads[i], a.Consumer, withBusy)
 		if err != nil {
@@ -200,7 +200,7 @@ func standingInAll(tx *store.Tx, a *command.Read, reads []store.GroupRead, withB
 }
 
 // keepWatch begins or ends the watch of the consumer of a whole read.
-func keepWatch(tx *store.Tx, a *command.Read, reads []store.GroupRead, iso protocol.Isolation) error {
+func keepWatch(tx *store.Tx, a *command.Read, reads []StreamRead, iso protocol.Isolation) error {
 	isNeedless := iso.Standing.Has(protocol.Watched) && !iso.Standing.Has(protocol.LastDue|protocol.RunsLast)
 	switch {
 	case iso.BeginsWatch(a):
@@ -212,7 +212,7 @@ func keepWatch(tx *store.Tx, a *command.Read, reads []store.GroupRead, iso proto
 }
 
 // setWatched marks the consumer of a read as watched in all its streams, or removes the marks.
-func setWatched(tx *store.Tx, a *command.Read, reads []store.GroupRead, watched bool) error {
+func setWatched(tx *store.Tx, a *command.Read, reads []StreamRead, watched bool) error {
 	for i := range reads {
 		r := &reads[i]
 		c, err := tx.Attend(r.H, r.G, a.Consumer)
@@ -229,7 +229,7 @@ func setWatched(tx *store.Tx, a *command.Read, reads []store.GroupRead, watched 
 }
 
 // owe notes that a read has left out the last delivery at the front of r, if there is one; see owedLastFirst.
-func owe(tx *store.Tx, r *store.GroupRead) error {
+func owe(tx *store.Tx, r *StreamRead) error {
 	if !tx.Isolates(r.G) {
 		return nil
 	}
@@ -242,7 +242,7 @@ func owe(tx *store.Tx, r *store.GroupRead) error {
 }
 
 // SurveyStandings is _XREADY with command.ShareSurvey.
-func SurveyStandings(tx *store.Tx, a *command.Read, reads []store.GroupRead) (resp.Value, error) {
+func SurveyStandings(tx *store.Tx, a *command.Read, reads []StreamRead) (resp.Value, error) {
 	answers := make([]resp.Value, len(reads))
 	for i := range reads {
 		s, err := StandingOf(tx, &reads[i], a.Consumer, true)
@@ -283,3 +283,12 @@ func (t *Retaker) Bars(tx *store.Tx, g *store.Group, p store.PendingEntry) bool 
 	holdsOnlyThis := isOwn && (t.C.Pending == 1 || t.held == 1 && tx.StillHeld(g, p.Time))
 	return t.BarsLast || t.held > 0 && !holdsOnlyThis
 }
+
+// isolationCycleMS returns the length of a cycle of rule 4. The clock alone defines the cycles, so that all partitions agree on them.
+// In units of RunningMS, a cycle is:
+//
+//	0       1.25                3                                       8
+//	+-------+-------------------+---------------------------------------+
+//	| drain | last deliveries   | no drain; entries come in their turns |
+//	+-------+-------------------+---------------------------------------+
+func isolationCycleMS(g *store.Group) uint64 { return 8 * g.RunningMS() }

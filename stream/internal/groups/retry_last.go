@@ -43,7 +43,7 @@ func claimsAlone(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer,
 
 // admitsNew reports whether the reply can take the entry at the position of the group. That may be a last delivery if
 // XGROUP SETID has moved the group back.
-func admitsNew(tx *store.Tx, r *store.GroupRead, id streamid.ID, limit *protocol.ReadLimit) (bool, error) {
+func admitsNew(tx *store.Tx, r *StreamRead, id streamid.ID, limit *protocol.ReadLimit) (bool, error) {
 	if !tx.Isolates(r.G) || r.Retried[id] {
 		return true, nil
 	}
@@ -60,7 +60,7 @@ func admitsNew(tx *store.Tx, r *store.GroupRead, id streamid.ID, limit *protocol
 }
 
 // retryFits reports whether the read a could take a retry that is due.
-func retryFits(tx *store.Tx, r *store.GroupRead, a *command.Read, iso protocol.Isolation) (fits bool, err error) {
+func retryFits(tx *store.Tx, r *StreamRead, a *command.Read, iso protocol.Isolation) (fits bool, err error) {
 	if iso.BarsLast && iso.Standing.Has(protocol.LastDue) {
 		passed := 0
 		_, err = eachReady(tx, r.H, r.G, func(_ streamid.ID, p store.PendingEntry) (bool, error) {
@@ -80,7 +80,7 @@ func retryFits(tx *store.Tx, r *store.GroupRead, a *command.Read, iso protocol.I
 
 // owedLastFirst moves a stream to the front whose last delivery an earlier reply has left out. Otherwise a trickle of
 // entries in the streams before it would hold up all its retries. If iso prefers last deliveries, each one counts as left out.
-func owedLastFirst(tx *store.Tx, positions []int, reads []store.GroupRead, iso protocol.Isolation) error {
+func owedLastFirst(tx *store.Tx, positions []int, reads []StreamRead, iso protocol.Isolation) error {
 	for place, i := range positions {
 		owed, err := OwesLast(tx, &reads[i], iso)
 		if owed || err != nil {
@@ -93,7 +93,7 @@ func owedLastFirst(tx *store.Tx, positions []int, reads []store.GroupRead, iso p
 }
 
 // OwesLast reports whether r would begin with a last delivery that an earlier reply has left out.
-func OwesLast(tx *store.Tx, r *store.GroupRead, iso protocol.Isolation) (bool, error) {
+func OwesLast(tx *store.Tx, r *StreamRead, iso protocol.Isolation) (bool, error) {
 	wasLeftOut := r.Fresh && tx.Isolates(r.G) && (r.G.Retry.LastFirst || iso.PrefersLast)
 	if !wasLeftOut {
 		return false, nil
@@ -134,7 +134,7 @@ func runXAlone(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return protocol.ErrInvalidID, nil
 	}
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -19,12 +20,12 @@ const maxGoneRetries = 1000
 // entries wait too, at most half of COUNT is retries. They may fill the reply all the same, as a last delivery does. If more are
 // due then, the next read begins with the new entries.
 // Entries that were deleted from the stream leave the group.
-func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra int, take *readTake) error {
+func deliverRetries(tx *store.Tx, r *StreamRead, c *store.Consumer, extra int, take *readTake) error {
 	most, freshWait := take.Left, hasFresh(tx, r)
 	if freshWait {
 		most = (most + 1) / 2
 	}
-	gone, entries := maxGoneRetries, tx.EntryCursor(r.H)
+	gone, cursor := maxGoneRetries, tx.EntryCursor(r.H)
 	passes, firstPassed := 0, store.ClaimPlace{}
 	lasts, firstLast := 0, store.ClaimPlace{}
 	deliver := func(id streamid.ID, p store.PendingEntry) (bool, error) {
@@ -33,7 +34,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			r.G.Retry.FreshFirst = true
 			tx.ChangedGroup(r.H, r.G)
 		}
-		if most == 0 || gone == 0 || take.Full() || entries.Exhausted() {
+		if most == 0 || gone == 0 || take.Full() || cursor.Exhausted() {
 			return false, nil
 		}
 		if take.Limit.Isolation.BarsLast && comesAlone(tx, r.G, p) {
@@ -44,7 +45,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			tx.ChangedGroup(r.H, r.G)
 			return lasts < maxLastsPassed, nil
 		}
-		raw, exists, passed, err := getOrPass(tx, r, take.Limit, entries, id)
+		raw, exists, passed, err := getOrPass(tx, r, take.Limit, cursor, id)
 		switch {
 		case passed:
 			if passes++; passes == 1 {
@@ -52,7 +53,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			}
 			return passes != maxPassed, nil
 		case err != nil:
-			return false, tx.CutAt(r, take.Limit, err)
+			return false, cutAtMiss(tx, r, take.Limit, err)
 		case !exists || r.H.Ends.Over(raw, tx.NowMS):
 			gone--
 			return true, retention.DropGone(tx, r.H, r.G, id)
@@ -64,7 +65,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 			tx.ChangedGroup(r.H, r.G)
 			return false, nil
 		}
-		v, err := store.EntryValueWith(id, raw, extra)
+		v, err := entries.ReplyWith(id, raw, extra)
 		if err != nil {
 			return false, err
 		}
@@ -88,7 +89,7 @@ func deliverRetries(tx *store.Tx, r *store.GroupRead, c *store.Consumer, extra i
 		from := store.MaxPlace(r.G.Local.Retry, r.G.Retry.From)
 		r.G.Local.Retry, err = eachLocalTurn(tx, r.H, r.G, turnRange{from, store.ClaimPlace{Due: readyBelow(tx.NowMS)}}, &take.Limit.Skips, deliver)
 	}
-	if err = keyspace.FirstError(err, entries.Close()); err != nil {
+	if err = keyspace.FirstError(err, cursor.Close()); err != nil {
 		return fmt.Errorf("retries of group %q of %q: %w", r.G.Name, r.H.Name, err)
 	}
 	if passes > 0 {

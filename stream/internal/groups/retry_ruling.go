@@ -93,7 +93,7 @@ func HistoryWithholds(tx *store.Tx, g *store.Group, e store.PendingEntry) bool {
 
 // passesPending reports whether ">" passes over id, which may still be pending because XGROUP SETID has moved the group back.
 // The entry keeps its turn then. It is also passed over if the reply has it as a retry already.
-func passesPending(tx *store.Tx, r *store.GroupRead, id streamid.ID) (bool, error) {
+func passesPending(tx *store.Tx, r *StreamRead, id streamid.ID) (bool, error) {
 	if tx.Level < level.Three || !r.G.Retry.On() {
 		return false, nil
 	}

@@ -1,6 +1,8 @@
 package groups
 
 import (
+	"slices"
+
 	"millrace/internal/keyspace"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -59,7 +61,7 @@ func stepTimeouts(tx *store.Tx, h *store.Head, g *store.Group, t *store.Timeouts
 	if tx.ChangedGroup(h, g); UsedOfLimit(tx, g, protocol.OfMaxPending) == 0 {
 		return 0, nil
 	}
-	ranges := g.Retry.TimeoutRanges()
+	ranges := timeoutRanges(g.Retry)
 	t.Cursors = append(t.Cursors, make([]store.ClaimPlace, len(ranges))...)[:len(ranges)]
 	for i := 0; i < len(ranges) && units < timeoutsAtOnce; i++ {
 		n, atMS, err := endTimedOutIn(tx, h, g, ranges[i], &t.Cursors[i], uint64(tx.NowMS-t.LagMS))
@@ -105,4 +107,14 @@ func endTimedOutIn(tx *store.Tx, h *store.Head, g *store.Group, base uint64, cur
 		nextMS = atMS - int64(base%protocol.TurnGroup)
 	}
 	return units, nextMS, err
+}
+
+// timeoutRanges returns for each cursor the place in the order of claims of an entry that has timed out at the time zero.
+func timeoutRanges(p *store.RetryPolicy) []uint64 {
+	ranges := []uint64{store.TurnPlaces + p.PauseMS(1), store.FinalPlaces}
+	for _, pauseMS := range p.BackoffMS {
+		ranges = append(ranges, store.TurnPlaces+pauseMS)
+	}
+	slices.Sort(ranges)
+	return slices.Compact(ranges)
 }

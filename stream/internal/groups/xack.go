@@ -20,7 +20,7 @@ var xack = keyspace.Command{
 		Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Takes entries off the pending list of a group and counts them.",
 		Complexity: "O(K) for K IDs.",
-		IDs:        store.IDsFrom(3, false),
+		IDs:        protocol.IDsFrom(3, false),
 	},
 	Work: keyspace.Work{Fixed: 100 + store.TablePages, Word: 20},
 	Run:  store.WithTx(runXAck),
@@ -34,12 +34,12 @@ func runXAck(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case g == nil:
 		return resp.Int(0), nil // even if the IDs are malformed, as in Redis
 	}
-	ids, refusal := store.ParseIDs(argv[3:])
+	ids, refusal := protocol.ParseIDs(argv[3:])
 	if refusal != nil {
 		return *refusal, nil
 	}
 	var acked int64
-	err = store.EachRising(ids, func(i int, again bool) error {
+	err = retention.EachRising(ids, func(i int, again bool) error {
 		if again {
 			return nil
 		}
@@ -74,7 +74,7 @@ var xackdel = keyspace.Command{
 		Categories: []string{"write", "stream", "fast"}, Since: "8.2.0", Group: "stream",
 		Summary:    "Takes entries off the pending list of a group and removes them from the stream.",
 		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
-		IDs:        store.IDsCounted,
+		IDs:        protocol.IDsCounted,
 	},
 	Work: keyspace.Work{Fixed: 100, Word: 18, WordGroup: 24},
 	Run:  store.WithTx(runXAckDel), // without a Check, because Redis looks at the key before the options
@@ -96,12 +96,12 @@ func runXAckDel(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		return resp.Array(out...), nil
 	}
-	ids, refusal := store.ParseIDs(words)
+	ids, refusal := protocol.ParseIDs(words)
 	if refusal != nil {
 		return *refusal, nil
 	}
 	f := retention.NewFinder(tx, h, len(ids))
-	err = store.EachRising(ids, func(i int, again bool) error {
+	err = retention.EachRising(ids, func(i int, again bool) error {
 		n := int64(entries.IDMissing) // again: it is not pending any more
 		if !again {
 			if n, err = ackDelete(f, g, ids[i], refs); err != nil {

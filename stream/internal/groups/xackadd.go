@@ -177,7 +177,7 @@ func runXAckAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal, err := findOutputs(tx, argv, a.outputs); err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	if refusal == &keyspace.ErrWrongType {
 		refusal = tx.NamingKey(refusal, argv[1])
 	}
@@ -195,7 +195,7 @@ func runXAckAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return *refusal, nil
 		}
 	}
-	err = store.EachRising(a.ids, func(i int, again bool) error {
+	err = retention.EachRising(a.ids, func(i int, again bool) error {
 		if again {
 			return nil
 		}
@@ -270,7 +270,7 @@ func checkOwner(tx *store.Tx, h *store.Head, g *store.Group, consumer []byte, id
 	if err != nil {
 		return nil, err
 	}
-	err = store.EachRising(ids, func(i int, _ bool) error {
+	err = retention.EachRising(ids, func(i int, _ bool) error {
 		if refusal != nil {
 			return nil
 		}

@@ -5,6 +5,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -44,7 +45,7 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -64,13 +65,13 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	var next streamid.ID
 	var claimed, deleted []resp.Value
 	memory, most := 0, tx.Room(protocol.MaxReadGroupBytes)
-	entries, hidden := tx.EntryCursor(h), MaxAutoHidden
+	cursor, hidden := tx.EntryCursor(h), MaxAutoHidden
 	err = tx.EachStored(h, g, a.Start, streamid.Max, func(id streamid.ID, p store.PendingEntry) (bool, error) {
 		if g.Hides(p) && hidden > 0 {
 			hidden--
 			return true, nil
 		}
-		if looks == 0 || left == 0 || hidden == 0 || memory >= most || entries.Exhausted() {
+		if looks == 0 || left == 0 || hidden == 0 || memory >= most || cursor.Exhausted() {
 			next = id
 			return false, nil
 		}
@@ -83,8 +84,8 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			left--
 			return true, giveUp(tx, h, g, id, p)
 		}
-		raw, exists, err := entries.Get(id)
-		if tx.EndsAtMiss(err, len(claimed)+len(deleted) > 0) {
+		raw, exists, err := cursor.Get(id)
+		if endsAtMiss(tx, err, len(claimed)+len(deleted) > 0) {
 			next = id
 			return false, nil
 		}
@@ -107,15 +108,15 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 				left = 0
 			}
 		case ClaimDeleted:
-			deleted = append(deleted, store.IDValue(id))
+			deleted = append(deleted, entries.IDReply(id))
 			left--
 		case claimGivenUp:
 			left--
 		}
 		return true, err
 	})
-	if err = keyspace.FirstError(err, entries.Close()); err != nil {
+	if err = keyspace.FirstError(err, cursor.Close()); err != nil {
 		return resp.Value{}, err
 	}
-	return resp.Array(store.IDValue(next), resp.Array(claimed...), resp.Array(deleted...)), nil
+	return resp.Array(entries.IDReply(next), resp.Array(claimed...), resp.Array(deleted...)), nil
 }

@@ -22,7 +22,7 @@ var xclaim = keyspace.Command{
 		Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Gives a consumer the named pending entries, if they have been idle for long enough.",
 		Complexity: "O(K) for K IDs.",
-		IDs:        store.IDsFrom(5, true),
+		IDs:        protocol.IDsFrom(5, true),
 		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[2:4]...) },
 	},
 	Work: keyspace.Work{Fixed: 100 + store.TablePages, Word: 24},
@@ -93,7 +93,7 @@ func parseClaim(argv [][]byte, nowMS int64) (a ClaimArgs, refusal *resp.Value) {
 }
 
 func runXClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -120,7 +120,7 @@ func runXClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	f := retention.NewFinder(tx, h, len(a.ids))
 	memory, most := 0, tx.Room(keyspace.MaxLargeCost*keyspace.ReplyUnit)
 	var e Claimable // the ID before, as it is now
-	err = store.EachRising(a.ids, func(i int, again bool) error {
+	err = retention.EachRising(a.ids, func(i int, again bool) error {
 		if !again {
 			if e, err = claimable(f, g, a.ids[i], a.force); err != nil {
 				return err

@@ -40,7 +40,7 @@ func XGroupTarget(tx *store.Tx, argv [][]byte) (*store.Head, *store.Group, *resp
 	case h == nil:
 		return nil, nil, &errXGroupNoKey, nil
 	case g == nil:
-		return nil, nil, store.NoGroupForKey(argv[2], argv[3]), nil
+		return nil, nil, noGroupForKey(argv[2], argv[3]), nil
 	}
 	return h, g, nil, nil
 }

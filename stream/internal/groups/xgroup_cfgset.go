@@ -27,7 +27,7 @@ var XGroupCfgSet = keyspace.Command{
 		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
 		Summary:    "Sets the limits of a group, when it delivers entries again that were not acknowledged, and when it gives them up.",
 		Complexity: "O(1); pending entries get their new times later.",
-		Resolve:    store.Resolver(resolveGroupCfgSet).Resolve,
+		Resolve:    protocol.Resolver(resolveGroupCfgSet).Resolve,
 		Check:      func(argv [][]byte) *resp.Value { return checkGroupCfgSetAt(level.WrongUnitsAreRefused, argv) },
 	},
 	CheckAt:  checkGroupCfgSetAt,
@@ -37,7 +37,7 @@ var XGroupCfgSet = keyspace.Command{
 }
 
 func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {
-	return store.PlainOptions(argv, 4, len(argv))
+	return protocol.PlainOptions(argv, 4, len(argv))
 }
 
 // checkGroupCfgSetAt is entries.checkAddAt for XGROUP CFGSET. It leaves the numbers within range to the shard, because they may be stored.

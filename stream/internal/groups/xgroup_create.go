@@ -27,7 +27,7 @@ var XGroupCreate = keyspace.Command{
 		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
 		Summary:    "Adds a group, which reads the entries after an ID.",
 		Complexity: "O(1)",
-		Resolve:    store.Resolver(resolveGroupCreate).Resolve,
+		Resolve:    protocol.Resolver(resolveGroupCreate).Resolve,
 		Check: func(argv [][]byte) *resp.Value {
 			argv, refusal := resolveGroupCreate(argv)
 			if refusal != nil {
@@ -113,7 +113,7 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 func resolveGroupCreate(argv [][]byte) ([][]byte, *resp.Value) {
 	for i := 5; i+1 < len(argv); i++ {
 		if command.IsWord(argv[i], "RATE") {
-			return store.PlainOptions(argv, i, i+2)
+			return protocol.PlainOptions(argv, i, i+2)
 		}
 		if !command.IsWord(argv[i], "MKSTREAM") {
 			i++
@@ -236,7 +236,7 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 			i++
 			o.fair = argv[i]
 			if len(o.fair) == 0 || len(o.fair) > MaxOrderedField {
-				return o, &store.ErrFairField
+				return o, &errFairField
 			}
 		case create && isLimitOption(argv[i]) && i+1 < len(argv):
 			o.limits = append(o.limits, argv[i], argv[i+1])
@@ -257,9 +257,33 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 	}
 	switch {
 	case o.ordered != nil && o.fair != nil:
-		return o, &store.ErrFairOrder
+		return o, &errFairOrder
 	case o.limits != nil:
 		return o, protocol.SetGroupOptions(o.limits, &protocol.GroupRules{})
 	}
 	return o, nil
+}
+
+var (
+	errFairField = resp.Err("ERR FAIR must name a field of 1 to 256 bytes")
+	errFairNoAck = resp.Err("ERR NOACK is not supported in a fair group")
+	errFairForce = resp.Err("ERR FORCE is not supported in a fair group")
+	errFairOrder = resp.Err("ERR a group is either ORDERED or FAIR")
+)
+
+// Existing is StreamGroup for XPENDING, XCLAIM and similar commands, which refuse a
+// missing stream or group.
+func Existing(tx *store.Tx, key, name []byte) (*store.Head, *store.Group, *resp.Value, error) {
+	h, g, refusal, err := tx.StreamGroup(key, name)
+	if g == nil && refusal == nil && err == nil {
+		e := resp.Err("NOGROUP No such key '" + keyspace.InText(key) + "' or consumer group '" + keyspace.InText(name) + "'")
+		refusal = &e
+	}
+	return h, g, refusal, err
+}
+
+// noGroupForKey is the refusal of XGROUP and XINFO CONSUMERS.
+func noGroupForKey(key, group []byte) *resp.Value {
+	e := resp.Err("NOGROUP No such consumer group '" + keyspace.InText(group) + "' for key name '" + keyspace.InText(key) + "'")
+	return &e
 }

@@ -145,7 +145,7 @@ func runXReviewed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // barsReviewed reports whether the rules of last deliveries withhold an entry of list. It changes nothing.
-func barsReviewed(tx *store.Tx, r *store.GroupRead, a *command.Read, list []reviewedEntry) (bool, error) {
+func barsReviewed(tx *store.Tx, r *StreamRead, a *command.Read, list []reviewedEntry) (bool, error) {
 	c, err := tx.Consumer(r.H, r.G, a.Consumer)
 	if c == nil || err != nil {
 		return false, err
@@ -165,7 +165,7 @@ type reviewedEntry struct {
 
 // reviewed returns the first entries, at most so many, that are pending for a consumer after r.after, and their
 // seal. Those that were deleted from the stream are in the seal only.
-func reviewed(tx *store.Tx, r *store.GroupRead, consumer []byte, most int) (list []reviewedEntry, seal []byte, err error) {
+func reviewed(tx *store.Tx, r *StreamRead, consumer []byte, most int) (list []reviewedEntry, seal []byte, err error) {
 	if err := tx.Settle(r.H); err != nil { // presence needs the exact ends
 		return nil, nil, err
 	}

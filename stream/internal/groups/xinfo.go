@@ -75,7 +75,7 @@ func runXInfoConsumers(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case h == nil:
 		return keyspace.ErrNoSuchKey, nil
 	case g == nil:
-		return *store.NoGroupForKey(argv[2], argv[3]), nil
+		return *noGroupForKey(argv[2], argv[3]), nil
 	}
 	members, err := tx.ListConsumers(h, g, entries.ReplySize(tx))
 	if err != nil {

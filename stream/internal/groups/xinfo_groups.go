@@ -56,7 +56,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			if rows[i], err = groupPolicy(tx, h, g); err != nil {
 				return entries.SizedReply(tx, resp.Value{}, err)
 			}
-			rows[i], err = withLimits(tx, h, g, g.WithOrder(rows[i]))
+			rows[i], err = withLimits(tx, h, g, withOrder(g, rows[i]))
 			if err != nil {
 				return entries.SizedReply(tx, resp.Value{}, err)
 			}
@@ -75,7 +75,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			resp.BulkString("name"), resp.Bulk(g.Name),
 			resp.BulkString("consumers"), resp.Int(int64(g.Consumers)),
 			resp.BulkString("pending"), resp.Int(int64(g.Pending)),
-			resp.BulkString("last-delivered-id"), store.IDValue(g.Delivered),
+			resp.BulkString("last-delivered-id"), entries.IDReply(g.Delivered),
 			resp.BulkString("entries-read"), read,
 			resp.BulkString("lag"), lag,
 		)
@@ -146,4 +146,16 @@ func groupPolicy(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, error
 		resp.BulkString("walk"), protocol.YesOrNo(p.Walking),
 		resp.BulkString("next-retry-ms"), next,
 	), nil
+}
+
+// withOrder adds the field and the number of parked entries to the policy of g in a reply, if g is ordered.
+func withOrder(g *store.Group, policy resp.Value) resp.Value {
+	kind := "ordered"
+	if g.Fair() {
+		kind = "fair"
+	}
+	if g.Ordered() {
+		policy.Elems = append(policy.Elems, resp.BulkString(kind), resp.Bulk(g.OrderedBy()), resp.BulkString("parked"), resp.Int(int64(g.Parked())))
+	}
+	return policy
 }

@@ -116,7 +116,7 @@ func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *s
 		return tx.EachPending(h, g, streamid.ID{}, streamid.Max, visit)
 	}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
 		name, err := ownerName(tx, h, g, p)
-		return resp.Array(store.IDValue(id), resp.Bulk(name), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), err
+		return resp.Array(entries.IDReply(id), resp.Bulk(name), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), err
 	})
 	if err != nil {
 		return resp.Value{}, err
@@ -132,7 +132,7 @@ func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *s
 		owned, err := upTo(count, size, func(visit func(streamid.ID, store.PendingEntry) (bool, error)) error {
 			return tx.EachOwned(h, g, c, streamid.ID{}, streamid.Max, visit)
 		}, func(id streamid.ID, p store.PendingEntry) (resp.Value, error) {
-			return resp.Array(store.IDValue(id), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), nil
+			return resp.Array(entries.IDReply(id), resp.Int(p.DeliveredMS()), resp.Int(int64(p.Deliveries))), nil
 		})
 		if err != nil {
 			return resp.Value{}, err
@@ -148,7 +148,7 @@ func fullGroup(tx *store.Tx, h *store.Head, g *store.Group, count int64, size *s
 	read, lag, err := lags.Progress(g)
 	return resp.Map(
 		resp.BulkString("name"), resp.Bulk(g.Name),
-		resp.BulkString("last-delivered-id"), store.IDValue(g.Delivered),
+		resp.BulkString("last-delivered-id"), entries.IDReply(g.Delivered),
 		resp.BulkString("entries-read"), read,
 		resp.BulkString("lag"), lag,
 		resp.BulkString("pel-count"), resp.Int(int64(g.Pending)),

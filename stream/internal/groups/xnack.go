@@ -25,9 +25,9 @@ var XNack = keyspace.Command{
 		Categories: []string{"write", "stream", "fast"}, Since: "8.8.0", Group: "stream",
 		Summary:    "Gives pending entries back to their group, which delivers them to the next consumer that claims.",
 		Complexity: "O(K) for K IDs.",
-		IDs:        store.IDsCounted,
-		Check:      store.Resolver(resolveNack).Check,
-		Resolve:    store.Resolver(resolveNack).Resolve,
+		IDs:        protocol.IDsCounted,
+		Check:      protocol.Resolver(resolveNack).Check,
+		Resolve:    protocol.Resolver(resolveNack).Resolve,
 	},
 	Work: keyspace.Work{Fixed: 100, Word: 18},
 	Run:  store.WithTx(runXNack),
@@ -80,7 +80,7 @@ func NackDelayIndex(argv [][]byte) int {
 // resolveNack makes the value of DELAY plain.
 func resolveNack(argv [][]byte) ([][]byte, *resp.Value) {
 	if i := NackDelayIndex(argv); i > 0 {
-		return store.PlainOptions(argv, i, i+2)
+		return protocol.PlainOptions(argv, i, i+2)
 	}
 	return argv, nil
 }
@@ -127,12 +127,12 @@ func parseNack(argv [][]byte) (a nackArgs, refusal *resp.Value) {
 			return a, &e
 		}
 	}
-	a.ids, refusal = store.ParseIDs(argv[6 : 6+n])
+	a.ids, refusal = protocol.ParseIDs(argv[6 : 6+n])
 	return a, refusal
 }
 
 func runXNack(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
@@ -170,7 +170,7 @@ func releaseAll(tx *store.Tx, h *store.Head, g *store.Group, a *nackArgs) (relea
 	found := make([]releasable, len(a.ids))
 	same := make([]int, len(a.ids)) // the first index of the same ID
 	f, first := retention.NewFinder(tx, h, len(a.ids)), 0
-	err = store.EachRising(a.ids, func(i int, again bool) (err error) {
+	err = retention.EachRising(a.ids, func(i int, again bool) (err error) {
 		if !again {
 			first = i
 			if found[i], err = findReleasable(f, g, a.ids[i], a.force); err != nil {

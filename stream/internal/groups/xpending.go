@@ -44,7 +44,7 @@ func runXPending(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	h, g, refusal, err := tx.ExistingGroup(argv[1], argv[2])
+	h, g, refusal, err := Existing(tx, argv[1], argv[2])
 	switch {
 	case err != nil || refusal != nil:
 		return keyspace.Refused(refusal, err)
@@ -74,7 +74,7 @@ func pendingSummary(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, er
 			owners = append(owners, resp.Array(resp.Bulk(c.Name), resp.Bulk(strconv.AppendUint(nil, c.Pending, 10))))
 		}
 	}
-	return resp.Array(resp.Int(int64(g.Pending)), store.IDValue(first), store.IDValue(last), resp.Array(owners...)), nil
+	return resp.Array(resp.Int(int64(g.Pending)), entries.IDReply(first), entries.IDReply(last), resp.Array(owners...)), nil
 }
 
 // pendingPerConsumer is about how many pending entries can be visited in the time that it takes to read one consumer.
@@ -110,9 +110,9 @@ func pendingDetails(tx *store.Tx, h *store.Head, g *store.Group, a *protocol.Pen
 		if err != nil {
 			return false, err
 		}
-		v := resp.Array(store.IDValue(id), resp.Bulk(name), resp.Int(p.IdleMS(tx.NowMS)), resp.Int(int64(p.Deliveries)))
+		v := resp.Array(entries.IDReply(id), resp.Bulk(name), resp.Int(p.IdleMS(tx.NowMS)), resp.Int(int64(p.Deliveries)))
 		if a.Retry {
-			inMS, state := g.Standing(p, tx.NowMS)
+			inMS, state := pendingState(g, p, tx.NowMS)
 			v.Elems = append(v.Elems, resp.Int(inMS), resp.BulkString(state))
 		}
 		rows = append(rows, v)
@@ -133,7 +133,7 @@ func pendingDetails(tx *store.Tx, h *store.Head, g *store.Group, a *protocol.Pen
 	case a.MinIdleMS > 0:
 		// Entries beyond those that have room would be collected for nothing.
 		a.Count = min(a.Count, int64(size.Left/(5*keyspace.ValueBytes))+1)
-		err = tx.EachIdle(h, g, c, a, row)
+		err = eachIdle(tx, h, g, c, a, row)
 	case c != nil:
 		err = tx.EachOwned(h, g, c, a.From, a.To, row)
 	default:
@@ -152,4 +152,19 @@ func ownerName(tx *store.Tx, h *store.Head, g *store.Group, p store.PendingEntry
 		return nil, err
 	}
 	return c.Name, nil
+}
+
+// pendingState returns the time until the next turn of p, or -1 if it has none, and the name of its state.
+func pendingState(g *store.Group, p store.PendingEntry, nowMS int64) (inMS int64, state string) {
+	switch inMS = int64(p.At) - nowMS; {
+	case p.Spent(nowMS):
+		return -1, "spent"
+	case p.State == protocol.TurnKept, p.State == protocol.TurnNone && p.CID != 0:
+		return -1, "taken"
+	case inMS <= 0:
+		return 0, "ready"
+	case g.Retry.Waits(p, nowMS):
+		return inMS, "waiting"
+	}
+	return inMS, "taken"
 }

@@ -134,8 +134,8 @@ func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // PrepareReads checks all streams of an XREADGROUP before any is read. It returns the first
 // refusal, in Redis's order.
-func PrepareReads(tx *store.Tx, a *command.Read) ([]store.GroupRead, *resp.Value, error) {
-	reads, claims := make([]store.GroupRead, len(a.Keys)), a.Claims
+func PrepareReads(tx *store.Tx, a *command.Read) ([]StreamRead, *resp.Value, error) {
+	reads, claims := make([]StreamRead, len(a.Keys)), a.Claims
 	for i, key := range a.Keys {
 		h, g, refusal, err := tx.StreamGroup(key, a.Group)
 		if refusal != nil || err != nil {
@@ -147,7 +147,7 @@ func PrepareReads(tx *store.Tx, a *command.Read) ([]store.GroupRead, *resp.Value
 		if a.NoAck && g.Ordered() {
 			return nil, refuseNoAck(g), nil
 		}
-		reads[i] = store.GroupRead{H: h, G: g}
+		reads[i] = StreamRead{H: h, G: g}
 		if refusal := protocol.ReadIDRefusal(a.IDs[i], true); refusal != nil {
 			return nil, refusal, nil
 		}
@@ -178,7 +178,7 @@ func groupLimit(a *command.Read, bytes int) protocol.ReadLimit {
 }
 
 // readGroup adds the next entries of one stream to r.entries.
-func readGroup(tx *store.Tx, r *store.GroupRead, a command.Read, limit *protocol.ReadLimit) (err error) {
+func readGroup(tx *store.Tx, r *StreamRead, a command.Read, limit *protocol.ReadLimit) (err error) {
 	if r.Begun {
 		a.Count = cmp.Or(a.Count, MaxReadGroupEntries) - int64(len(r.Entries))
 		a.MinIdleMS = max(a.MinIdleMS, 1) // so that CLAIM leaves the entries of the first pass alone

@@ -55,7 +55,7 @@ func runXWeigh(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // deliversInOrder reports whether the read r can only get the entries right behind the position of its group.
-func deliversInOrder(tx *store.Tx, r *store.GroupRead) (bool, error) {
+func deliversInOrder(tx *store.Tx, r *StreamRead) (bool, error) {
 	g := r.G
 	passesOver := g.Ordered() || g.Retry != nil && g.Retry.Filter != ""
 	switch {
@@ -75,7 +75,7 @@ type weighing struct {
 }
 
 // weigh looks at the chunks from which r may deliver so many new entries.
-func weigh(tx *store.Tx, r *store.GroupRead, count uint64, w *weighing) error {
+func weigh(tx *store.Tx, r *StreamRead, count uint64, w *weighing) error {
 	h := r.H
 	first, ok, err := retention.ChunkFrom(tx, h, streamid.Greater(streamid.Following(r.G.Delivered), h.First))
 	if !ok {

@@ -7,6 +7,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -188,7 +189,7 @@ func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) 
 		letters, dead = g.Retry.DeadLetters, g.Retry.DeadLetter
 	}
 	depth, err := depth(c, h, dead)
-	row := resp.Array(resp.Bulk(g.Name), store.IDValue(g.Delivered), protocol.CountValue(g.Consumers), resp.Int(lag), protocol.CountValue(g.Pending), resp.Int(idleMS),
+	row := resp.Array(resp.Bulk(g.Name), entries.IDReply(g.Delivered), protocol.CountValue(g.Consumers), resp.Int(lag), protocol.CountValue(g.Pending), resp.Int(idleMS),
 		protocol.CountValue(letters), resp.BulkString(dead), protocol.CountValue(depth))
 	l := g.Limits()
 	if err != nil || !g.Ordered() && !h.IsPartition() && l.None() {

@@ -12,6 +12,7 @@ import (
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // Whether a stream may take COMPACT or a local limit depends on its entries, and a root has none. So such an XCFGSET begins
@@ -45,7 +46,7 @@ func applyCheck(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	if h == nil || refusal != nil {
 		return resp.OK, err
 	}
-	if options.Compacts() && h.Compaction.Field == "" && h.MayHaveMovedKeys() {
+	if options.Compacts() && h.Compaction.Field == "" && mayHaveMovedKeys(h) {
 		return errCompactScaled, nil
 	}
 	if refusal, err = retention.RefuseLocal(tx, h, &options); refusal != nil || err != nil {
@@ -70,4 +71,16 @@ func afterCheck(tx *store.Tx, c *change, root *store.Head, replies []resp.Value)
 		}
 	}
 	return spreadCommand(tx, root, c.layout(), &entries.XCfgSet, c.words)
+}
+
+// mayHaveMovedKeys reports whether the partition h may have entries whose keys a SCALE has moved. No newer entry would ever replace them.
+func mayHaveMovedKeys(h *store.Head) bool {
+	if h.IsOrigin() {
+		return h.Length > 0
+	}
+	last := h.Part.Family.Stray // a stream of letters can have strays without a SCALE of its own
+	if cuts := h.Part.Family.Cuts; len(cuts) > 0 {
+		last = streamid.Greater(last, cuts[len(cuts)-1])
+	}
+	return h.Length > 0 && !last.Less(h.First)
 }

@@ -14,6 +14,7 @@ import (
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // maxChangeBytes bounds the client's words in a change, because each partition gets them.
@@ -164,7 +165,7 @@ func applyCommand(tx *store.Tx, c *change, p int, word []byte) (resp.Value, erro
 	case cmd == &groups.XGroupDestroy:
 		setOwed(tx, h, g, 0)
 	case cmd == &groups.XGroupSetID && string(word) == wordBackwards:
-		words[4] = g.NotAhead(words[4])
+		words[4] = notAhead(g, words[4])
 	}
 	reply, err := cmd.Run(&tx.Tx, words)
 	// A group that begins at the end of each partition has nothing to wait for.
@@ -208,4 +209,10 @@ func afterCommand(tx *store.Tx, c *change, step changeStep, roots []*store.Head,
 		endChange(tx, roots...)
 	}
 	return c.reply, nil
+}
+
+// notAhead returns the ID of an XGROUP SETID, or the position of g if that is less.
+func notAhead(g *store.Group, word []byte) []byte {
+	to, _ := protocol.ParseRangeID(word, 0) // afterLocate has checked it
+	return streamid.Lesser(to, g.Delivered).Append(nil)
 }

@@ -135,7 +135,7 @@ func checkEnveloped(tx *store.Tx, in *keyspace.Invocation, at int, h *store.Head
 		return Objection{Redirect: &partition.Redirect{Layout: &partition.Layout{Name: name}}}, nil
 	case h.IsRoot() && in.Cmd.Is(command.Internal) && !needsPartitions(in.Cmd) && h.Part.Fits(in.Stamp):
 		return Objection{}, nil
-	case h.IsRoot() || !h.Part.Fits(in.Stamp) || h.ClosedFor(in.Cmd):
+	case h.IsRoot() || !h.Part.Fits(in.Stamp) || isClosedFor(h, in.Cmd):
 		return redirectTo(tx, h, h.Part.Phase == store.PhaseClosed)
 	}
 	if in.Stamp.Version == partition.AnyVersion && in.Cmd.Name == "xadd" {
@@ -226,4 +226,17 @@ func refusePartitioned(in *keyspace.Invocation, at int, h *store.Head) *resp.Val
 		}
 		return nil
 	}
+}
+
+// isClosedFor reports whether a command in an envelope must wait for the root or partition h. A retiring origin still tells readers and
+// writers that it has nothing for them. Otherwise all partitions would stall while the shard of partition 0 cannot take INHERIT.
+func isClosedFor(h *store.Head, c *keyspace.Command) bool {
+	if h.Part.Phase != store.PhaseClosed {
+		return false
+	}
+	switch c.Name {
+	case "xreadgroup", "_xready", "_xknown", "xack", "xackdel", "xnack", "xclaim", "xdel", "xdelex":
+		return !h.EmptyOrigin()
+	}
+	return true
 }

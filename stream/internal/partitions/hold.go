@@ -144,7 +144,7 @@ func beginHolds(tx *store.Tx, h *store.Head, g *store.Group, reached int) (retry
 	if err != nil {
 		return 0, err
 	}
-	owed := g.OwedCuts(h)
+	owed := owedCuts(g, h)
 	lists, err := heldLists(b, owed[:reached])
 	g.Wait.Listed = uint64(reached)
 	tx.ChangedGroup(h, g)
@@ -154,7 +154,7 @@ func beginHolds(tx *store.Tx, h *store.Head, g *store.Group, reached int) (retry
 	}
 	g.Wait.Sent = digest
 	for i, list := range lists {
-		err = keyspace.FirstError(err, tellChildren(tx, h, len(owed)-i, stepHold, append(g.ReleaseWords(), []byte(list))))
+		err = keyspace.FirstError(err, tellChildren(tx, h, len(owed)-i, stepHold, append(releaseArgs(g), []byte(list))))
 	}
 	return 0, err
 }

@@ -38,8 +38,8 @@ func runXKnown(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case known && id.Seq > protocol.TicketMark && id.Seq^protocol.TicketMark <= h.Sched.Last:
 		return entries.TicketValue(streamid.ID{MS: id.MS, Seq: id.Seq ^ protocol.TicketMark}), nil
 	case known:
-		return store.IDValue(id), nil
-	case h.IsOrigin() && h.KnowsIIDs(tx.NowMS):
+		return entries.IDReply(id), nil
+	case h.IsOrigin() && knowsIIDs(h, tx.NowMS):
 	case h.IsOrigin() || h.Part.ScaledMS == 0 || h.IDMP.Expired(h.Part.ScaledMS, tx.NowMS):
 		return resp.Int(0), nil
 	}

@@ -191,7 +191,7 @@ func (l *consumerList) hashes(h *store.Head, g *store.Group) ([]byte, error) {
 // firstUndelivered returns the least ID of h that g has yet to deliver, or null. Inside an absent cold block it is a lower bound.
 func firstUndelivered(tx *store.Tx, h *store.Head, g *store.Group) (first resp.Value, err error) {
 	if g.HasParkedUpTo(g.Delivered) {
-		return store.IDValue(g.Order.First), nil
+		return entries.IDReply(g.Order.First), nil
 	}
 	from, end := g.Delivered.Succ()
 	if first = resp.Null(); end != nil {
@@ -199,7 +199,7 @@ func firstUndelivered(tx *store.Tx, h *store.Head, g *store.Group) (first resp.V
 	}
 	id, ok, err := tx.FirstBetween(h, from, streamid.Max)
 	if ok {
-		first = store.IDValue(id)
+		first = entries.IDReply(id)
 	}
 	return first, err
 }

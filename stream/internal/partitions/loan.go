@@ -51,7 +51,7 @@ const (
 func wanted(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) (n uint64, untilMS int64) {
 	limit, used, partitions := g.Limits().Of(k), groups.UsedOfLimit(tx, g, k), uint64(h.Part.Count)
 	fair := max(limit/(partitions+1), 1)
-	fresh := (&store.GroupRead{H: h, G: g}).HasNew() || g.ReadyParked(h) > 0
+	fresh := (&groups.StreamRead{H: h, G: g}).HasNew() || g.ReadyParked(h) > 0
 	retriesElsewhere := k == protocol.OfRate && g.Loans()[protocol.OfMaxPending].Excess > 0 // they free the places for which the origin waits
 	switch {
 	case g.Wait.Owed > 0 && g.Wait.Sent == 0 && !retriesElsewhere: // the partitions wait anyway

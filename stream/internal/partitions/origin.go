@@ -85,7 +85,7 @@ func addEmptyOrigin(tx *store.Tx, root *store.Head, l *partition.Layout, source 
 // watchOrigin puts an origin on the agenda if the call has drained it.
 func watchOrigin(tx *store.Tx, h *store.Head) error {
 	soon := h.AgendaMS != 0 && h.AgendaMS <= tx.NowMS+retireRetryMS
-	if h.Gone || soon || !h.Drained() {
+	if h.Gone || soon || !isDrainedOrigin(h) {
 		return nil
 	}
 	return tx.Wake(h, tx.NowMS+retirePauseMS)
@@ -93,7 +93,7 @@ func watchOrigin(tx *store.Tx, h *store.Head) error {
 
 // RetireOrigin is the duty of an origin.
 func RetireOrigin(tx *store.Tx, h *store.Head, _ int) (units int, nextMS int64, err error) {
-	if !h.Drained() {
+	if !isDrainedOrigin(h) {
 		return 0, 0, nil
 	}
 	units = groups.TendUnits * int(1+h.GroupCount)
@@ -120,7 +120,7 @@ func RetireOrigin(tx *store.Tx, h *store.Head, _ int) (units int, nextMS int64, 
 // originNeeded reports whether the drained origin h of a root must stay: it knows idempotent IDs, it has a loan, the origin of its
 // source may send it letters, or letters of its own may be replayed.
 func originNeeded(tx *store.Tx, h, root *store.Head) (bool, error) {
-	if h.KnowsIIDs(tx.NowMS) || tx.NowMS < h.Part.KeptUntilMS {
+	if knowsIIDs(h, tx.NowMS) || tx.NowMS < h.Part.KeptUntilMS {
 		return true, nil
 	}
 	if borrowed, err := hasLoans(tx, h); borrowed || err != nil {
@@ -235,7 +235,7 @@ func changeRetire(tx *store.Tx, root *store.Head) (resp.Value, error) {
 	var words [][]byte
 	for _, g := range groups {
 		if g.Wait.Owed > 0 {
-			words = append(words, g.ReleaseWords()...)
+			words = append(words, releaseArgs(g)...)
 		}
 	}
 	if words != nil && err == nil {
@@ -243,4 +243,12 @@ func changeRetire(tx *store.Tx, root *store.Head) (resp.Value, error) {
 	}
 	repayment, errLoans := repayment(tx, origin) // it may have been a source before a failback
 	return resp.OK, keyspace.FirstError(err, errLoans, dropOrigin(tx, root), beginLend(tx, root, repayment))
+}
+
+// isDrainedOrigin reports whether h is an open origin without entries of any kind, for which no partition waits.
+func isDrainedOrigin(h *store.Head) bool { return h.EmptyOrigin() && h.Part.Phase == store.PhaseReady }
+
+// knowsIIDs reports whether h may have an idempotent ID that has not expired.
+func knowsIIDs(h *store.Head, nowMS int64) bool {
+	return h.IDMP.IIDs > 0 && !h.IDMP.Expired(int64(h.IDMP.NewestMS), nowMS)
 }

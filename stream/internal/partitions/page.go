@@ -137,7 +137,7 @@ func (w *pageWriter) addEntry(id streamid.ID, raw []byte) (more bool, err error)
 		w.note(row)
 		return true, nil
 	case w.query.Fields != nil:
-		v, err := store.EntryValue(id, raw)
+		v, err := entries.Reply(id, raw)
 		return err == nil && w.addValue(row, protocol.Project(v, w.query.Fields)), err
 	}
 	if row.Size = entryReplyLen(id, raw); !w.admits(id, row.Size) {

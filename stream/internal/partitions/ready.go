@@ -63,7 +63,7 @@ func runXReady(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 }
 
 // outlook returns that of a stream from which r would get nothing.
-func outlook(tx *store.Tx, r *store.GroupRead) (o protocol.Outlook, err error) {
+func outlook(tx *store.Tx, r *groups.StreamRead) (o protocol.Outlook, err error) {
 	h, g := r.H, r.G
 	if tx.Level < level.NullMeansNothing || !h.IsPartition() || g.Paused() {
 		return 0, nil
@@ -78,7 +78,7 @@ func outlook(tx *store.Tx, r *store.GroupRead) (o protocol.Outlook, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if retries+g.CountFresh(h) > 0 || groups.ClaimWaits(tx, g) {
+		if retries+groups.CountFresh(g, h) > 0 || groups.ClaimWaits(tx, g) {
 			o |= protocol.Withheld | protocol.Limited
 		}
 	}

@@ -71,7 +71,7 @@ func relay(tx *store.Tx, h *store.Head, g *store.Group, reached int) (units int,
 	for i := 0; i < len(keys) && err == nil; i++ {
 		counts[keys[i]], err = b.RelayedCount(keys[i])
 	}
-	words := append(g.ReleaseWords(), []byte(listHeld(counts)), wire.AppendBool(nil, last))
+	words := append(releaseArgs(g), []byte(listHeld(counts)), wire.AppendBool(nil, last))
 	for cut := from; cut < to && err == nil; cut++ {
 		err = tellChildren(tx, h, int(g.Wait.Owed-cut), stepKeys, words)
 	}

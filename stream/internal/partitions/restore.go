@@ -87,7 +87,7 @@ func changeRestore(tx *store.Tx, old *store.Head, name []byte, words [][]byte) (
 	if refusal, err := txn.RefuseIfFull(&tx.Tx); refusal != nil || err != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	r.layout.Number = old.RootNumber() // so that afterInspect notices another RESTORE, which may have used the drafts up
+	r.layout.Number = rootNumber(old) // so that afterInspect notices another RESTORE, which may have used the drafts up
 	c := &change{number: 1, members: []changeMember{{r.layout, r.bareTemplate()}}, reply: resp.OK}
 	return beginEarlyStep(tx, c, stepInspect, words, r.adoptionOf)
 }
@@ -114,7 +114,7 @@ func afterInspect(tx *store.Tx, c *change, replies []resp.Value) (resp.Value, er
 	switch {
 	case err != nil:
 		return resp.Value{}, err
-	case old.RootNumber() != c.layout().Number, old.IsRoot() && old.Part.Phase != store.PhaseReady, slices.ContainsFunc(replies, replyLost):
+	case rootNumber(old) != c.layout().Number, old.IsRoot() && old.Part.Phase != store.PhaseReady, slices.ContainsFunc(replies, replyLost):
 		return errRestoreRaced, nil
 	case old != nil && !r.replace || old.IsPartition():
 		return dump.ErrRestoreTaken, nil
@@ -338,4 +338,12 @@ func adoptDraft(tx *store.Tx, c *change, p int, word []byte) (resp.Value, error)
 		}
 	}
 	return resp.OK, keyspace.FirstError(SetLayout(tx, h, l), dump.RestorePolicy(tx, h, t.Options.Rules), setOptions(tx, h, t.Options))
+}
+
+// rootNumber returns the value number of h if it is a root, and otherwise 0.
+func rootNumber(h *store.Head) uint64 {
+	if !h.IsRoot() {
+		return 0
+	}
+	return h.Number
 }

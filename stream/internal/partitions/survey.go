@@ -5,6 +5,7 @@ import (
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -15,7 +16,7 @@ import (
 
 // survey is the first words of _XSURVEY and _XRETAKE.
 type survey struct {
-	store.GroupRead
+	groups.StreamRead
 	history bool
 	several bool // whether an _XRETAKE names more than one entry
 	claim   groups.ClaimArgs
@@ -34,7 +35,7 @@ func openSurvey(tx *store.Tx, argv [][]byte) (s survey, refusal *resp.Value, err
 	}
 	s.history = purpose == protocol.SurveyHistory
 	s.claim = groups.ClaimArgs{MinIdleMS: minIdleMS, TimeMS: tx.NowMS, Retries: -1, JustID: purpose == protocol.SurveyJustID}
-	s.H, s.G, refusal, err = tx.ExistingGroup(argv[1], argv[2])
+	s.H, s.G, refusal, err = groups.Existing(tx, argv[1], argv[2])
 	if s.history && refusal != nil && refusal.Str[0] == 'N' {
 		refusal = groups.NoGroupToRead(argv[1], argv[2])
 	}
@@ -43,7 +44,7 @@ func openSurvey(tx *store.Tx, argv [][]byte) (s survey, refusal *resp.Value, err
 
 // coldPerByte is how many bytes of cold blocks count as one byte of a reply in a survey. So one _XRETAKE needs about 4 MiB of
 // blocks at most, however far apart its entries are.
-const coldPerByte = store.MaxColdPassed / protocol.RetakeBytes
+const coldPerByte = groups.MaxColdPassed / protocol.RetakeBytes
 
 // _XSURVEY key group consumer purpose min-idle-ms from count: answers [next, [[id, size], …]] for at most count pending entries from an
 // ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block. The row of a last
@@ -75,19 +76,19 @@ func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	var rows []resp.Value
-	next, entries, read, hidden := resp.Null(), tx.EntryCursor(s.H), 0, groups.MaxAutoHidden
+	next, cursor, read, hidden := resp.Null(), tx.EntryCursor(s.H), 0, groups.MaxAutoHidden
 	block := 0 // the weight of the latest cold block, until a row has it
 	visit := func(id streamid.ID, p store.PendingEntry) (bool, error) {
 		if s.G.Hides(p) && hidden > 0 {
 			hidden--
 			return true, nil
 		}
-		if int64(len(rows)) == min(count, protocol.MaxAutoClaim) || hidden == 0 || read >= protocol.RetakeBytes || entries.Exhausted() {
-			next = store.IDValue(id)
+		if int64(len(rows)) == min(count, protocol.MaxAutoClaim) || hidden == 0 || read >= protocol.RetakeBytes || cursor.Exhausted() {
+			next = entries.IDReply(id)
 			return false, nil
 		}
 		before := tx.ColdWeight()
-		raw, exists, err := entries.Get(id)
+		raw, exists, err := cursor.Get(id)
 		if err != nil {
 			return false, err
 		}
@@ -97,7 +98,7 @@ func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		if size != protocol.SurveyPassed {
 			size, block = max(size, block), 0
 		}
-		row := resp.Array(store.IDValue(id), resp.Int(int64(size)))
+		row := resp.Array(entries.IDReply(id), resp.Int(int64(size)))
 		isDelivery := size != protocol.SurveyPassed && exists && !s.claim.JustID
 		isReleased := s.history && tx.IsolatesConsumers(s.G) // see groups.historyRetaker
 		if isDelivery && !isReleased && groups.LastIsDeliverable(tx, s.G, p) {
@@ -113,10 +114,10 @@ func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		err = tx.EachOwned(s.H, s.G, c, from, streamid.Max, visit)
 	}
 	reply := resp.Array(next, resp.Array(rows...))
-	if err = keyspace.FirstError(err, entries.Close()); err != nil || string(argv[4]) != protocol.SurveyClaim || !tx.IsolatesConsumers(s.G) {
+	if err = keyspace.FirstError(err, cursor.Close()); err != nil || string(argv[4]) != protocol.SurveyClaim || !tx.IsolatesConsumers(s.G) {
 		return reply, err
 	}
-	standing, err := groups.StandingOf(tx, &s.GroupRead, argv[3], true)
+	standing, err := groups.StandingOf(tx, &s.StreamRead, argv[3], true)
 	reply.Elems = append(reply.Elems, resp.Int(int64(standing)))
 	return reply, err
 }
@@ -140,7 +141,7 @@ func surveyed(tx *store.Tx, s *survey, c *store.Consumer, e groups.Claimable) (i
 }
 
 // goneEntry is the reply in a history for a pending entry that the stream has no more.
-func goneEntry(id streamid.ID) resp.Value { return resp.Array(store.IDValue(id), resp.NullArray()) }
+func goneEntry(id streamid.ID) resp.Value { return resp.Array(entries.IDReply(id), resp.NullArray()) }
 
 // _XRETAKE key group consumer purpose min-idle-ms [id …]: claims pending entries, or delivers them to their owner again. The IDs
 // must rise. It answers [entries, IDs of dropped entries]. Without IDs it only notes that the consumer was there.
@@ -156,7 +157,7 @@ var xretake = keyspace.Command{
 }
 
 func runXRetake(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	ids, refusal := store.ParseIDs(argv[6:])
+	ids, refusal := protocol.ParseIDs(argv[6:])
 	for i := range ids {
 		if i >= protocol.RetakeIDs || i > 0 && !ids[i-1].Less(ids[i]) {
 			refusal = &command.ErrSyntax
@@ -185,27 +186,27 @@ func runXRetake(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		c.Hand.Watch(tx.NowMS)
 	}
 	var taken, dropped []resp.Value
-	entries, size := tx.EntryCursor(s.H), 0
+	cursor, size := tx.EntryCursor(s.H), 0
 	for i := 0; i < len(ids) && size < protocol.RetakeBytes && err == nil; i++ {
 		var v resp.Value
 		var outcome groups.ClaimOutcome
-		switch v, outcome, err = retake(tx, &s, c, entries, ids[i]); outcome {
+		switch v, outcome, err = retake(tx, &s, c, cursor, ids[i]); outcome {
 		case groups.ClaimTaken:
 			taken, size = append(taken, v), size+protocol.ReplyLen(v)
 		case groups.ClaimDeleted:
-			dropped = append(dropped, store.IDValue(ids[i]))
+			dropped = append(dropped, entries.IDReply(ids[i]))
 		}
 	}
-	return resp.Array(resp.Array(taken...), resp.Array(dropped...)), keyspace.FirstError(err, entries.Close())
+	return resp.Array(resp.Array(taken...), resp.Array(dropped...)), keyspace.FirstError(err, cursor.Close())
 }
 
 // retake does to one ID what XAUTOCLAIM or the read of a history does when it meets it.
-func retake(tx *store.Tx, s *survey, c *store.Consumer, entries *store.EntryCursor, id streamid.ID) (v resp.Value, _ groups.ClaimOutcome, _ error) {
+func retake(tx *store.Tx, s *survey, c *store.Consumer, cursor *store.EntryCursor, id streamid.ID) (v resp.Value, _ groups.ClaimOutcome, _ error) {
 	p, pending, err := tx.GetPending(s.H, s.G, id)
 	if err != nil || !pending || s.history && p.CID != c.CID {
 		return v, groups.ClaimYoung, err
 	}
-	raw, exists, err := entries.Get(id)
+	raw, exists, err := cursor.Get(id)
 	needsOwnReply := s.several && !s.claim.JustID && s.claim.Retaker.C == nil
 	switch err = keyspace.FirstError(err, tx.StepRead(len(raw))); {
 	case err != nil:
@@ -219,8 +220,8 @@ func retake(tx *store.Tx, s *survey, c *store.Consumer, entries *store.EntryCurs
 	case groups.HistoryWithholds(tx, s.G, p), s.claim.Retaker.Bars(tx, s.G, p):
 		return v, groups.ClaimYoung, groups.WithdrawOrRelease(tx, s.H, s.G, id, p)
 	}
-	if v, err = store.EntryValue(id, raw); err != nil {
+	if v, err = entries.Reply(id, raw); err != nil {
 		return v, groups.ClaimYoung, err
 	}
-	return v, groups.ClaimTaken, groups.DeliverAgain(tx, &s.GroupRead, c, id, p)
+	return v, groups.ClaimTaken, groups.DeliverAgain(tx, &s.StreamRead, c, id, p)
 }

@@ -119,7 +119,7 @@ func cutsBefore(cuts []streamid.ID, id streamid.ID) []streamid.ID {
 // cutsPassed returns how many of the cuts that g owes it has passed, and how many it has at least reached: only unacknowledged entries
 // or held keys keep it from passing those. Both are zero after an error.
 func cutsPassed(tx *store.Tx, h *store.Head, g *store.Group) (passed, reached int, _ error) {
-	cuts := g.OwedCuts(h)
+	cuts := owedCuts(g, h)
 	if len(cuts) == 0 || g.Gone || g.Waits() {
 		return 0, 0, nil
 	}
@@ -194,9 +194,9 @@ func ReleaseChildren(tx *store.Tx, h *store.Head, most int) (units int, nextMS i
 			units += holdUnits
 		}
 		if passed > 0 {
-			first := len(f.Cuts) - len(g.OwedCuts(h))
+			first := len(f.Cuts) - len(owedCuts(g, h))
 			for i := first; i < first+passed; i++ {
-				releases[i] = append(releases[i], g.ReleaseWords()...)
+				releases[i] = append(releases[i], releaseArgs(g)...)
 			}
 			setOwed(tx, h, g, g.Wait.Owed-uint64(passed))
 		}
@@ -290,4 +290,15 @@ func applyRelease(tx *store.Tx, c *change, p int) (resp.Value, error) {
 		}
 	}
 	return resp.OK, nil
+}
+
+// owedCuts returns the cuts of h whose children wait for g.
+func owedCuts(g *store.Group, h *store.Head) []streamid.ID {
+	cuts := h.Part.Family.Cuts
+	return cuts[len(cuts)-int(min(g.Wait.Owed, uint64(len(cuts)))):]
+}
+
+// releaseArgs returns the words of g in a release: its name, and the number of its change as a uvarint.
+func releaseArgs(g *store.Group) [][]byte {
+	return [][]byte{g.Name, binary.AppendUvarint(nil, g.Wait.OwedSince)}
 }

@@ -1,7 +1,9 @@
 package retention
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
@@ -39,7 +41,7 @@ type Finder struct {
 
 // NewFinder returns a finder for about n IDs of h.
 func NewFinder(tx *store.Tx, h *store.Head, n int) *Finder {
-	return &Finder{Tx: tx, H: h, entries: store.EntryCursor{Tx: tx, H: h, Narrow: n < store.MinFinderIDs}}
+	return &Finder{Tx: tx, H: h, entries: store.EntryCursor{Tx: tx, H: h, Narrow: n < minFinderIDs}}
 }
 
 // Close stores the chunk in hand and closes all iterators. It returns err if that is not
@@ -178,4 +180,33 @@ func (f *Finder) chunkOf(id streamid.ID) (store.Chunk, error) {
 		err = fmt.Errorf("stream: no chunk of %q holds %v", h.Name, id)
 	}
 	return c, err
+}
+
+// minFinderIDs is the number of IDs from which on a finder opens iterators. An iterator is
+// dearer than a few searches.
+const minFinderIDs = 4
+
+// EachRising calls f on each index of ids in rising order of the IDs. again means that the
+// call before was for the same ID.
+func EachRising(ids []streamid.ID, f func(i int, again bool) error) error {
+	order := rising(ids)
+	for k, i := range order {
+		if err := f(i, k > 0 && ids[order[k-1]] == ids[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rising returns the indexes of ids in rising order of the IDs. The indexes of equal IDs
+// rise too.
+func rising(ids []streamid.ID) []int {
+	order := make([]int, len(ids))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(i, j int) int {
+		return cmp.Or(ids[i].Compare(ids[j]), cmp.Compare(i, j))
+	})
+	return order
 }

@@ -178,7 +178,7 @@ func (r *room) acknowledge(g *store.Group, ids []streamid.ID) error {
 		return err
 	}
 	f := NewFinder(tx, h, len(ids))
-	return f.Close(store.EachRising(ids, func(i int, again bool) error {
+	return f.Close(EachRising(ids, func(i int, again bool) error {
 		id := ids[i]
 		unwanted := byLen && r.length > maxLen || byBytes && p.Sizes.Bytes > maxBytes+r.freed ||
 			byAge && p.Ages.EndsMS(id, ageMS) <= tx.NowMS

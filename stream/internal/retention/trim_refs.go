@@ -24,7 +24,7 @@ func trimRefs(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (deleted uint64
 	if _, err := tx.FrontChunk(h); err != nil {
 		return 0, err
 	}
-	n := uint64(store.MinFinderIDs)
+	n := uint64(minFinderIDs)
 	if t.By == protocol.TrimMaxLen {
 		n = min(n, h.Length-t.MaxLen)
 	}

@@ -184,7 +184,7 @@ type sparingTrim struct {
 // trimSparing is the second way of trimStretch.
 func trimSparing(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (n uint64, again bool, err error) {
 	w := sparingTrim{
-		refTrim: refTrim{f: NewFinder(tx, h, store.MinFinderIDs), t: t, limit: effectiveLimit(t, tx.Settings().ChunkMaxEntries), pending: h.Pending},
+		refTrim: refTrim{f: NewFinder(tx, h, minFinderIDs), t: t, limit: effectiveLimit(t, tx.Settings().ChunkMaxEntries), pending: h.Pending},
 		end:     streamid.Lesser(cmp.Or(t.Until, streamid.Max), cmp.Or(t.End, streamid.Max)),
 	}
 	if t.By == protocol.TrimMinID {

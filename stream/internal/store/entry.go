@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/keyspace"
 	"millrace/resp"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -62,47 +61,6 @@ func appendEntryEnd(dst []byte, endMS int64) []byte {
 	}
 	return binary.AppendUvarint(dst, uint64(endMS))
 }
-
-// EntryElems returns the fields and values of raw as reply elements, after head empty
-// elements that the caller fills. They share memory with raw.
-func EntryElems(raw []byte, head int) ([]resp.Value, error) {
-	r := keyspace.NewReader(raw)
-	pairs := r.Uvarint()
-	if pairs > uint64(len(raw)) {
-		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
-	}
-	elems := make([]resp.Value, head, head+2*int(pairs))
-	for range 2 * pairs {
-		elems = append(elems, resp.Bulk(r.Bytes()))
-	}
-	protocol.ReadEnd(&r)
-	if !r.Done() {
-		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
-	}
-	return elems, nil
-}
-
-// EntryValue returns the reply [id, [field, value, …]]. It copies raw.
-func EntryValue(id streamid.ID, raw []byte) (resp.Value, error) { return EntryValueWith(id, raw, 0) }
-
-// EntryValueWith is EntryValue with extra more elements after the fields: Elems[2:],
-// which the caller fills.
-func EntryValueWith(id streamid.ID, raw []byte, extra int) (resp.Value, error) {
-	// Two allocations: one for the text of the ID and the copy, one for all elements.
-	buf := id.Append(make([]byte, 0, 41+len(raw)))
-	n := len(buf)
-	buf = append(buf, raw...)
-	elems, err := EntryElems(buf[n:], 2+extra)
-	if err != nil {
-		return resp.Value{}, fmt.Errorf("entry %v: %w", id, err)
-	}
-	elems[0] = resp.Bulk(buf[:n:n])
-	elems[1] = resp.Array(elems[2+extra:]...)
-	return resp.Array(elems[: 2+extra : 2+extra]...), nil
-}
-
-// IDValue returns id as a bulk string.
-func IDValue(id streamid.ID) resp.Value { return resp.Bulk(id.Append(make([]byte, 0, 24))) }
 
 // idArenaBytes is the size of one buffer of NewID.
 const idArenaBytes = 4096

@@ -6,10 +6,8 @@ import (
 
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
-	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/resp"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
@@ -315,65 +313,9 @@ func (g *Group) flush(b kv.Batch, prefix []byte) error {
 	return b.Set(AppendGroupKey(key[:0], prefix, g.Name), g.Encode())
 }
 
-// GroupRead is one stream of an XREADGROUP.
-type GroupRead struct {
-	H     *Head
-	G     *Group
-	Fresh bool        // whether the ID is ">", which asks for new entries
-	After streamid.ID // otherwise the history is read after this ID
-	Owned bool        // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
-	Cut   bool        // whether the read has ended at an absent cold block; see cold_miss.go
-
-	Unfinished bool // whether a history has stopped before a last delivery, or at its share of the work
-
-	Claims  bool         // whether CLAIM holds for this stream
-	Begun   bool         // whether the reply has come to this stream
-	Entries []resp.Value // its entries so far
-	Listed  SpanList     // their IDs, if the result is stored; see groups/recall.go
-
-	Absent  []cold.Ref           // the blocks whose entries it passes over; see groups/cold_pass.go
-	Retried map[streamid.ID]bool // the retries in the reply that are after the position of the group
-}
-
-// HasNew reports whether the stream has entries after the position of the group, and the position may move.
-func (r *GroupRead) HasNew() bool {
-	return r.H.Length > 0 && r.G.Delivered.Less(r.H.LastEntry) && !r.G.Order.Stopped() && !r.G.Rewinding()
-}
-
-// CountFresh returns the number of new and ready entries of g. If that is not known, it counts all entries of h as new.
-func (g *Group) CountFresh(h *Head) int {
-	fresh := g.ReadyParked(h)
-	if g.Refilters() {
-		fresh++
-	}
-	if (&GroupRead{H: h, G: g}).HasNew() {
-		n, ok := g.Unread(h)
-		if !ok {
-			n = int64(h.Length)
-		}
-		fresh += int(max(n, 1))
-	}
-	return fresh
-}
-
 // CopiedExactly reports whether a mirror copies the pending entries of g. Without retries nothing would take them from the workers
 // that are lost with the source. So the copy of such a group has none, and stands before the oldest one.
 func (g *Group) CopiedExactly() bool {
 	p := g.Retry
 	return p != nil && (p.AckTimeoutMS > 0 || len(p.BackoffMS) > 0 || p.MaxDeliveries > 0)
-}
-
-// Standing returns the time until the next turn of p, or -1 if it has none, and the name of its state.
-func (g *Group) Standing(p PendingEntry, nowMS int64) (inMS int64, state string) {
-	switch inMS = int64(p.At) - nowMS; {
-	case p.Spent(nowMS):
-		return -1, "spent"
-	case p.State == protocol.TurnKept, p.State == protocol.TurnNone && p.CID != 0:
-		return -1, "taken"
-	case inMS <= 0:
-		return 0, "ready"
-	case g.Retry.Waits(p, nowMS):
-		return inMS, "waiting"
-	}
-	return inMS, "taken"
 }

@@ -232,20 +232,3 @@ func (tx *Tx) StreamGroup(key, name []byte) (*Head, *Group, *resp.Value, error) 
 	g, err := tx.Group(h, name)
 	return h, g, nil, err
 }
-
-// ExistingGroup is StreamGroup for XPENDING, XCLAIM and similar commands, which refuse a
-// missing stream or group.
-func (tx *Tx) ExistingGroup(key, name []byte) (*Head, *Group, *resp.Value, error) {
-	h, g, refusal, err := tx.StreamGroup(key, name)
-	if g == nil && refusal == nil && err == nil {
-		e := resp.Err("NOGROUP No such key '" + keyspace.InText(key) + "' or consumer group '" + keyspace.InText(name) + "'")
-		refusal = &e
-	}
-	return h, g, refusal, err
-}
-
-// NoGroupForKey is the refusal of XGROUP and XINFO CONSUMERS.
-func NoGroupForKey(key, group []byte) *resp.Value {
-	e := resp.Err("NOGROUP No such consumer group '" + keyspace.InText(group) + "' for key name '" + keyspace.InText(key) + "'")
-	return &e
-}

@@ -159,15 +159,6 @@ func (tx *Tx) dropFromHand(h *Head, g *Group, id streamid.ID, p PendingEntry, he
 	return nil
 }
 
-// CycleMS returns the length of a cycle of rule 4. The clock alone defines the cycles, so that all partitions agree on them.
-// In units of RunningMS, a cycle is:
-//
-//	0       1.25                3                                       8
-//	+-------+-------------------+---------------------------------------+
-//	| drain | last deliveries   | no drain; entries come in their turns |
-//	+-------+-------------------+---------------------------------------+
-func (g *Group) CycleMS() uint64 { return 8 * g.RunningMS() }
-
 // IsolatesConsumers reports whether the rules above hold for g.
 func (tx *Tx) IsolatesConsumers(g *Group) bool {
 	return tx.Isolates(g) && tx.Level >= level.LastDeliveriesAreAlone

@@ -2,7 +2,6 @@ package store
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
@@ -192,14 +191,4 @@ func (tx *Tx) AwaitTimeout(h *Head, g *Group, e PendingEntry) error {
 		tx.ChangedGroup(h, g)
 	}
 	return tx.WakeGroups(h, max(atMS, tx.NowMS))
-}
-
-// TimeoutRanges returns for each cursor the place in the order of claims of an entry that has timed out at the time zero.
-func (p *RetryPolicy) TimeoutRanges() []uint64 {
-	ranges := []uint64{TurnPlaces + p.PauseMS(1), FinalPlaces}
-	for _, pauseMS := range p.BackoffMS {
-		ranges = append(ranges, TurnPlaces+pauseMS)
-	}
-	slices.Sort(ranges)
-	return slices.Compact(ranges)
 }

@@ -4,8 +4,6 @@ import (
 	"math/bits"
 
 	"millrace/internal/keyspace"
-	"millrace/resp"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -150,18 +148,6 @@ func (g *Group) OrderBytes() uint64 {
 	return (g.Pending+o.Ready)*busy + o.Parked*2*(key+streamid.Size) + o.SpiltPending*(2*key+streamid.Size) + (o.SpiltReady+g.Wait.Relay.Records())*key
 }
 
-// WithOrder adds the field and the number of parked entries to the policy of g in a reply, if g is ordered.
-func (g *Group) WithOrder(policy resp.Value) resp.Value {
-	kind := "ordered"
-	if g.Fair() {
-		kind = "fair"
-	}
-	if g.Ordered() {
-		policy.Elems = append(policy.Elems, resp.BulkString(kind), resp.Bulk(g.OrderedBy()), resp.BulkString("parked"), resp.Int(int64(g.Parked())))
-	}
-	return policy
-}
-
 // ReadyParked returns how many parked entries of g a call could take now. If the position has stopped, it also counts one for
 // trimmed entries, because a call makes room by forgetting them. The same holds for those after the position.
 func (g *Group) ReadyParked(h *Head) int {
@@ -185,35 +171,6 @@ func (g *Group) Rewinding() bool { return g.Parked() > 0 && g.Delivered.Less(g.O
 
 // HasParkedUpTo reports whether g has a parked entry that is not after id.
 func (g *Group) HasParkedUpTo(id streamid.ID) bool { return g.Parked() > 0 && !id.Less(g.Order.First) }
-
-// Dumped returns p for a payload, or nil if p is nil. turns are those of the entries without an owner, and
-// index has the index of each consumer by its number.
-func (p *RetryPolicy) Dumped(turns []protocol.Turn, index map[uint64]int) []byte {
-	if p == nil {
-		return nil
-	}
-	b := keyspace.AppendUvarints(p.GroupRules.Append([]byte{protocol.DumpedPolicyVersion}), p.Redeliveries, p.DeadLetters, p.DeadRun)
-	for _, t := range turns {
-		place := 0
-		if i, ok := index[t.Owner]; ok {
-			place = i + 1
-		}
-		b = keyspace.AppendUvarints(append(b, byte(t.State)), t.At, uint64(place))
-	}
-	return b
-}
-
-// RestoreParked parks id, or makes it ready if its key is free.
-func (b BusyKeys) RestoreParked(entries *EntryCursor, id streamid.ID) error {
-	if b.H.Length == 0 {
-		return nil
-	}
-	raw, ok, err := entries.Get(id)
-	if err != nil || !ok {
-		return err
-	}
-	return b.LineUp(b.HashOf(raw), id)
-}
 
 // MergePending makes a key busy with id, which has just become pending.
 func (b BusyKeys) MergePending(hash KeyHash, id streamid.ID) error {

@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
-	"millrace/resp"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
@@ -35,13 +34,6 @@ const (
 
 	// RankFull is the rank of a key that has parked entries and does not stand in the line.
 	RankFull = math.MaxUint64
-)
-
-var (
-	ErrFairField = resp.Err("ERR FAIR must name a field of 1 to 256 bytes")
-	ErrFairNoAck = resp.Err("ERR NOACK is not supported in a fair group")
-	ErrFairForce = resp.Err("ERR FORCE is not supported in a fair group")
-	ErrFairOrder = resp.Err("ERR a group is either ORDERED or FAIR")
 )
 
 func (g *Group) Fair() bool { return g.Limits().KeyPending != 0 }

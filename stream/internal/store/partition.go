@@ -186,18 +186,6 @@ func (p *PartHead) Holds(entry [][]byte) bool {
 	return partition.OfKey(partition.Key(entry, p.Field), p.Count) == p.Index
 }
 
-// MayHaveMovedKeys reports whether the partition h may have entries whose keys a SCALE has moved. No newer entry would ever replace them.
-func (h *Head) MayHaveMovedKeys() bool {
-	if h.IsOrigin() {
-		return h.Length > 0
-	}
-	last := h.Part.Family.Stray // a stream of letters can have strays without a SCALE of its own
-	if cuts := h.Part.Family.Cuts; len(cuts) > 0 {
-		last = streamid.Greater(last, cuts[len(cuts)-1])
-	}
-	return h.Length > 0 && !last.Less(h.First)
-}
-
 // RootName returns the name by which clients know h.
 func (h *Head) RootName() []byte {
 	if !h.IsPartition() {
@@ -209,14 +197,6 @@ func (h *Head) RootName() []byte {
 // Beside returns the key at which h finds the stream with a name: for a partition, that with the same tag.
 func (h *Head) Beside(name string) []byte {
 	return append(bytes.Clone(h.Name[:len(h.Name)-len(h.RootName())]), name...)
-}
-
-// SendsLettersTo reports whether to, which may be nil, is of the kind that takes the letters of h.
-func (h *Head) SendsLettersTo(to *Head) bool {
-	if h.IsPartition() {
-		return to.IsPartition() && to.Part.Phase != PhaseClosed
-	}
-	return to == nil || to.Part == nil
 }
 
 // Fits reports whether a command with a stamp is meant for this root or partition.
@@ -247,38 +227,9 @@ func (h *Head) IsDraft() bool {
 	return named && !h.UsesBucket() && h.Compaction.Field == ""
 }
 
-// KnowsIIDs reports whether h may have an idempotent ID that has not expired.
-func (h *Head) KnowsIIDs(nowMS int64) bool {
-	return h.IDMP.IIDs > 0 && !h.IDMP.Expired(int64(h.IDMP.NewestMS), nowMS)
-}
-
-// Drained reports whether h is an open origin without entries of any kind, for which no partition waits.
-func (h *Head) Drained() bool { return h.EmptyOrigin() && h.Part.Phase == PhaseReady }
-
 // EmptyOrigin is drained for an origin in any phase.
 func (h *Head) EmptyOrigin() bool {
 	return h.IsOrigin() && h.Length+h.Pending+h.Sched.Count+h.Part.Owes == 0 && h.Part.Family.Handed.IsZero()
-}
-
-// ClosedFor reports whether a command in an envelope must wait for the root or partition h. A retiring origin still tells readers and
-// writers that it has nothing for them. Otherwise all partitions would stall while the shard of partition 0 cannot take INHERIT.
-func (h *Head) ClosedFor(c *keyspace.Command) bool {
-	if h.Part.Phase != PhaseClosed {
-		return false
-	}
-	switch c.Name {
-	case "xreadgroup", "_xready", "_xknown", "xack", "xackdel", "xnack", "xclaim", "xdel", "xdelex":
-		return !h.EmptyOrigin()
-	}
-	return true
-}
-
-// RootNumber returns the value number of h if it is a root, and otherwise 0.
-func (h *Head) RootNumber() uint64 {
-	if !h.IsRoot() {
-		return 0
-	}
-	return h.Number
 }
 
 func (h *Head) Keyless() uint64 {

@@ -1,14 +1,11 @@
 package store
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"millrace/internal/base/mutant"
 	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
-	"millrace/stream/protocol"
-	"millrace/stream/streamid"
 )
 
 // groupWaits is added to the version of a group whose record ends with a GroupWait.
@@ -118,21 +115,4 @@ func (tx *Tx) NoteDebtor(h *Head, g *Group) {
 	if all, d := tx.Debtors, (debtor{h, g}); !all.seen[d] {
 		all.List, all.seen[d] = append(all.List, d), true
 	}
-}
-
-// OwedCuts returns the cuts of h whose children wait for g.
-func (g *Group) OwedCuts(h *Head) []streamid.ID {
-	cuts := h.Part.Family.Cuts
-	return cuts[len(cuts)-int(min(g.Wait.Owed, uint64(len(cuts)))):]
-}
-
-// ReleaseWords returns the words of g in a release: its name, and the number of its change as a uvarint.
-func (g *Group) ReleaseWords() [][]byte {
-	return [][]byte{g.Name, binary.AppendUvarint(nil, g.Wait.OwedSince)}
-}
-
-// NotAhead returns the ID of an XGROUP SETID, or the position of g if that is less.
-func (g *Group) NotAhead(word []byte) []byte {
-	to, _ := protocol.ParseRangeID(word, 0) // partitions.afterLocate has checked it
-	return streamid.Lesser(to, g.Delivered).Append(nil)
 }

@@ -45,9 +45,9 @@ import (
 //     bound. Between commands it lags by fewer than keyspace.MaxLoose deletions (pending_scanbounds.go).
 
 const (
-	// claimOwned is the highest bit of an owned entry's place in the order of claims. It
+	// OwnedPlaces is the highest bit of an owned entry's place in the order of claims. It
 	// puts all released entries first.
-	claimOwned = 1 << 63
+	OwnedPlaces = 1 << 63
 
 	// MaxDeliveries is the delivery count that XNACK FATAL sets. It never rises further.
 	MaxDeliveries = math.MaxInt64
@@ -63,7 +63,7 @@ func (p PendingEntry) Due() uint64 {
 	if p.CID == 0 {
 		return p.Time
 	}
-	return claimOwned | p.Time
+	return OwnedPlaces | p.Time
 }
 
 // DeliveredMS returns the time of p's last delivery, or zero when p was released.
@@ -98,9 +98,9 @@ func (p *PendingEntry) Delivered() {
 // claimable: released, or idle for MinIdleMS at nowMS.
 func ClaimableBelow(nowMS, minIdleMS int64) uint64 {
 	if minIdleMS > nowMS {
-		return claimOwned
+		return OwnedPlaces
 	}
-	return claimOwned | uint64(nowMS-max(minIdleMS, 0)+1)
+	return OwnedPlaces | uint64(nowMS-max(minIdleMS, 0)+1)
 }
 
 // MayHold reports whether id is within the bounds of g's pending entries.
@@ -292,8 +292,8 @@ func OwnedSpan(h *Head, g *Group, cid uint64, from, to streamid.ID) (lo, hi []by
 	return lo, append(hi, 0)
 }
 
-// dueBounds returns the range [lo, hi) of the keys below a place in g's order of claims.
-func dueBounds(h *Head, g *Group, below uint64) (lo, hi []byte) {
+// DueBounds returns the range [lo, hi) of the keys below a place in g's order of claims.
+func DueBounds(h *Head, g *Group, below uint64) (lo, hi []byte) {
 	lo = AppendDueKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.GID, g.MinDue, g.MinDueID)
 	hi = AppendDueKey(make([]byte, 0, len(h.Prefix)+40), h.Prefix, g.GID, below, streamid.ID{})
 	if below <= g.MinDue {
@@ -447,10 +447,10 @@ func (tx *Tx) PendingEnds(h *Head, g *Group) (first, last streamid.ID, err error
 	return first, last, err
 }
 
-// cursor looks up records of one kind by their IDs. Along an index the IDs mostly rise,
+// RunCursor looks up records of one kind by their IDs. Along an index the IDs mostly rise,
 // so that most look-ups cost one step of an iterator instead of a search. A cursor sees
 // the records as they were at its first look-up.
-type cursor struct {
+type RunCursor struct {
 	tx     *Tx
 	bounds func() (lo, hi []byte)
 	prefix []byte // of every key, up to the ID
@@ -464,14 +464,14 @@ type cursor struct {
 const cursorSteps = 4
 
 // RunCursor returns a cursor over the runs of g, by their starts. The caller closes it.
-func (tx *Tx) RunCursor(h *Head, g *Group) *cursor {
+func (tx *Tx) RunCursor(h *Head, g *Group) *RunCursor {
 	prefix := AppendGIDKey(nil, h.Prefix, KindPending, g.GID)
-	return &cursor{tx: tx, prefix: prefix, bounds: func() (lo, hi []byte) { return PendingBounds(h, g) }}
+	return &RunCursor{tx: tx, prefix: prefix, bounds: func() (lo, hi []byte) { return PendingBounds(h, g) }}
 }
 
 // get returns the value at id, and whether there is one. The value is valid until the
 // next look-up.
-func (c *cursor) get(id streamid.ID) ([]byte, bool, error) {
+func (c *RunCursor) get(id streamid.ID) ([]byte, bool, error) {
 	c.key = id.AppendBytes(append(c.key[:0], c.prefix...))
 	if c.it == nil {
 		lo, hi := c.bounds()
@@ -503,7 +503,7 @@ func (c *cursor) get(id streamid.ID) ([]byte, bool, error) {
 	return nil, false, nil
 }
 
-func (c *cursor) Close() error {
+func (c *RunCursor) Close() error {
 	if c.it == nil {
 		return nil
 	}
@@ -512,7 +512,7 @@ func (c *cursor) Close() error {
 
 // Indexed returns the record at id. An index has a key for it, so it is an error when there is
 // none.
-func (c *cursor) Indexed(id streamid.ID) ([]byte, error) {
+func (c *RunCursor) Indexed(id streamid.ID) ([]byte, error) {
 	v, ok, err := c.get(id)
 	if err == nil && !ok {
 		err = fmt.Errorf("stream: an index names %s, which does not exist", PrintKey(c.key))

@@ -3,16 +3,8 @@ package store
 import (
 	"fmt"
 
-	"millrace/internal/keyspace"
 	"millrace/stream/streamid"
 )
-
-// XREADGROUP with CLAIM delivers pending entries in the order of claims. It skips those whose entries
-// were deleted from the stream; as in Redis they stay pending. There may be a million of them before the
-// first one that it can deliver, and every call would skip them again. So the group holds the place up to
-// which an earlier call has skipped all.
-//
-// An ordered group drops them instead, because their keys would stay busy for ever.
 
 // ClaimPlace is a place in the order of claims.
 type ClaimPlace struct {
@@ -22,107 +14,6 @@ type ClaimPlace struct {
 
 func (a ClaimPlace) Less(b ClaimPlace) bool {
 	return a.Due < b.Due || a.Due == b.Due && a.ID.Less(b.ID)
-}
-
-// claimVisit is a walk over the entries that an XREADGROUP with CLAIM may deliver.
-type claimVisit struct {
-	tx    *Tx
-	h     *Head
-	g     *Group
-	from  ClaimPlace // no entry before it is visited
-	next  ClaimPlace // the place that comes next, if the walk ended early
-	skips *int       // number of entries that the walk may still skip
-	visit func(id streamid.ID, raw []byte, p PendingEntry) (bool, error)
-
-	entries *EntryCursor
-	run     Run // the latest
-}
-
-// EachClaimable calls f on the pending entries of r.g whose place in the order of claims is below a due
-// and whose entries exist, in that order, until f returns false or an error. It takes one from skips for
-// each other one, and ends when skips is zero. It returns the place that comes next. In an ordered group, f also
-// gets the deleted entries, with a nil raw.
-func (tx *Tx) EachClaimable(r *GroupRead, below uint64, skips *int, f func(id streamid.ID, raw []byte, p PendingEntry) (bool, error)) (next ClaimPlace, err error) {
-	h, g := r.H, r.G
-	v := claimVisit{tx: tx, h: h, g: g, from: ClaimPlace{g.MinDue, g.MinDueID}, next: ClaimPlace{Due: below}, skips: skips, visit: f}
-	if v.from.Less(g.ClaimFrom) {
-		v.from = g.ClaimFrom
-	}
-	if r.Owned {
-		v.from = MaxPlace(v.from, ClaimPlace{Due: claimOwned})
-	}
-	if g.Pending == 0 || !v.from.Less(v.next) {
-		return v.from, nil
-	}
-	lo, hi := dueBounds(h, g, below)
-	first := AppendDueKey(nil, h.Prefix, g.GID, v.from.Due, v.from.ID)
-	v.entries = tx.EntryCursor(h)
-	runs := tx.RunCursor(h, g)
-	err = tx.ScanRuns(h, g, lo, hi, first, func(key, _ []byte) (bool, error) {
-		start := IDOfKey(key)
-		record, err := runs.Indexed(start)
-		if err = keyspace.FirstError(err, v.run.Decode(start, record)); err != nil {
-			return false, err
-		}
-		return v.take()
-	})
-	if err = keyspace.FirstError(err, v.entries.Close(), runs.Close()); err != nil {
-		return v.next, fmt.Errorf("entries to claim of group %q of %q: %w", g.Name, h.Name, err)
-	}
-	return v.next, nil
-}
-
-// take visits the entries of the latest run.
-func (v *claimVisit) take() (bool, error) {
-	hidden := v.g.Hides(v.run.PendingEntry)
-	for _, id := range v.run.IDs {
-		at := ClaimPlace{v.run.Due(), id}
-		if at.Less(v.from) {
-			continue
-		}
-		if v.entries.Exhausted() {
-			*v.skips = 0
-		}
-		if *v.skips == 0 {
-			v.next = at
-			return false, nil
-		}
-		if err := v.tx.Step(1); err != nil {
-			return false, err
-		}
-		var raw []byte
-		exists := false
-		if !hidden {
-			var err error
-			if raw, exists, err = v.entries.Get(id); err != nil {
-				v.next = at // for a caller that ends at an absent cold block
-				return false, err
-			}
-		}
-		if !exists || v.tx.Ended(v.h, raw) {
-			if raw = nil; hidden || !v.g.Ordered() {
-				*v.skips--
-				continue
-			}
-		}
-		if more, err := v.visit(id, raw, v.run.PendingEntry); err != nil || !more {
-			v.next = at
-			return false, err
-		}
-	}
-	return true, nil
-}
-
-// SkippedTo notes that a call has skipped or moved all entries before next. Those that it has moved have a
-// place at the present time.
-func (tx *Tx) SkippedTo(h *Head, g *Group, next ClaimPlace) {
-	if now := (ClaimPlace{Due: ClaimableBelow(tx.NowMS, 1)}); now.Less(next) {
-		next = now
-	}
-	if next.Due > 0 && g.ClaimFrom.Less(next) {
-		g.ClaimFrom = next
-		tx.ChangedGroup(h, g)
-	}
 }
 
 // PrintClaimFrom shows g.claimFrom in words; nothing if no call has skipped an entry.

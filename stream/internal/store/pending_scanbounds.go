@@ -141,7 +141,7 @@ func (tx *Tx) tightenGroup(h *Head, g *Group) error {
 		return fmt.Errorf("find the first pending entry of group %q of %q: %w", g.Name, h.Name, err)
 	}
 	g.MinPending = IDOfKey(first)
-	lo, hi = dueBounds(h, g, math.MaxUint64)
+	lo, hi = DueBounds(h, g, math.MaxUint64)
 	if first, err = tx.FirstKey(lo, hi); err != nil {
 		return fmt.Errorf("find the first to claim of group %q of %q: %w", g.Name, h.Name, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"millrace/internal/keyspace"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -191,7 +190,7 @@ func (tx *Tx) groupSpans(h *Head, g *Group, one func(key []byte) error, span fun
 	if g.Pending+uint64(len(g.Leftovers)) == 0 {
 		return nil
 	}
-	return keyspace.FirstError(span(PendingBounds(h, g)), span(dueBounds(h, g, math.MaxUint64)))
+	return keyspace.FirstError(span(PendingBounds(h, g)), span(DueBounds(h, g, math.MaxUint64)))
 }
 
 // IIDRecords calls one on the key of each record about idempotent IDs, the oldest first,
@@ -214,45 +213,4 @@ func (tx *Tx) IIDRecords(h *Head, one func(key []byte) error, more func() bool) 
 		}
 		return more(), nil
 	})
-}
-
-// WalkAgain notes that a stream has got a name, which a walk that is under way may have passed.
-func (tx *Tx) WalkAgain() {
-	if sys := tx.State.Sys; sys.Reset.Walks() {
-		sys.Reset.Again, sys.Dirty = true, true
-	}
-}
-
-// NotAfter lowers each of some times to mostMS, and reports whether one has changed.
-func NotAfter[T int64 | uint64](mostMS int64, times ...*T) (changed bool) {
-	for _, t := range times {
-		if *t > T(mostMS) {
-			*t, changed = T(mostMS), true
-		}
-	}
-	return changed
-}
-
-// AfterReset returns a pending entry with the times that it has after a reset from fromMS. p may be nil.
-func (p *RetryPolicy) AfterReset(e PendingEntry, fromMS, nowMS int64) PendingEntry {
-	if e.CID != 0 {
-		if NotAfter(nowMS, &e.Time) {
-			e.Turn = p.Taken(e)
-		}
-		return e
-	}
-	if p == nil || e.State == protocol.TurnNone || e.Delayed {
-		return e
-	}
-	pauseMS := int64(p.PauseMS(e.Deliveries))
-	switch atMS := int64(e.At); {
-	case e.Final():
-		NotAfter(nowMS, &e.At)
-	case atMS <= nowMS+pauseMS: // it may have been released since the reset
-	case atMS <= fromMS: // its pause was over
-		e.At = uint64(nowMS)
-	case atMS <= fromMS+pauseMS:
-		e.At = uint64(nowMS + pauseMS)
-	} // a later time is from XNACK DELAY, and stays like that of a delayed entry
-	return e
 }

@@ -407,14 +407,6 @@ func (tx *Tx) WakeGroups(h *Head, atMS int64) error {
 	return tx.Wake(h, atMS)
 }
 
-// NoteRetried makes the position of the group pass over id.
-func (r *GroupRead) NoteRetried(id streamid.ID) {
-	if r.Retried == nil {
-		r.Retried = map[streamid.ID]bool{}
-	}
-	r.Retried[id] = true
-}
-
 // Ended reports whether the entry with the record raw counts as deleted, because its time is over. _DUE deletes it soon.
 func (tx *Tx) Ended(h *Head, raw []byte) bool {
 	return tx.Level >= level.Three && h.Ends.Over(raw, tx.NowMS)

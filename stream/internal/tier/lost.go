@@ -34,7 +34,7 @@ func runTierUsed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	var startID streamid.ID
 	id, startKey, resumes := bytes.Cut(argv[1], []byte(" "))
 	if resumes {
-		ids, refusal := store.ParseIDs([][]byte{id})
+		ids, refusal := protocol.ParseIDs([][]byte{id})
 		if refusal != nil {
 			return *refusal, nil
 		}
@@ -116,7 +116,7 @@ var tierDrop = keyspace.Command{
 }
 
 func runTierDrop(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	ids, refusal := store.ParseIDs(argv[3:])
+	ids, refusal := protocol.ParseIDs(argv[3:])
 	if refusal != nil || len(ids) > cold.SegmentBlocks || tx.Level < level.Four {
 		return command.ErrSyntax, nil
 	}

@@ -1,20 +1,18 @@
-package store
+package protocol
 
 import (
-	"slices"
 	"strconv"
 
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
 // ParseIDs reads every word as an ID, or returns a refusal.
 func ParseIDs(words [][]byte) ([]streamid.ID, *resp.Value) {
-	ids, refusal := protocol.ParseNamedIDs(words)
+	ids, refusal := ParseNamedIDs(words)
 	if refusal != nil {
-		return nil, &protocol.ErrInvalidID
+		return nil, &ErrInvalidID
 	}
 	return ids, nil
 }
@@ -53,40 +51,6 @@ func IDsCounted(argv [][]byte) command.IDs {
 }
 
 func isID(word []byte) bool {
-	_, ok := protocol.ParseID(word, 0)
+	_, ok := ParseID(word, 0)
 	return ok
-}
-
-// PlainOptions returns argv with plain values in argv[from:to], which holds options and their values in turn. It does not change argv.
-func PlainOptions(argv [][]byte, from, to int) ([][]byte, *resp.Value) {
-	out, copied := argv, false
-	for i := from; i+1 < to; i += 2 {
-		plain, err := protocol.PlainValue(string(argv[i]), string(argv[i+1]))
-		if err != nil {
-			return argv, new(resp.Err("ERR " + err.Error()))
-		}
-		if plain == string(argv[i+1]) {
-			continue
-		}
-		if !copied {
-			out, copied = slices.Clone(argv), true
-		}
-		out[i+1] = []byte(plain)
-	}
-	return out, nil
-}
-
-// Resolver returns the words for the record of a command. With a refusal it returns words that it would refuse again.
-type Resolver func(argv [][]byte) ([][]byte, *resp.Value)
-
-// Resolve serves as Command.Resolve.
-func (r Resolver) Resolve(argv [][]byte) [][]byte {
-	argv, _ = r(argv)
-	return argv
-}
-
-// Check serves as Command.Check.
-func (r Resolver) Check(argv [][]byte) *resp.Value {
-	_, refusal := r(argv)
-	return refusal
 }

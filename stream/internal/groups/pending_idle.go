@@ -1,4 +1,4 @@
-package store
+package groups
 
 import (
 	"container/heap"
@@ -7,6 +7,7 @@ import (
 
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
+	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
@@ -18,7 +19,7 @@ const (
 	idleStrideByClaim = 16
 )
 
-// EachIdle calls f on the pending entries of g, or only on those of c when c is not nil,
+// eachIdle calls f on the pending entries of g, or only on those of c when c is not nil,
 // with IDs from a.from to a.to that have been idle for a.minIdleMS. It calls f in the order
 // of the IDs, at most a.count times.
 //
@@ -26,8 +27,8 @@ const (
 // first idle one. In the order of claims, a million entries may be idle although the call
 // wants only the lowest ID. Therefore both indexes are walked in turns, and the walk that
 // ends first gives the answer.
-func (tx *Tx) EachIdle(h *Head, g *Group, c *Consumer, a *protocol.PendingArgs, f func(id streamid.ID, p PendingEntry) (bool, error)) error {
-	below := ClaimableBelow(tx.NowMS, a.MinIdleMS)
+func eachIdle(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer, a *protocol.PendingArgs, f func(id streamid.ID, p store.PendingEntry) (bool, error)) error {
+	below := store.ClaimableBelow(tx.NowMS, a.MinIdleMS)
 	if g.Pending == 0 || a.To.Less(a.From) || a.To.Less(g.MinPending) || g.MaxPending.Less(a.From) || g.Retry == nil && below <= g.MinDue {
 		return nil
 	}
@@ -54,37 +55,37 @@ func (tx *Tx) EachIdle(h *Head, g *Group, c *Consumer, a *protocol.PendingArgs, 
 // idleEntry is a pending entry that EachIdle has found.
 type idleEntry struct {
 	id streamid.ID
-	p  PendingEntry
+	p  store.PendingEntry
 }
 
 // idleWalk is the state of one EachIdle.
 type idleWalk struct {
-	h     *Head
-	g     *Group
-	c     *Consumer // nil: entries of any owner
+	h     *store.Head
+	g     *store.Group
+	c     *store.Consumer // nil: entries of any owner
 	a     *protocol.PendingArgs
 	nowMS int64
 
-	tx    *Tx
-	runs  *cursor
-	run   Run         // the latest
+	tx    *store.Tx
+	runs  *store.RunCursor
+	run   store.Run   // the latest
 	found []idleEntry // the walk by ID: idle entries so far, in order
 	least lowestIdle  // the walk in order of claims: the a.count lowest IDs so far
 }
 
 func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {
-	lo, hi := PendingBounds(w.h, w.g)
-	first := AppendPendingKey(nil, w.h.Prefix, w.g.GID, w.a.From)
+	lo, hi := store.PendingBounds(w.h, w.g)
+	first := store.AppendPendingKey(nil, w.h.Prefix, w.g.GID, w.a.From)
 	if w.c != nil {
-		lo, hi = OwnedBounds(w.h, w.g, w.c)
-		first = AppendOwnedKey(nil, w.h.Prefix, w.g.GID, w.c.CID, w.a.From)
+		lo, hi = store.OwnedBounds(w.h, w.g, w.c)
+		first = store.AppendOwnedKey(nil, w.h.Prefix, w.g.GID, w.c.CID, w.a.From)
 	}
 	byID, err := kv.Iter(lo, hi)
 	if err != nil {
 		return err
 	}
 	defer func() { err = keyspace.FirstError(err, byID.Close()) }()
-	byClaim, err := kv.Iter(dueBounds(w.h, w.g, below))
+	byClaim, err := kv.Iter(store.DueBounds(w.h, w.g, below))
 	if err != nil {
 		return err
 	}
@@ -97,7 +98,7 @@ func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {
 			return err
 		}
 		for range idleStrideByID {
-			if !idOK || int64(len(w.found)) == w.a.Count || w.a.To.Less(IDOfKey(byID.Key())) {
+			if !idOK || int64(len(w.found)) == w.a.Count || w.a.To.Less(store.IDOfKey(byID.Key())) {
 				return byID.Error()
 			}
 			if err := w.visitByID(byID); err != nil {
@@ -125,7 +126,7 @@ func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {
 // visitByID adds the wanted entries of the run at it to found if they are idle. it walks in the
 // order of IDs.
 func (w *idleWalk) visitByID(it kv.Iterator) (err error) {
-	start, record := IDOfKey(it.Key()), it.Value()
+	start, record := store.IDOfKey(it.Key()), it.Value()
 	if w.c != nil {
 		if record, err = w.runs.Indexed(start); err != nil {
 			return err
@@ -159,12 +160,12 @@ func (w *idleWalk) wanted() []streamid.ID {
 // visitByClaim adds the wanted entries of the run at it to least, as far as their IDs are among
 // the lowest so far. it walks in the order of claims, over idle entries only.
 func (w *idleWalk) visitByClaim(it kv.Iterator) error {
-	start := IDOfKey(it.Key())
+	start := store.IDOfKey(it.Key())
 	full := int64(len(w.least)) == w.a.Count
 	if w.a.To.Less(start) || full && !start.Less(w.least[0].id) {
 		return nil
 	}
-	if w.c != nil && DueOfKey(it.Key()) < claimOwned {
+	if w.c != nil && store.DueOfKey(it.Key()) < store.OwnedPlaces {
 		return nil // it was released, and has no owner
 	}
 	record, err := w.runs.Indexed(start)
