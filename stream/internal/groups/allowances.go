@@ -9,11 +9,14 @@ import (
 	"millrace/stream/protocol"
 )
 
+// A partition uses its allowances of MAX-PENDING and RATE without asking. It tells the ledger in its root (ledger.go) when it wants
+// more, or can spare some. partitions/quota.go has the messages.
+
 // askAgainMS is the time after which an _XWANT counts as lost, as it may be after the recovery of the root's shard.
 const askAgainMS = 60_000
 
-// permitted returns how much of a limit that is on g may use in h.
-func permitted(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) int64 {
+// permittedUnits returns how much of a limit that is on g may use in h.
+func permittedUnits(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) int64 {
 	if tx.HasAllowances(h, g) {
 		return int64(g.Retry.Usage.Allowances.Of[k].Allowed)
 	}
@@ -26,7 +29,7 @@ func wantsInVain(tx *store.Tx, g *store.Group, k protocol.LimitKind) bool {
 	return a.Told.Wanted > a.Allowed || AwaitsAllowance(tx, g)
 }
 
-// LedgerNeeds returns what g has to tell the root now.
+// LedgerNeeds returns the needs that the group g of the partition h has to tell the ledger in its root now.
 func LedgerNeeds(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.LimitKinds]quota.Need, err error) {
 	var waiting uint64
 	if !g.Paused() {
@@ -147,7 +150,7 @@ func passSpent(tx *store.Tx, g *store.Group, a *store.Account) (passed store.Rat
 	return passed
 }
 
-// withholdsAll reports whether it is to find no retries in h either. A group that waits still retries, because after XGROUP SETID its
+// withholdsAll reports whether g delivers nothing in h, not even retries. A group that waits still retries, because after XGROUP SETID its
 // parent may need these places of MAX-PENDING to reach its cut. With fixed shares, it does so only while it is above its share.
 func withholdsAll(tx *store.Tx, h *store.Head, g *store.Group) bool {
 	return g.Paused() || g.Waits() && tx.Level < level.GroupLedger && pendingLeft(tx, h, g) >= 0

@@ -13,6 +13,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The shard keeps the reads that wait with BLOCK. When a stream was touched, it asks whether a read is worth another run, and how many
+// entries there are for the waiting reads. Both answers must follow the rules of deliver, or a reader would spin or oversleep.
+
 // Blocks reports whether c is a command that can wait for entries.
 func Blocks(c *keyspace.Command) bool { return c == &entries.XRead || c == &XReadGroup }
 
@@ -84,7 +87,7 @@ func canClaim(tx *store.Tx, r *StreamRead, below uint64) (ok bool, err error) {
 	return ok || skips == 0, err
 }
 
-// The first byte of a group's name in Stock says which entries count.
+// The first byte of a group's name in [Stock] says which entries count.
 const (
 	StockAll = "*"
 	StockNew = ">" // only those that were never delivered, because the calls have the option NOACK
@@ -124,7 +127,7 @@ func Stock(tx *store.Tx, key []byte, group string) (int, error) {
 	if g.Waits() && tx.Level >= level.GroupLedger {
 		fresh = 0
 	}
-	return allowed(tx, h, g, retries, fresh), nil
+	return allowedDeliveries(tx, h, g, retries, fresh), nil
 }
 
 // checkStock takes the stamp off a group's name in Stock. ok is false if the calls that wait would be refused for the stream h.

@@ -10,7 +10,10 @@ import (
 	"millrace/stream/streamid"
 )
 
-// ClaimArgs holds the arguments of XCLAIM after the consumer.
+// A claim gives a pending entry to another consumer. XCLAIM names its entries, XAUTOCLAIM walks over the pending list, and a claim on a
+// partitioned stream surveys the partitions first. All of them call BeginClaim once, and then ClaimPending for each entry.
+
+// ClaimArgs says how a claim takes its entries. For XCLAIM, these are the arguments after the consumer.
 type ClaimArgs struct {
 	MinIdleMS int64
 	ids       []streamid.ID
@@ -69,6 +72,7 @@ type Claimable struct {
 // ClaimOutcome is the result of a claim of one pending entry.
 type ClaimOutcome uint8
 
+// The outcomes of a claim.
 const (
 	ClaimYoung    ClaimOutcome = iota // not idle for long enough, or held back by the policy; nothing changes
 	ClaimTaken                        // given to the consumer

@@ -48,7 +48,7 @@ func passOver(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, err error)
 	return tx.Forgive(err)
 }
 
-// getOrPass is entries.get for an entry that the call may pass over. passed reports whether it has to.
+// getOrPass is store.EntryCursor.Get for an entry that the call may pass over. passed reports whether it has to.
 func getOrPass(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, entries *store.EntryCursor, id streamid.ID) (raw []byte, exists, passed bool, err error) {
 	if len(r.Absent) > 0 && r.H.IsCold(id) && !id.Less(r.H.First) {
 		within := func(ref cold.Ref) bool { return !id.Less(ref.First) && !ref.Last.Less(id) }
@@ -63,7 +63,7 @@ func getOrPass(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, entries *
 }
 
 // eachLocalTurn is eachTurn without the runs that have only cold entries. It takes one from skips for each of these.
-// The caller keeps next in g.local.
+// The caller keeps next in g.Local.
 func eachLocalTurn(tx *store.Tx, h *store.Head, g *store.Group, within turnRange, skips *int, f func(id streamid.ID, p store.PendingEntry) (bool, error)) (next store.ClaimPlace, err error) {
 	from, below := within.from, within.below
 	if err := tx.WriteRuns(h, g); err != nil {

@@ -16,7 +16,7 @@ import (
 // remove so many in one step, because all streams of the shard would wait for it. It notes
 // the consumer's number in the group instead. From then on the pending entries of that
 // number are leftovers: no command sees them, and no count includes them, except
-// Head.Pending. _CLEANUP removes them later, in steps of cleanupStep. The shard's leader
+// store.Head.Pending. _CLEANUP removes them later, in steps of cleanupStep. The shard's leader
 // proposes it while there are leftovers, as it proposes _EXPIRE; see state.State.Due.
 //
 // A system key for each group with leftovers tells _CLEANUP where to look. When the group
@@ -29,6 +29,7 @@ import (
 //	+------+--------+------+-----+------+-------+
 
 const (
+	// cleanupStep is the number of leftovers that one _CLEANUP removes.
 	cleanupStep = 1024
 
 	// maxLeftovers bounds the consumers of one group that have leftovers, because they
@@ -36,6 +37,7 @@ const (
 	// consumer that has the fewest, up to MakeRoomStep of them. It answers errLeftovers if that is not
 	// enough. So a loop that deletes a thousand consumers of 5,000 entries each meets no error.
 	maxLeftovers = 256
+	// MakeRoomStep bounds the pending entries that one XGROUP DELCONSUMER removes at that bound, or gives back to a group with retries.
 	MakeRoomStep = 8192
 )
 
@@ -91,7 +93,7 @@ func runCleanup(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 	if h != nil && h.Type == keyspace.TypeStream {
 		g, err := tx.Group(h, group)
 		if err == nil && g != nil && len(g.Leftovers) > 0 {
-			err = cleanUp(tx, h, g, g.Leftovers[0], cleanupStep)
+			err = removeLeftovers(tx, h, g, g.Leftovers[0], cleanupStep)
 		}
 		if err != nil || g != nil && len(g.Leftovers) > 0 {
 			return resp.OK, err
@@ -103,19 +105,19 @@ func runCleanup(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 	return resp.OK, tx.Batch.Delete(key)
 }
 
-// makeRoom removes leftovers of g so that those of one more consumer can be noted. It reports whether
+// makeRoomForLeftovers removes leftovers of g so that those of one more consumer can be noted. It reports whether
 // there is room.
-func makeRoom(tx *store.Tx, h *store.Head, g *store.Group) (bool, error) {
+func makeRoomForLeftovers(tx *store.Tx, h *store.Head, g *store.Group) (bool, error) {
 	if len(g.Leftovers) < maxLeftovers {
 		return true, nil
 	}
 	fewest := slices.MinFunc(g.Leftovers, func(a, b store.Leftover) int { return cmp.Compare(a.Count, b.Count) })
-	err := cleanUp(tx, h, g, fewest, MakeRoomStep)
+	err := removeLeftovers(tx, h, g, fewest, MakeRoomStep)
 	return len(g.Leftovers) < maxLeftovers, err
 }
 
-// cleanUp removes the leftovers l of g, run by run, until their number has reached most.
-func cleanUp(tx *store.Tx, h *store.Head, g *store.Group, l store.Leftover, most int) error {
+// removeLeftovers removes the leftovers l of g, run by run, until their number has reached most.
+func removeLeftovers(tx *store.Tx, h *store.Head, g *store.Group, l store.Leftover, most int) error {
 	n := 0
 	lo, hi := store.OwnedSpan(h, g, l.CID, l.From, g.MaxPending)
 	return tx.ScanRuns(h, g, lo, hi, nil, func(key, _ []byte) (bool, error) {

@@ -57,7 +57,7 @@ func parseLetter(words [][]byte) (l letter, ok bool) {
 	return l, ok
 }
 
-// WithoutLetterFields returns the words of an entry without the six fields, if it is a dead letter.
+// WithoutLetterFields returns the words of an entry without the six fields that a dead letter adds, if it is one.
 func WithoutLetterFields(words [][]byte) [][]byte {
 	if l, ok := parseLetter(words); ok {
 		return l.words

@@ -14,6 +14,14 @@ import (
 	"millrace/stream/streamid"
 )
 
+// An XREADGROUP with ">" takes the entries of one stream in this order, as far as the limits of the group allow (limits.go):
+//
+//  1. Pending entries that come again: retries if the group has a policy (retry_read.go), and otherwise those that CLAIM finds.
+//  2. Entries on which an earlier filter has failed, if the present one accepts them (filter_failed.go).
+//  3. New entries, and in an ordered group the parked ones that are ready (ordered_read.go).
+//
+// If retries have crowded the new entries out of one reply, the next reply takes step 1 last.
+
 // deliver returns new entries and makes them pending for the consumer. If the call claims, entries that
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func deliver(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
@@ -22,7 +30,7 @@ func deliver(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadL
 		err = prepareLimits(tx, r, a)
 	}
 	if err == nil && limit.Isolation.Withholds {
-		return nil, owe(tx, r)
+		return nil, noteOwedLast(tx, r)
 	}
 	if r.G.Retry != nil && r.G.Retry.LastFirst { // this is its turn
 		r.G.Retry.LastFirst = false
@@ -34,15 +42,15 @@ func deliver(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadL
 	}
 	take := newReadTake(r.H.Name, a, limit)
 	take.Left = min(take.Left, tokens)
-	if tracks(tx, a) {
+	if storesResult(tx, a) {
 		take.tracked = r
 	}
-	err = fill(tx, r, c, a, &take)
+	err = fillReply(tx, r, c, a, &take)
 	return take.Entries, keyspace.FirstError(spendRate(tx, r.H, r.G, len(take.Entries)), err)
 }
 
-// fill is deliver for the consumer c, once RATE has bounded take.
-func fill(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
+// fillReply is deliver for the consumer c, once RATE has bounded take.
+func fillReply(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, take *readTake) error {
 	if take.Limit.Isolation.OnlyLast {
 		return fillPending(tx, r, c, a, take)
 	}
@@ -156,7 +164,7 @@ func deliverNew(tx *store.Tx, r *StreamRead, c *store.Consumer, id streamid.ID) 
 	return tx.AddPending(r.H, r.G, id, c, p)
 }
 
-// deliverClaimed gives c the entries of the group that have been pending for MinIdleMS, those
+// deliverClaimed gives c the entries of the group that have been pending for minIdleMS, those
 // pending for the longest time first. Entries that were deleted from the stream are skipped, or leave an ordered group.
 func deliverClaimed(tx *store.Tx, r *StreamRead, c *store.Consumer, minIdleMS int64, take *readTake) error {
 	gone := maxGoneRetries

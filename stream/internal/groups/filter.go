@@ -13,12 +13,12 @@ import (
 	"millrace/stream/streamid"
 )
 
-// A filter keeps entries from a reader. That of XREAD is for one call. That of a group is set with XGROUP CFGSET, because consumers
-// with different filters would lose each other's entries. The group passes over an entry that does not match: it is neither
-// delivered nor pending. It keeps an entry on which the filter fails (filter_failed.go).
+// The filter of a group is set with XGROUP CFGSET, and not in a read, because consumers with different filters would lose each other's
+// entries. The group passes over an entry that does not match: it is neither delivered nor pending. It keeps an entry on which the
+// filter fails (filter_failed.go).
 //
 // A call has ReadLimit.Skips units for its filters, which are enough for about 10,000 small entries. Then it ends, also if nothing has
-// matched. The position of a group has moved by then, and XREAD answers [id, null] to say where the reader is to go on.
+// matched. The position of the group has moved by then, so the next call goes on from there.
 
 // groupFilter returns the filter of g, or nil. It takes the units of a compilation although most come from a cache, because
 // replicas must count alike.
@@ -32,18 +32,18 @@ func groupFilter(tx *store.Tx, g *store.Group, limit *protocol.ReadLimit) (*filt
 	return f, keyspace.FirstError(err, tx.Step(cost))
 }
 
-// matchesNew is matches for a new entry of the group, whose filter is f. If f fails on the entry, the group keeps it as unfiltered.
+// matchesNew reports whether a new entry matches f, the filter of the group of r. If f fails on the entry, the group keeps it as unfiltered.
 func matchesNew(tx *store.Tx, r *StreamRead, f *filter.Filter, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (bool, error) {
-	ok, undecided, err := decide(tx, r.G, f, id, raw, limit)
+	ok, undecided, err := decideFilter(tx, r.G, f, id, raw, limit)
 	if err != nil || !undecided || retention.MissEnded(tx, r.H, r.G, raw) {
 		return ok, err
 	}
 	return false, keepUnfiltered(tx, r.H, r.G, id, limit)
 }
 
-// decide is matches for the filter f of g, and changes the store.FilterHistory of g. undecided says that f has failed, other than for a
-// missing field.
-func decide(tx *store.Tx, g *store.Group, f *filter.Filter, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (ok, undecided bool, err error) {
+// decideFilter is entries.MatchesFilter for the filter f of g, and changes the store.FilterHistory of g. undecided says that f has
+// failed, other than for a missing field.
+func decideFilter(tx *store.Tx, g *store.Group, f *filter.Filter, id streamid.ID, raw []byte, limit *protocol.ReadLimit) (ok, undecided bool, err error) {
 	if f == nil {
 		return true, false, nil
 	}

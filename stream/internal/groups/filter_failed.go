@@ -154,7 +154,7 @@ func (w *refilterRead) visit(id streamid.ID, p store.PendingEntry) (done bool, _
 	if !exists || tx.Ended(h, raw) {
 		return true, retention.DropGone(tx, h, g, id)
 	}
-	matches, undecided, err := decide(tx, g, w.filter, id, raw, limit)
+	matches, undecided, err := decideFilter(tx, g, w.filter, id, raw, limit)
 	if err != nil || undecided {
 		return true, err
 	}
@@ -200,5 +200,5 @@ func refilterLetter(tx *store.Tx, h *store.Head, g *store.Group, l *letter, filt
 		return false, false, err
 	}
 	tx.ChangedGroup(h, g) // its store.FilterHistory
-	return decide(tx, g, filters[g], l.id, raw, &limit)
+	return decideFilter(tx, g, filters[g], l.id, raw, &limit)
 }

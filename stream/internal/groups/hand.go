@@ -7,6 +7,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The rules of last deliveries (retry_isolation.go) depend on the entries that a consumer holds. Its store.Hand gives an estimate, and a
+// short scan of its pending entries makes that exact.
+
 // maxHandScan bounds a scan for held entries. Beyond it, the times in the hand decide.
 const maxHandScan = 2 * store.MaxRun
 

@@ -10,10 +10,13 @@ import (
 	"millrace/stream/streamid"
 )
 
-// history returns the pending entries of the consumer after r.after, and counts one more delivery of
+// An XREADGROUP with an ID other than ">" asks for the history of its consumer: the entries that are pending for it. readHistory answers
+// that in one record. For a read of one stream, the router first tries two cheaper steps; see xhistory.go.
+
+// readHistory returns the pending entries of the consumer after r.After, and counts one more delivery of
 // each. A pending entry that was deleted from the stream is returned without fields, and not
 // counted.
-func history(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
+func readHistory(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
 	defer Uncounted(tx, r.G)()
 	c, err := tx.Attend(r.H, r.G, a.Consumer)
 	if err != nil {
@@ -47,7 +50,7 @@ func historyRetaker(tx *store.Tx, r *StreamRead, c *store.Consumer, isPiece bool
 	return t, err
 }
 
-// eachOfHistory takes the pending entries of c after r.after, and then calls f on each. exists says whether
+// eachOfHistory takes the pending entries of c after r.After, and then calls f on each. exists says whether
 // the entry is still in the stream. One that is withheld is not taken, but f gets it. The walk ends after some thousands
 // of those or at store.maxWalkBlockBytes, even if it has taken nothing.
 func eachOfHistory(tx *store.Tx, r *StreamRead, c *store.Consumer, take *readTake, withheld func(store.PendingEntry) bool,

@@ -146,10 +146,10 @@ func firstParked(c *LagCounter, g *store.Group) (first store.Span, found bool, e
 	return first, found, keyspace.FirstError(err, entries.Close())
 }
 
-// lagsRecords bounds them for all groups in a reply.
+// lagsRecords bounds the records that are read for the lags of all groups in a reply.
 const lagsRecords = 50_000
 
-// NewLagCounter returns a counter for the groups in one reply. It leaves a call half of its budget.
-func NewLagCounter(tx *store.Tx, h *store.Head) *LagCounter {
+// newLagCounter returns a counter for the groups in one reply. It leaves a call half of its budget.
+func newLagCounter(tx *store.Tx, h *store.Head) *LagCounter {
 	return &LagCounter{Tx: tx, H: h, Left: min(lagsRecords, (tx.Budget-tx.Spent)/2)}
 }

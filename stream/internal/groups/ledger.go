@@ -48,7 +48,7 @@ const (
 	allowUnits = 4
 )
 
-// holderOf is the reverse of partitions.accountOf.
+// holderOf returns the name of the stream that has an account: the origin for account 0, and otherwise a partition.
 func holderOf(l *partition.Layout, account int) []byte {
 	if account == 0 {
 		return l.OriginName()
@@ -102,7 +102,7 @@ func divideLedger(d *store.Ledger, limits protocol.GroupLimits, spent [protocol.
 	return changed
 }
 
-// moveAllowance is divide for one limit.
+// moveAllowance is divideLedger for one limit.
 func moveAllowance(d *store.Ledger, k protocol.LimitKind, limit, spent uint64, from int, nowMS int64) {
 	allowed, scarce := divisionOf(d, k, limit, from, nowMS)
 	free := d.Unbooked(k, limit)

@@ -45,7 +45,7 @@ func pendingLeft(tx *store.Tx, h *store.Head, g *store.Group) int64 {
 	if g.Limits().MaxPending == 0 {
 		return unlimited
 	}
-	return permitted(tx, h, g, protocol.OfMaxPending) - int64(g.Pending-g.Retry.Usage.Ownerless)
+	return permittedUnits(tx, h, g, protocol.OfMaxPending) - int64(g.Pending-g.Retry.Usage.Ownerless)
 }
 
 // lacksPlace reports whether MAX-PENDING keeps a pending entry without an owner from getting one.
@@ -53,8 +53,8 @@ func lacksPlace(tx *store.Tx, h *store.Head, g *store.Group) bool {
 	return tx.Level >= level.PlacesAreJobs && pendingLeft(tx, h, g) <= 0
 }
 
-// allowed returns how many entries the limits let g deliver now, out of some retries and some entries that were never delivered.
-func allowed(tx *store.Tx, h *store.Head, g *store.Group, retries, fresh int) int {
+// allowedDeliveries returns how many entries the limits let g deliver now, out of some retries and some entries that were never delivered.
+func allowedDeliveries(tx *store.Tx, h *store.Head, g *store.Group, retries, fresh int) int {
 	n := int64(retries) + min(int64(fresh), max(roomForNew(tx, h, g), 0))
 	if tx.Level >= level.PlacesAreJobs {
 		n = min(n, max(pendingLeft(tx, h, g), 0))
@@ -132,6 +132,7 @@ func isLimitOption(word []byte) bool {
 }
 
 var (
+	// ErrLimitLevel refuses the limits of a group before the cluster has the feature level for them.
 	ErrLimitLevel = resp.Err("ERR MAX-PENDING, RATE, FAIR and KEY-PENDING need feature level 4; finalize the upgrade of the cluster first")
 	errNotFair    = resp.Err("ERR KEY-PENDING needs a group that was created with FAIR")
 )

@@ -104,6 +104,7 @@ func tendRefusedClaim(tx *store.Tx, h *store.Head, g *store.Group) (nextMS int64
 	return nextMS
 }
 
+// ClaimWaits reports whether a refused claim of g waits for a unit of any limit.
 func ClaimWaits(tx *store.Tx, g *store.Group) bool {
 	return tx.ClaimWaitsFor(g, protocol.OfMaxPending) || tx.ClaimWaitsFor(g, protocol.OfRate)
 }

@@ -12,11 +12,12 @@ func ShowsHeldBy(tx *store.Tx, g *store.Group) bool {
 	return !g.Limits().None() || g.Ordered() && tx.Level >= level.HeldByNamesAll
 }
 
-// ShownHeldBy is heldBy for a reply. A partition that has an unused allowance for its waiting entries answers [HeldByNothing]. The
-// other partitions then lack their units only because nobody reads.
+// ShownHeldBy returns the limit that keeps waiting entries from the consumers of g, as a reply names it, or "". A partition that has
+// an unused allowance for its waiting entries answers [protocol.HeldByNothing]. The other partitions then lack their units only
+// because nobody reads.
 func ShownHeldBy(tx *store.Tx, h *store.Head, g *store.Group) (string, error) {
 	held, err := heldBy(tx, h, g)
-	if held == "" && tx.HasAllowances(h, g) && !g.Withholds() && allowed(tx, h, g, 0, CountFresh(g, h)) > 0 {
+	if held == "" && tx.HasAllowances(h, g) && !g.Withholds() && allowedDeliveries(tx, h, g, 0, CountFresh(g, h)) > 0 {
 		held = protocol.HeldByNothing
 	}
 	return held, err

@@ -10,7 +10,11 @@ import (
 	"millrace/stream/streamid"
 )
 
+// MAX-PENDING counts only the pending entries that are with consumers. So a group with that limit keeps the number of the others, which
+// it has to count when the limit is set.
+
 const (
+	// CountIsExact is the store.LimitUsage.RecountMS of a group that need not count these entries again.
 	CountIsExact = math.MaxInt64
 	// recountPauseMS is the pause after a count that has met too many consumers with entries.
 	recountPauseMS = 5000

@@ -9,10 +9,11 @@ import (
 	"millrace/stream/streamid"
 )
 
-// MaxOrderedField bounds the name of the field, in bytes.
+// MaxOrderedField bounds the name of the field of ORDERED or FAIR, in bytes.
 const MaxOrderedField = 256
 
 var (
+	// ErrOrderedLevel refuses an ordered group before the cluster has the feature level for it.
 	ErrOrderedLevel = resp.Err("ERR ORDERED needs feature level 3; finalize the upgrade of the cluster first")
 	errOrderedField = resp.Err(fmt.Sprintf("ERR ORDERED must name a field of 1 to %d bytes", MaxOrderedField))
 	errOrderedNoAck = resp.Err("ERR NOACK is not supported in an ordered group")

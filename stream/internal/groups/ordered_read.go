@@ -9,6 +9,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// An ordered group keeps at most one entry of each key pending, and parks the later ones; store/ordered.go explains this with an example.
+// A read delivers the parked entries that have become ready, and moves the position over new entries, which it delivers or parks.
+// ordered_turns.go says which of the two comes first.
+
 // maxTrimmedParked is how many of the entries that one call examines may be parked IDs of trimmed entries.
 const maxTrimmedParked = 1000
 

@@ -7,6 +7,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A group keeps all its rules in a store.RetryPolicy, also its filter and its limits. New rules hold at once. But a group may have millions
+// of pending entries, so a change only begins a walk, in which _DUE gives them their new turns step by step.
+
+// NewRetryPolicy returns a policy with these rules, for a group whose pending entries have no turns yet.
 func NewRetryPolicy(rules protocol.GroupRules) *store.RetryPolicy {
 	return &store.RetryPolicy{GroupRules: rules, From: store.NoTurns, FinalFrom: store.NoTurns}
 }
@@ -21,7 +25,7 @@ func Configure(tx *store.Tx, h *store.Head, g *store.Group, options [][]byte) er
 	return SetRules(tx, h, g, rules)
 }
 
-// SetRules gives g valid rules.
+// SetRules replaces the rules of g. They must be valid.
 func SetRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupRules) error {
 	p := NewRetryPolicy(protocol.GroupRules{})
 	if g.Retry != nil {
@@ -45,7 +49,7 @@ func SetRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupR
 	return tx.RejoinAll(h, g)
 }
 
-// ChangeRetry gives g the policy p, and has _DUE bring the pending entries in line with it.
+// ChangeRetry gives g the policy p, and schedules the walk that brings the pending entries in line with it.
 func ChangeRetry(tx *store.Tx, h *store.Head, g *store.Group, p *store.RetryPolicy) error {
 	p.StuckUntilMS, p.StuckMS = 0, 0
 	if g.Filters() && p.Filter != g.Retry.Filter {

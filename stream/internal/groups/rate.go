@@ -44,7 +44,7 @@ func rateLeft(tx *store.Tx, h *store.Head, g *store.Group) int64 {
 	if l.Rate == 0 {
 		return unlimited
 	}
-	return permitted(tx, h, g, protocol.OfRate) - RecentDeliveries(tx, g).Count()
+	return permittedUnits(tx, h, g, protocol.OfRate) - RecentDeliveries(tx, g).Count()
 }
 
 // RateBelowMS returns the time, by the clock of the records, from which fewer than most deliveries count against the RATE of g.
@@ -63,7 +63,7 @@ func nextTokenMS(tx *store.Tx, h *store.Head, g *store.Group) int64 {
 	if l.Rate == 0 {
 		return 0
 	}
-	most := permitted(tx, h, g, protocol.OfRate)
+	most := permittedUnits(tx, h, g, protocol.OfRate)
 	if most > 1 {
 		most -= keptTokens(tx, g)
 	}

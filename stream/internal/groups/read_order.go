@@ -10,6 +10,9 @@ import (
 	"millrace/stream/internal/store"
 )
 
+// The streams of an XREADGROUP share the bounds of its reply, as those of an XREAD do (entries/read_shares.go). But a group knows when it
+// last delivered to the consumer, so the stream that has waited longest comes first.
+
 // onlyStream is the order of a read of one stream.
 var onlyStream = entries.ReadOrder{Positions: []int{0}}
 

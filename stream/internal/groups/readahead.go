@@ -5,6 +5,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A consumer that is far behind may read only a few entries at a time, and each read would open an iterator. So a read copies some of the
+// entries after its last one into the stream's head, where the next reads find them; see store/group_readahead.go.
+
 const (
 	// aheadTimes is the number of copies for each entry that an XREADGROUP delivers.
 	aheadTimes = 8
@@ -14,7 +17,7 @@ const (
 	maxAheadBytes = 8 << 10
 )
 
-// eachNew is Tx.EachEntry for the entries of h from from on. When f has ended the walk, it reads ahead.
+// eachNew is store.Tx.EachEntry for the entries of h from from on. When f has ended the walk, it reads ahead.
 func eachNew(tx *store.Tx, h *store.Head, from streamid.ID, f func(id streamid.ID, raw []byte) (bool, error)) error {
 	more, taken := true, 0
 	take := func(id streamid.ID, raw []byte) (_ bool, err error) {
@@ -41,7 +44,7 @@ func eachNew(tx *store.Tx, h *store.Head, from streamid.ID, f func(id streamid.I
 			return nil
 		}
 	}
-	if h.HasRecent(from) || !maysReadAhead(tx.State, h) {
+	if h.HasRecent(from) || !mayReadAhead(tx.State, h) {
 		return tx.WalkEntries(h, from, streamid.Max, false, take)
 	}
 	return tx.WalkEntries(h, from, streamid.Max, false, func(id streamid.ID, raw []byte) (bool, error) {
@@ -60,9 +63,9 @@ func eachNew(tx *store.Tx, h *store.Head, from streamid.ID, f func(id streamid.I
 	})
 }
 
-// maysReadAhead reports whether a read of h may read ahead: there is room, and copies that no read has used yet
+// mayReadAhead reports whether a read of h may read ahead: there is room, and copies that no read has used yet
 // stay for a while. Otherwise two groups that read different parts of a stream would replace each other's copies.
-func maysReadAhead(s *store.State, h *store.Head) bool {
+func mayReadAhead(s *store.State, h *store.Head) bool {
 	a := &h.Next
 	switch {
 	case a.Refused > 0:

@@ -206,15 +206,15 @@ func fenceAttempt(tx *store.Tx, a *command.Read) error {
 	return nil
 }
 
-// tracks reports whether the result of an XREADGROUP is stored. A router may learn of a new level before a leader does, so the option is
+// storesResult reports whether the result of an XREADGROUP is stored. A router may learn of a new level before a leader does, so the option is
 // ignored below that level, and not refused.
-func tracks(tx *store.Tx, a *command.Read) bool {
+func storesResult(tx *store.Tx, a *command.Read) bool {
 	return !a.Attempt.IsZero() && tx.Level >= level.RecalledReads
 }
 
 // isFenced reports whether an XREADGROUP, whose first stream is first, comes after its recall.
 func isFenced(tx *store.Tx, a *command.Read, first *StreamRead) (bool, error) {
-	if !tracks(tx, a) {
+	if !storesResult(tx, a) {
 		return false, nil
 	}
 	c, err := tx.Consumer(first.H, first.G, a.Consumer)
@@ -223,7 +223,7 @@ func isFenced(tx *store.Tx, a *command.Read, first *StreamRead) (bool, error) {
 
 // storeResults notes what an XREADGROUP has delivered from each stream that it has come to.
 func storeResults(tx *store.Tx, a *command.Read, reads []StreamRead) error {
-	if !tracks(tx, a) {
+	if !storesResult(tx, a) {
 		return nil
 	}
 	for i := range reads {

@@ -8,6 +8,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// An entry that its owner loses stays pending, without an owner. It gets a turn, which says when it comes again, or that it is spent.
+// XNACK (xnack.go) does this at the wish of a client. The functions here do it when a rule of the group demands it.
+
 // takeAway leaves the pending entry id without an owner until the turn t.
 func takeAway(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, e store.PendingEntry, t protocol.Turn) error {
 	e.Turn, e.Time = t, g.Released

@@ -21,7 +21,8 @@ func RestoredPolicy(g *rdb.Group) (p *store.RetryPolicy, turns map[streamid.ID]p
 	return p, turns, ok
 }
 
-// LacksLevelFor reports whether s, which may be nil, has unfiltered entries or counters that the feature level does not know.
+// LacksLevelFor reports whether the dumped stream s, which may be nil, has unfiltered entries or counters that the feature level does
+// not know.
 func LacksLevelFor(tx *store.Tx, s *rdb.Stream) bool {
 	if s != nil && tx.Level < level.CopiesKeepCounts && protocol.HasCounts(s) {
 		return true
@@ -40,7 +41,8 @@ func LacksLevelFor(tx *store.Tx, s *rdb.Stream) bool {
 	})
 }
 
-// RestoreUnfiltered follows the restoring of an unfiltered entry. A payload does not say which filter has failed on it.
+// RestoreUnfiltered makes the next reads of g ask its filter about the unfiltered entries, after one was restored. A payload does not
+// say which filter has failed on it.
 func RestoreUnfiltered(tx *store.Tx, h *store.Head, g *store.Group) error {
 	if g.Refilters() {
 		return nil

@@ -15,7 +15,7 @@ import (
 //   - It wakes them too when RATE allows a delivery again; see rate.go.
 //   - It frees places of MAX-PENDING (timeouts.go), and in a root it divides the limits (ledger.go).
 //   - It turns spent entries into dead letters; see deadletter.go.
-//   - After XGROUP CFGSET has changed a policy, it walks over the pending entries, and gives them new turns.
+//   - After XGROUP CFGSET has changed a policy, it walks over the pending entries, and gives them new turns; see policy.go.
 //
 // A stream can have thousands of groups without a policy. So each group with one has a key, and the duty looks only at those.
 //
@@ -25,7 +25,7 @@ import (
 //	| u16  | u16    | u64    |     |            |
 //	+------+--------+--------+-----+------------+
 
-// TendUnits are the units of a look at a group.
+// TendUnits is the work that a duty counts for each group that it checks.
 const TendUnits = 2
 
 // TendRetries is the duty of retry policies.

@@ -51,7 +51,8 @@ func cyclePhase(tx *store.Tx, g *store.Group) protocol.Standing {
 	return 0
 }
 
-// StandingOf returns the facts about a consumer in the stream of r. It finds Busy and leaves only on request, because they may take a scan.
+// StandingOf returns the facts about a consumer in the stream of r. It finds the facts about held and left entries only if
+// withBusy is set, because they may take a scan.
 func StandingOf(tx *store.Tx, r *StreamRead, name []byte, withBusy bool) (s protocol.Standing, _ error) {
 	c, err := tx.Consumer(r.H, r.G, name)
 	if err != nil {
@@ -228,8 +229,8 @@ func setWatched(tx *store.Tx, a *command.Read, reads []StreamRead, watched bool)
 	return nil
 }
 
-// owe notes that a read has left out the last delivery at the front of r, if there is one; see owedLastFirst.
-func owe(tx *store.Tx, r *StreamRead) error {
+// noteOwedLast notes that a read has left out the last delivery at the front of r, if there is one; see owedLastFirst.
+func noteOwedLast(tx *store.Tx, r *StreamRead) error {
 	if !tx.Isolates(r.G) {
 		return nil
 	}
@@ -241,7 +242,7 @@ func owe(tx *store.Tx, r *StreamRead) error {
 	return err
 }
 
-// SurveyStandings is _XREADY with command.ShareSurvey.
+// SurveyStandings answers _XREADY with command.ShareSurvey: the standing of the consumer in each stream.
 func SurveyStandings(tx *store.Tx, a *command.Read, reads []StreamRead) (resp.Value, error) {
 	answers := make([]resp.Value, len(reads))
 	for i := range reads {
@@ -254,7 +255,7 @@ func SurveyStandings(tx *store.Tx, a *command.Read, reads []StreamRead) (resp.Va
 	return resp.Array(answers...), nil
 }
 
-// Retaker applies the rules to a history or a claim, which deliver entries that are pending already.
+// Retaker applies the rules of last deliveries to a history or a claim, which deliver entries that are pending already.
 type Retaker struct {
 	C        *store.Consumer // nil: the rules do not hold
 	held     int             // see countHeld
@@ -269,7 +270,7 @@ func newRetaker(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer) 
 	return Retaker{C: c, held: held.all()}, err
 }
 
-// Bars reports whether the rules keep the next delivery of p from the consumer of t.
+// Bars reports whether the rules of last deliveries keep the next delivery of p from the consumer of t.
 func (t *Retaker) Bars(tx *store.Tx, g *store.Group, p store.PendingEntry) bool {
 	switch {
 	case t.C == nil:

@@ -27,7 +27,7 @@ func comesAlone(tx *store.Tx, g *store.Group, p store.PendingEntry) bool {
 	return tx.Isolates(g) && p.Deliveries == g.Retry.MaxDeliveries-1
 }
 
-// LastIsDeliverable is comesAlone for an entry that may still have to wait.
+// LastIsDeliverable reports whether the next delivery of p is its last one, needs a reply of its own, and may be made now.
 func LastIsDeliverable(tx *store.Tx, g *store.Group, p store.PendingEntry) bool {
 	return comesAlone(tx, g, p) && rulingFor(g.Retry, p, tx.NowMS) == RulingDeliver
 }

@@ -13,6 +13,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// Under a retry policy each pending entry has a turn, which is the time of its next delivery; store/retry.go explains this with an
+// example. No background task delivers it. An XREADGROUP with ">" takes the entries whose turn has come, beside the new ones.
+
 // maxGoneRetries bounds the pending entries that an XREADGROUP drops because the stream has them no more, or gives up.
 const maxGoneRetries = 1000
 

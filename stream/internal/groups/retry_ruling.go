@@ -17,14 +17,15 @@ import (
 //	has had its last delivery                it is not delivered, and its owner has lost it: it is spent
 //	otherwise                                it is delivered, and the delivery counts
 
-// Ruling is the answer of that rule.
+// Ruling says whether a retry policy lets a pending entry be delivered.
 type Ruling uint8
 
+// The rulings on a pending entry.
 const (
-	RulingDeliver Ruling = iota
-	rulingWait
-	rulingSpent
-	RulingUsedUp
+	RulingDeliver Ruling = iota // it may be delivered
+	rulingWait                  // it waits for the end of a pause
+	rulingSpent                 // the group has given it up
+	RulingUsedUp                // it has had its last delivery, and is not spent yet
 )
 
 // rulingFor returns whether e may be delivered at nowMS. p may be nil.

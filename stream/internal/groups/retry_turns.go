@@ -6,6 +6,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The order of claims sorts the pending entries of a group by their turns. So the retries that are due lie in one range of it, and the
+// spent entries in another. The policy remembers where each range begins, so that a walk skips what earlier walks have removed.
+
 // eachReady is eachTurn for the entries that are to be delivered again now.
 func eachReady(tx *store.Tx, h *store.Head, g *store.Group, f func(id streamid.ID, p store.PendingEntry) (bool, error)) (next store.ClaimPlace, err error) {
 	return eachTurn(tx, h, g, g.Retry.From, store.ClaimPlace{Due: readyBelow(tx.NowMS)}, f)

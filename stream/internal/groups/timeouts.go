@@ -78,7 +78,8 @@ func stepTimeouts(tx *store.Tx, h *store.Head, g *store.Group, t *store.Timeouts
 	return units, nil
 }
 
-// endTimedOutIn is endTimedOut for one of the TimeoutRanges. It moves its cursor on, and returns the time at which that meets an entry again, or zero.
+// endTimedOutIn is endTimedOut for one of the TimeoutRanges of the policy. It moves its cursor on, and returns the time at which that
+// meets an entry again, or zero.
 func endTimedOutIn(tx *store.Tx, h *store.Head, g *store.Group, base uint64, cursor *store.ClaimPlace, nowMS uint64) (units int, nextMS int64, err error) {
 	from, end := store.MaxPlace(*cursor, g.Retry.From), uint64(store.FinalPlaces)
 	if base == store.FinalPlaces {

@@ -37,7 +37,7 @@ var xautoclaim = keyspace.Command{
 	Run:  store.WithTx(runXAutoClaim),
 }
 
-// MaxAutoHidden bounds the leftovers of deleted consumers that one call passes.
+// MaxAutoHidden bounds the leftovers of deleted consumers that one XAUTOCLAIM passes.
 const MaxAutoHidden = 50_000
 
 func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -13,7 +13,7 @@ import (
 // XCLAIM key group consumer min-idle-ms id [id …] [IDLE ms] [TIME unix-ms] [RETRYCOUNT n]
 // [FORCE] [JUSTID] [LASTID id]: gives the consumer those of the pending entries that have
 // been idle for long enough, and answers them. Pending entries that were deleted from the
-// stream are dropped. In a group with a policy, the rule in retry_read.go decides as well.
+// stream are dropped. In a group with a policy, the rule in retry_ruling.go decides as well.
 var xclaim = keyspace.Command{
 	Command: command.Command{
 		Name: "xclaim", Arity: -6, Flags: command.Write | command.Large | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},

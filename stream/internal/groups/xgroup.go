@@ -10,7 +10,7 @@ import (
 	"millrace/stream/internal/store"
 )
 
-// XGROUP creates, moves and destroys consumer groups and their consumers.
+// XGroup is XGROUP, which creates, moves and destroys consumer groups and their consumers.
 var XGroup = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup", Arity: -2, Since: "5.0.0", Group: "stream",
@@ -45,7 +45,7 @@ func XGroupTarget(tx *store.Tx, argv [][]byte) (*store.Head, *store.Group, *resp
 	return h, g, nil, nil
 }
 
-// XGROUP DESTROY key group: deletes the group with its consumers and its pending entries, and
+// XGroupDestroy is XGROUP DESTROY key group. It deletes the group with its consumers and its pending entries, and
 // answers 1, or 0 when there is no such group. Calls blocked on the group are answered
 // NOGROUP.
 var XGroupDestroy = keyspace.Command{
@@ -77,7 +77,7 @@ func runXGroupDestroy(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(1), nil
 }
 
-// XGROUP CREATECONSUMER key group consumer: creates a consumer and answers 1, or 0 when it
+// XGroupCreateConsumer is XGROUP CREATECONSUMER key group consumer. It creates a consumer and answers 1, or 0 when it
 // exists already.
 var XGroupCreateConsumer = keyspace.Command{
 	Command: command.Command{
@@ -110,7 +110,7 @@ func runXGroupCreateConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(1), nil
 }
 
-// XGROUP DELCONSUMER key group consumer: deletes the consumer and drops its pending entries.
+// XGroupDelConsumer is XGROUP DELCONSUMER key group consumer. It deletes the consumer and drops its pending entries.
 // It answers their number. They are not delivered again, unless the group has a retry policy: then they are ready for the
 // next consumer.
 var XGroupDelConsumer = keyspace.Command{
@@ -125,6 +125,7 @@ var XGroupDelConsumer = keyspace.Command{
 	Run:  store.WithTx(RunXGroupDelConsumer),
 }
 
+// RunXGroupDelConsumer runs [XGroupDelConsumer] with the words argv.
 func RunXGroupDelConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	h, g, refusal, err := XGroupTarget(tx, argv)
 	if err != nil || refusal != nil {
@@ -141,7 +142,7 @@ func RunXGroupDelConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return errGivingBack, err
 		}
 	case n > store.KeepLeftovers:
-		if ok, err := makeRoom(tx, h, g); err != nil || !ok {
+		if ok, err := makeRoomForLeftovers(tx, h, g); err != nil || !ok {
 			return errLeftovers, err
 		}
 	}
@@ -151,7 +152,7 @@ func RunXGroupDelConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Int(int64(n)), nil
 }
 
-// XGROUP HELP: lists the subcommands.
+// XGroupHelp is XGROUP HELP. It lists the subcommands.
 var XGroupHelp = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup|help", Arity: 2, Flags: command.Loading | command.Stale, Since: "5.0.0", Group: "stream",

@@ -13,10 +13,10 @@ import (
 	"millrace/stream/protocol"
 )
 
-// XGROUP CFGSET key group [ACK-TIMEOUT duration] [BACKOFF duration[,duration…]] [MAX-DELIVERIES n] [DEAD-LETTER key]
-// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression] [MAX-PENDING n] [RATE n/duration] [KEY-PENDING n]: sets the limits of a group (limits.go),
-// when XREADGROUP delivers the pending entries of a group again (store/retry.go), and when
-// it gives them up (deadletter.go), and which entries it passes over (filter.go). OFF takes an option back.
+// XGroupCfgSet is XGROUP CFGSET key group [ACK-TIMEOUT duration] [BACKOFF duration[,duration…]] [MAX-DELIVERIES n] [DEAD-LETTER key]
+// [DEAD-PAUSE n] [PAUSED YES | NO] [FILTER expression] [MAX-PENDING n] [RATE n/duration] [KEY-PENDING n]. It sets the limits of a group
+// (limits.go), when the group delivers pending entries again (store/retry.go), when it gives them up (deadletter.go), and which entries
+// it passes over (filter.go). OFF takes an option back.
 var XGroupCfgSet = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup|cfgset", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys,

@@ -14,9 +14,9 @@ import (
 	"millrace/stream/streamid"
 )
 
-// XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field | FAIR field] [MAX-PENDING n] [RATE n/duration]
-// [KEY-PENDING n]: creates a group that reads the entries after id. "$" is the greatest ID of the stream. For the options that Redis
-// lacks, see store/ordered.go, store/ordered_fair.go and limits.go.
+// XGroupCreate is XGROUP CREATE key group <id | $> [MKSTREAM] [ENTRIESREAD n] [ORDERED field | FAIR field] [MAX-PENDING n]
+// [RATE n/duration] [KEY-PENDING n]. It creates a group that reads the entries after id. "$" is the greatest ID of the stream. For the
+// options that Redis lacks, see store/ordered.go, store/ordered_fair.go and limits.go.
 var XGroupCreate = keyspace.Command{
 	Command: command.Command{
 		Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
@@ -48,6 +48,7 @@ var XGroupCreate = keyspace.Command{
 // has looked at the stream, so Check does not.
 const xgroupCreateMax = 8
 
+// RunXGroupCreate runs [XGroupCreate] with the words argv.
 func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	o, refusal := parseXGroupOptions(argv, true)
 	if refusal != nil {
@@ -134,7 +135,7 @@ func withoutLevel4Options(argv [][]byte, from, step int, more ...string) [][]byt
 	return argv
 }
 
-// XGROUP SETID key group <id | $> [ENTRIESREAD n]: makes the group continue after id. As in
+// XGroupSetID is XGROUP SETID key group <id | $> [ENTRIESREAD n]. It makes the group continue after id. As in
 // Redis it wakes no blocked call, even if there are entries after id; the next XADD does. In a group
 // with options of XGROUP CFGSET it wakes them, and so it does in an ordered group. That forgets its parked entries if the move
 // is forwards or to "$"; for other moves, see ordered_rewind.go.
@@ -161,6 +162,7 @@ var XGroupSetID = keyspace.Command{
 // has looked for the group, so Check does not.
 const xgroupSetIDMax = 7
 
+// RunXGroupSetID runs [XGroupSetID] with the words argv.
 func RunXGroupSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	o, refusal := parseXGroupOptions(argv, false)
 	if refusal != nil {

@@ -114,7 +114,7 @@ func runXReviewed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), err
 	}
 	r := &reads[0]
-	list, seal, err := reviewed(tx, r, a.Consumer, int(min(most, MaxReadGroupEntries)))
+	list, seal, err := reviewedEntries(tx, r, a.Consumer, int(min(most, MaxReadGroupEntries)))
 	if tx.Forgive(err) {
 		return resp.Null(), nil // one record can end at the absent cold block, and this one cannot
 	}
@@ -163,9 +163,9 @@ type reviewedEntry struct {
 	store.PendingEntry
 }
 
-// reviewed returns the first entries, at most so many, that are pending for a consumer after r.after, and their
+// reviewedEntries returns the first entries, at most so many, that are pending for a consumer after r.After, and their
 // seal. Those that were deleted from the stream are in the seal only.
-func reviewed(tx *store.Tx, r *StreamRead, consumer []byte, most int) (list []reviewedEntry, seal []byte, err error) {
+func reviewedEntries(tx *store.Tx, r *StreamRead, consumer []byte, most int) (list []reviewedEntry, seal []byte, err error) {
 	if err := tx.Settle(r.H); err != nil { // presence needs the exact ends
 		return nil, nil, err
 	}

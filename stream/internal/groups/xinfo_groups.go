@@ -35,6 +35,7 @@ func checkXInfoGroups(argv [][]byte) *resp.Value {
 	return nil
 }
 
+// RunXInfoGroups runs XINFO GROUPS with the words argv.
 func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal := checkXInfoGroups(argv); refusal != nil {
 		return *refusal, nil
@@ -50,7 +51,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return entries.SizedReply(tx, resp.Value{}, err)
 	}
-	rows, lags := make([]resp.Value, len(groups)), NewLagCounter(tx, h)
+	rows, lags := make([]resp.Value, len(groups)), newLagCounter(tx, h)
 	for i, g := range groups {
 		if len(argv) == 4 {
 			if rows[i], err = groupPolicy(tx, h, g); err != nil {
@@ -86,7 +87,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // groupBytes is about the memory of a decoded group and of its row in a reply, without its name.
 const groupBytes = 400 + 14*keyspace.ValueBytes
 
-// groupsIn is ListGroups for a reply with a row for each group. The rows count for size, and if they are
+// groupsIn is store.Tx.ListGroups for a reply with a row for each group. The rows count for size, and if they are
 // too large for it, groupsIn returns keyspace.ErrReplySize.
 func groupsIn(tx *store.Tx, h *store.Head, size *store.ReplySize) ([]*store.Group, error) {
 	if err := size.Take(int(h.GroupCount) * groupBytes); err != nil {

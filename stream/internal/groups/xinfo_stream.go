@@ -101,7 +101,7 @@ func FullInfo(tx *store.Tx, h *store.Head, count int64) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	rows, lags := make([]resp.Value, len(groups)), NewLagCounter(tx, h)
+	rows, lags := make([]resp.Value, len(groups)), newLagCounter(tx, h)
 	for i, g := range groups {
 		if rows[i], err = fullGroup(tx, h, g, count, size, lags); err != nil {
 			return resp.Value{}, err

@@ -13,7 +13,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id …] [RETRYCOUNT n] [FORCE] [DELAY ms]: gives
+// XNack is XNACK key group <SILENT | FAIL | FATAL> IDS numids id [id …] [RETRYCOUNT n] [FORCE] [DELAY ms]. It gives
 // pending entries back to the group, and answers their number. They stay pending without an
 // owner, and XREADGROUP CLAIM delivers them before all others, however short a time they
 // have been idle. SILENT subtracts one from the delivery count, FAIL leaves it, and FATAL
@@ -67,7 +67,8 @@ type nackArgs struct {
 	force   bool
 }
 
-// NackDelayIndex returns the index of the last DELAY, which is the one that counts, or zero. No ID or number can be mistaken for that word.
+// NackDelayIndex returns the index of the last DELAY in an XNACK, which is the one that counts, or zero. No ID or number can be
+// mistaken for that word.
 func NackDelayIndex(argv [][]byte) int {
 	for i := len(argv) - 2; i >= 6; i-- {
 		if command.IsWord(argv[i], "DELAY") {

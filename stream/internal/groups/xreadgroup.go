@@ -13,8 +13,8 @@ import (
 	"millrace/stream/protocol"
 )
 
-// XREADGROUP GROUP group consumer [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms]
-// [CLAIM min-idle-ms] [NOACK] [FIELDS n field …] STREAMS key [key …] id [id …]: answers entries for a consumer
+// XReadGroup is XREADGROUP GROUP group consumer [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms]
+// [CLAIM min-idle-ms] [NOACK] [FIELDS n field …] STREAMS key [key …] id [id …]. It answers entries for a consumer
 // of a group. The ID decides which:
 //
 //	>         entries that the group has not delivered to any consumer; with CLAIM, first
@@ -23,7 +23,7 @@ import (
 //	other ID  the history: entries after the ID that are pending for this consumer
 //
 // The command itself answers at once, with a null array when there is no entry; the shard
-// waits when there is a BLOCK (see Blocked).
+// waits when there is a BLOCK (see stream.Blocked).
 var XReadGroup = keyspace.Command{
 	Command: command.Command{
 		Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys,
@@ -55,10 +55,11 @@ var XReadGroup = keyspace.Command{
 
 // The bounds of one XREADGROUP. Its streams share them (entries/read_shares.go), and the next call gets the rest.
 const (
+	// MaxReadGroupEntries bounds the entries of the reply.
 	MaxReadGroupEntries = entries.MaxTaken
 	maxHistoryBytes     = 16 << 20 // on a view; see xhistory.go
 
-	// smallMemory is how many bytes of memory a reply may take beyond that. 10,000 small entries take 5 MiB more
+	// smallMemory is how many bytes of memory a reply may take beyond its bound on bytes. 10,000 small entries take 5 MiB more
 	// than their bytes. But an empty word takes 12 times its bytes.
 	smallMemory = 8 << 20
 )
@@ -132,7 +133,7 @@ func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return entries.ReadReply(tx, &a, reply, memory-limit.Memory)
 }
 
-// PrepareReads checks all streams of an XREADGROUP before any is read. It returns the first
+// PrepareReads finds the stream and the group for each key of an XREADGROUP, before any is read. It returns the first
 // refusal, in Redis's order.
 func PrepareReads(tx *store.Tx, a *command.Read) ([]StreamRead, *resp.Value, error) {
 	reads, claims := make([]StreamRead, len(a.Keys)), a.Claims
@@ -177,7 +178,7 @@ func groupLimit(a *command.Read, bytes int) protocol.ReadLimit {
 	return l
 }
 
-// readGroup adds the next entries of one stream to r.entries.
+// readGroup adds the next entries of one stream to r.Entries.
 func readGroup(tx *store.Tx, r *StreamRead, a command.Read, limit *protocol.ReadLimit) (err error) {
 	if r.Begun {
 		a.Count = cmp.Or(a.Count, MaxReadGroupEntries) - int64(len(r.Entries))
@@ -193,7 +194,7 @@ func readGroup(tx *store.Tx, r *StreamRead, a command.Read, limit *protocol.Read
 	}
 	var entries []resp.Value
 	if !r.Fresh {
-		entries, err = history(tx, r, &a, limit)
+		entries, err = readHistory(tx, r, &a, limit)
 	} else if entries, err = deliver(tx, r, &a, limit); err == nil {
 		err = tx.WishUnread(r.H, r.G)
 	} else if len(a.Keys) > 1 && passOver(tx, r, limit, err) {

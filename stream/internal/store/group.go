@@ -27,7 +27,7 @@ import (
 //	XACK s g 1-0                      3-0        2-0             3-0             1
 //	XCLAIM s g b 0 2-0                3-0                        2-0 3-0         1
 //
-// groups.deliver (groups/xreadgroup.go) is the centre of the family. It answers ">" from up to three sources, in this order:
+// groups.deliver (groups/deliver.go) is the centre of the family. It answers ">" from up to three sources, in this order:
 //
 //  1. Pending entries that are due again, by a retry policy (retry.go) or by the option CLAIM.
 //  2. In an ordered group, parked entries whose keys have become free (ordered.go).

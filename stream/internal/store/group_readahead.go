@@ -138,7 +138,7 @@ type readAhead struct {
 	After streamid.ID
 	copies
 	Used    bool // whether a read has found copies here
-	Refused int  // reads that may still not replace the copies; see groups.maysReadAhead
+	Refused int  // reads that may still not replace the copies; see groups.mayReadAhead
 }
 
 const (
