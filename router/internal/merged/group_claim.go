@@ -20,7 +20,7 @@ import (
 func init() { Funcs["xautoclaim"] = xautoclaim }
 
 // A retaking is an XAUTOCLAIM or the read of a history. It surveys the pending lists, chooses the entries with the least IDs, and
-// then has their partitions change just these. See stream/internal/partitions/group.go.
+// then has their partitions change just these. See stream/internal/partitions/survey.go.
 type retaking struct {
 	pendingMerge
 	claim  op.Claim

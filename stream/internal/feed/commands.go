@@ -2,9 +2,9 @@ package feed
 
 import "millrace/internal/keyspace"
 
-// Commands are the commands of this package.
+// Commands lists the commands of mirrors. All are internal.
 var Commands = []*keyspace.Command{
-	&mirrorCmd, &mirrorsCmd, &mirrored, &mirrorPart, &mirrorChange, &headCmd, &headsCmd, &entriesCmd, &cutsCmd, &countsCmd,
-	&mirrorDue,
-	&stateCmd, &setStateCmd,
+	&mirrorCmd, &mirrorsCmd, // definitions
+	&headsCmd, &headCmd, &entriesCmd, &cutsCmd, &countsCmd, &stateCmd, // reads of both clusters
+	&mirroredCmd, &mirrorPartCmd, &mirrorChangeCmd, &setStateCmd, &mirrorDueCmd, // writes to a copy
 }

@@ -20,7 +20,7 @@ import (
 // longer has the ticket. Among equal tickets, the earliest has fallen due first. The entry of a schedule has its name and its time.
 
 // _MIRRORDUE key from waiting: removes the tickets of the entries from an ID on. The source has no ticket before waiting.
-var mirrorDue = keyspace.Command{
+var mirrorDueCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirrordue", Arity: 4, Flags: command.Write | command.Internal, Group: "server", Level: level.MirrorsCarryState,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},

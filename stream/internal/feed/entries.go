@@ -16,7 +16,8 @@ import (
 // A page ends after feedEntries, or when it has feedBytes.
 const feedEntries, feedBytes = 1000, 256 << 10
 
-// _ENTRIES key from to: FeedEntries between two IDs, both included. They are in reverse order if from is the greater one.
+// _ENTRIES key from to: answers [protocol.FeedEntries] between two IDs, both included. They are in reverse order
+// if from is the greater one.
 var entriesCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_entries", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "server",
@@ -107,7 +108,7 @@ func runCuts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return jsonValue(cuts, err)
 }
 
-// _COUNTS key after end [end …]: FeedCounts. Each range begins behind the ID before its end.
+// _COUNTS key after end [end …]: answers [protocol.FeedCounts]. Each range begins behind the ID before its end.
 var countsCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_counts", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",

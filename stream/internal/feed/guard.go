@@ -14,6 +14,22 @@ import (
 	"millrace/stream/protocol"
 )
 
+// The receiving end of a mirror has two problems. Clients must not write to a copy, or it would differ from its source. And a
+// write of the mirror may arrive twice, or late: after a change of leader, or after the copy was promoted for clients to use.
+//
+// So each shard stores the definitions of all mirrors, and RefuseMirrored refuses writes to their keys. The mirror
+// sends ordinary commands, but begins each call with the guard _MIRRORED. The guard compares the mirror's epoch and the
+// stream's last ID with those that the sender expects. If both match, it sets Tx.Mirroring for the rest of the call.
+// Otherwise the rest is not run. For example, a mirror with the epoch 77 has copied s up to 5-0:
+//
+//	call                                       result
+//	XADD s * f v, from a client                refused with MIRRORED
+//	_MIRRORED s 77 5-0 0, XADD s 6-0 f v       adds 6-0
+//	the same call again                        nothing, because the last ID is now 6-0
+//	_MIRROR m promoted                         the shard now takes writes of clients
+//	_MIRRORED s 77 6-0 0, XADD s 7-0 f v       nothing, because the mirror no longer follows
+//	XADD s * f v, from a client                adds an entry
+
 // RefuseMirrored returns the refusal of a command that would write to a name of a mirror, or nil.
 func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
 	if tx.Mirroring || !c.Is(command.Write) || c.Is(command.Guard) {
@@ -48,7 +64,8 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	return nil
 }
 
-// mirrorOfKey is Tx.MirrorOf for a key of a command. An internal command may be about to create a partition, which then counts under its root's name already.
+// mirrorOfKey is Tx.MirrorOf for a key of a command. An internal command may be about to create a partition, which
+// then counts under its root's name already.
 func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirror {
 	root, p, ok := partition.ParseName(name)
 	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
@@ -70,9 +87,10 @@ func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
 	return nil
 }
 
-// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed. It answers null, and they
-// are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the stream's origin.
-var mirrored = keyspace.Command{
+// _MIRRORED key epoch last number: lets the other commands of its call write to a mirrored stream, which it creates if needed.
+// It answers null, and they are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the
+// stream's origin.
+var mirroredCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
@@ -114,13 +132,13 @@ func admitMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	tx.Mirroring = true
 	if tx.Level >= level.Three {
-		err = putOff(tx, h)
+		err = deferPolicies(tx, h)
 	}
 	return resp.OK, err
 }
 
-// putOff prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
-func putOff(tx *store.Tx, h *store.Head) error {
+// deferPolicies prepares h for entries of a mirror, to which the rules of h apply only after the promotion.
+func deferPolicies(tx *store.Tx, h *store.Head) error {
 	if p := h.Policy; p != nil && len(p.Ages.Marks) > 2*store.AgeParts { // no trim drops them meanwhile
 		maxAgeMS, _ := p.MaxAgeMS.Get()
 		ageMS, _, err := retention.ApparentAge(tx, int64(maxAgeMS))

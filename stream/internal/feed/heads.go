@@ -19,14 +19,16 @@ import (
 	"millrace/stream/streamid"
 )
 
-// A mirror reads both clusters with the commands of this file. They answer JSON.
+// A mirror learns what it has to copy by comparing the heads of the streams in both clusters. Like all reads of a mirror, the
+// commands of this file answer JSON.
 
+// jsonValue returns v as a reply in JSON, and passes err on.
 func jsonValue(v any, err error) (resp.Value, error) {
 	b, e := json.Marshal(v)
 	return resp.Bulk(b), keyspace.FirstError(err, e)
 }
 
-// _HEADS cursor prefix [STATE]: FeedHeads.
+// _HEADS cursor prefix [STATE]: answers [protocol.FeedHeads].
 var headsCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_heads", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
@@ -79,7 +81,7 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}))
 }
 
-// _HEAD key [STATE]: the FeedHead of one stream, without its cursor. Its Number is 0 if there is none.
+// _HEAD key [STATE]: the [protocol.FeedHead] of one stream, without its cursor. Its Number is 0 if there is none.
 var headCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
@@ -109,7 +111,7 @@ func runHead(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return jsonValue(head, err)
 }
 
-// wantsState reads the last word of _HEADS or _HEAD. See FeedArgs.
+// wantsState reads the last word of _HEADS or _HEAD. See protocol.FeedArgs.
 func wantsState(tx *store.Tx, words [][]byte) (wants, ok bool) {
 	wants = len(words) == 1 && command.IsWord(words[0], "STATE") && tx.Journal != nil
 	return wants, wants || len(words) == 0
@@ -135,6 +137,7 @@ func feedHead(c *store.Walk, h *store.Head, withState bool) (protocol.FeedHead, 
 	return head, err
 }
 
+// feedGroups describes the first groups of h.
 func feedGroups(c *store.Walk, h *store.Head, withState bool) (rows []protocol.FeedGroup, err error) {
 	most := c.Work + protocol.FeedGroups
 	err = c.EachGroup(h, nil, func(g *store.Group) (bool, error) {
@@ -188,6 +191,7 @@ func feedPart(tx *store.Tx, h *store.Head) (*protocol.FeedPart, error) {
 	return p, err
 }
 
+// feedState summarizes the state of h, so that a mirror can tell whether it needs a page of it.
 func feedState(tx *store.Tx, h *store.Head, noGroups bool) (*protocol.FeedState, error) {
 	p, err := newPager(tx, h, noGroups)
 	if err != nil {

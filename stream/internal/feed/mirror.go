@@ -12,49 +12,14 @@ import (
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
 
-// A mirror copies the streams with some prefix from another cluster, with their IDs. Package mirror does the copying, and
-// this family is its two ends in the state machine. The source keeps nothing for a mirror. It only answers reads that
-// describe its streams (feed.go), and the mirror compares them with the same reads of the copy.
+// _MIRROR name state [prefix from cluster [TAGGED]]: changes the state of a mirror. With the further words it creates the mirror,
+// or gives it other addresses. It may be repeated. The state "promoted" leads to promotion.go.
 //
-// The receiving end has two problems. Clients must not write to a copy, or it would differ from its source. And a write of
-// the mirror may arrive twice, or late: after a change of leader, or after the copy was promoted for clients to use.
-//
-// So each shard stores the definitions of all mirrors, and RefuseMirrored refuses writes to their keys. The mirror
-// sends ordinary commands, but begins each call with the guard _MIRRORED. The guard compares the mirror's epoch and the
-// stream's last ID with those that the sender expects. If both match, it sets Tx.Mirroring for the rest of the call.
-// Otherwise the rest is not run. For example, a mirror with the epoch 77 has copied s up to 5-0:
-//
-//	call                                       result
-//	XADD s * f v, from a client                refused with MIRRORED
-//	_MIRRORED s 77 5-0 0, XADD s 6-0 f v       adds 6-0
-//	the same call again                        nothing, because the last ID is now 6-0
-//	_MIRROR m promoted                         the shard now takes writes of clients
-//	_MIRRORED s 77 6-0 0, XADD s 7-0 f v       nothing, because the mirror no longer follows
-//	XADD s * f v, from a client                adds an entry
-//
-// The code relies on these invariants:
-//
-//   - A stream never has both writers at once. The mirror's state is replicated with the shard, so one Raft record stops
-//     the mirror and admits the clients.
-//   - A copy takes all entries that its source has taken. With Tx.Mirroring, XADD ignores the fence and FULL-BYTES.
-//   - A copy does not change its entries or groups by itself. Of the tasks of _DUE, only uploads to the bucket and
-//     Tx.Reclaim run before the promotion; see stream.allDuties.
-//   - A copy has all the state of its source (state_page.go, state_install.go), but it outlives its deadline; see Tx.KeyRests.
-//   - Head.Origin names the value that a stream was copied from. So a stream that the source has deleted and created
-//     again is not taken for the old one.
-//   - After a promotion, XFENCE gives numbers above all that the source can have given (entries/fence.go).
-//
-// partition.go adds what a partitioned stream needs. docs/design/moving-data.md gives the reasons for the design.
-
-// _MIRROR name state [prefix from cluster [TAGGED]]: changes the state of a mirror. With the further words it creates the mirror, or gives it
-// other addresses. It may be repeated.
-//
-// _MIRROR name BEHIND ms: sets Mirror.BehindMS.
+// _MIRROR name BEHIND ms: sets protocol.Mirror.BehindMS.
 var mirrorCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
@@ -85,11 +50,10 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Err("ERR " + err.Error()), nil
 	}
-	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() && tx.Level >= level.Three {
-		err = entries.RaiseFloors(tx.Batch, tx.FirstSlot, tx.PeakMS(), tx.State.Mirrors[i].Prefixes()...)
-		err = keyspace.FirstError(err, wakeCopies(tx))
+	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() {
+		return resp.OK, promote(tx, &tx.State.Mirrors[i], all)
 	}
-	return resp.OK, keyspace.FirstError(err, setMirrors(tx, all))
+	return resp.OK, setMirrors(tx, all)
 }
 
 // withMirror returns all mirrors after a change. Without From, m only names a mirror and its new state.
@@ -137,6 +101,7 @@ func holdingMirror(tx *store.Tx, name string) int {
 	return slices.IndexFunc(tx.State.Mirrors, func(m protocol.Mirror) bool { return m.Name == name && m.Holds() })
 }
 
+// noteBehind runs _MIRROR BEHIND. It answers null if the mirror is missing or promoted, or if word is no duration.
 func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
 	ms, ok := command.ParseInt(word)
 	i := holdingMirror(tx, name)
@@ -148,6 +113,7 @@ func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
 	return resp.OK, setMirrors(tx, all)
 }
 
+// setMirrors stores the list of the shard's mirrors.
 func setMirrors(tx *store.Tx, all []protocol.Mirror) error {
 	tx.State.Mirrors = all
 	b, err := json.Marshal(all)

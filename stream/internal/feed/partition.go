@@ -18,7 +18,7 @@ import (
 
 // _MIRRORPART key epoch last origin number [watermark]: _MIRRORED for the partition with a value number, which it never creates. It
 // also sets the watermark, which may lower it.
-var mirrorPart = keyspace.Command{
+var mirrorPartCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
@@ -46,9 +46,10 @@ func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return v, err
 }
 
-// _MIRRORCHANGE name epoch number origin [word …]: runs _XCHANGE with the words for a mirror. It answers null unless the mirror follows and
-// the root has this value number; 0 means that the name is free. Only CONVERT takes an ordinary stream. An origin above 0 becomes that of the root.
-var mirrorChange = keyspace.Command{
+// _MIRRORCHANGE name epoch number origin [word …]: runs _XCHANGE with the words for a mirror. It answers null unless the mirror
+// follows and the root has this value number; 0 means that the name is free. Only CONVERT takes an ordinary stream.
+// An origin above 0 becomes that of the root.
+var mirrorChangeCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},

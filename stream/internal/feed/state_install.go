@@ -33,7 +33,8 @@ import (
 // maxDropped bounds the items that one page removes. Further ones go when the page is sent again.
 const maxDropped = 2 * protocol.PageItems
 
-// _SETSTATE key [page [record …]]: installs a page in the copy of a mirror, and answers a StateReceipt. Without a page it only sets Head.Carried.
+// _SETSTATE key [page [record …]]: installs a page in the copy of a mirror, and answers a [protocol.StateReceipt].
+// Without a page it only sets Head.Carried.
 var setStateCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_setstate", Arity: -2, Flags: command.Write | command.DenyOOM | command.Internal, Group: "server", Level: level.MirrorsCarryState,
@@ -75,7 +76,7 @@ func runSetState(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return jsonValue(&in.receipt, nil)
 }
 
-// decodePage is the reverse of SetStateWords. It reports whether commands could have led to the page.
+// decodePage is the reverse of protocol.SetStateWords. It reports whether commands could have led to the page.
 func decodePage(text []byte, records [][]byte) (*protocol.StatePage, bool) {
 	page := new(protocol.StatePage)
 	if json.Unmarshal(text, page) != nil || !page.WellFormed() || len(records) != len(page.Base.Stream.Scheduled) {
@@ -100,7 +101,7 @@ func fitsPage(h *store.Head, page *protocol.StatePage) bool {
 	return page.Base.ExpireAtMS == 0 && partitions.CanHaveAssigned(&tickets, h.Part.Index)
 }
 
-// installer installs one page.
+// installer installs one page. Its methods for groups are in state_install_groups.go.
 type installer struct {
 	tx      *store.Tx
 	h       *store.Head

@@ -13,6 +13,7 @@ import (
 	"millrace/stream/streamid"
 )
 
+// groups installs the rules, the held entries and the counters of each group in the page.
 func (in *installer) groups() error {
 	for i := range in.s.Groups {
 		from, held := &in.s.Groups[i], in.page.Base.Held[i]
@@ -103,6 +104,8 @@ func (in *installer) move(g *store.Group, to streamid.ID, entriesRead int64) {
 	in.tx.ChangedGroup(in.h, g)
 }
 
+// exactGroup gives g the consumers and the pending and parked entries of from. It moves g forward only if g then holds as many
+// entries as the source's group.
 func (in *installer) exactGroup(g *store.Group, from *rdb.Group, want protocol.HeldCount) error {
 	tx, h := in.tx, in.h
 	if from.Delivered.Less(g.Delivered) {

@@ -29,7 +29,7 @@ import (
 //
 // The spans come from the journal (store/state.go), or cover whole sections if that has a gap.
 
-// _STATE key query: the StatePage for a StateQuery, both as JSON.
+// _STATE key query: the [protocol.StatePage] for a [protocol.StateQuery], both as JSON.
 var stateCmd = keyspace.Command{
 	Command: command.Command{
 		Name: "_state", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryState,

@@ -143,6 +143,7 @@ func streamRow(c *store.Walk, name []byte) (resp.Value, error) {
 	return row, nil
 }
 
+// censusRow returns the row of the stream h, with groups in the place of its groups.
 func censusRow(h *store.Head, groups resp.Value) resp.Value {
 	row := resp.Array(resp.BulkString(string(h.Name)), protocol.CountValue(h.Length), protocol.CountValue(h.EstimatedBytes()),
 		protocol.CountValue(h.Added), protocol.CountValue(h.Last.MS), protocol.CountValue(h.GroupCount), groups, protocol.CountValue(h.Sched.Count))
@@ -175,12 +176,13 @@ func walkGroups(c *store.Walk, h *store.Head, from []byte) (resp.Value, error) {
 	return resp.Array(rows...), err
 }
 
+// groupRow returns the row of g up to censusMissedAt.
 func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) {
-	lag, err := lag(c, h, g)
+	lag, err := groupLag(c, h, g)
 	if err != nil {
 		return resp.Value{}, err
 	}
-	idleMS, err := idleMS(c, h, g)
+	idleMS, err := firstIdleMS(c, h, g)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -188,7 +190,7 @@ func groupRow(c *store.Walk, h *store.Head, g *store.Group) (resp.Value, error) 
 	if g.Retry != nil {
 		letters, dead = g.Retry.DeadLetters, g.Retry.DeadLetter
 	}
-	depth, err := depth(c, h, dead)
+	depth, err := deadLetterCount(c, h, dead)
 	row := resp.Array(resp.Bulk(g.Name), entries.IDReply(g.Delivered), protocol.CountValue(g.Consumers), resp.Int(lag), protocol.CountValue(g.Pending), resp.Int(idleMS),
 		protocol.CountValue(letters), resp.BulkString(dead), protocol.CountValue(depth))
 	l := g.Limits()
@@ -243,9 +245,9 @@ func endRow(c *store.Walk, h *store.Head, g *store.Group, row []resp.Value) ([]r
 	return append(row, ageMS, resp.Int(skipsUntilMS(g, h)), protocol.CountValue(lostMS)), err
 }
 
-// lag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
+// groupLag returns the number of entries after the position of g. Where XINFO GROUPS has no lag, the entries are counted. If they are
 // too many, the result is -1.
-func lag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
+func groupLag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
 	inside := !g.Delivered.Less(h.First) && g.Delivered.Less(h.LastEntry)
 	if n, known := g.Lag(h); inside && known && n > 0 && n <= int64(h.Length) { // XSETID and ENTRIESREAD can make it any number
 		return n, nil
@@ -258,8 +260,8 @@ func lag(c *store.Walk, h *store.Head, g *store.Group) (int64, error) {
 	return n, err
 }
 
-// idleMS returns the time since the first pending entry of g was last delivered, or 0 without one.
-func idleMS(c *store.Walk, h *store.Head, g *store.Group) (ms int64, err error) {
+// firstIdleMS returns the time since the first pending entry of g was last delivered, or 0 without one.
+func firstIdleMS(c *store.Walk, h *store.Head, g *store.Group) (ms int64, err error) {
 	if g.Pending == 0 {
 		return 0, nil
 	}
@@ -273,8 +275,8 @@ func idleMS(c *store.Walk, h *store.Head, g *store.Group) (ms int64, err error) 
 	return ms, err
 }
 
-// depth returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.
-func depth(c *store.Walk, of *store.Head, dead string) (uint64, error) {
+// deadLetterCount returns the length of a group's stream of dead letters, which is in the group's own slot. dead is empty if there is none.
+func deadLetterCount(c *store.Walk, of *store.Head, dead string) (uint64, error) {
 	if dead == "" {
 		return 0, nil
 	}

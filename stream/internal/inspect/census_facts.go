@@ -15,7 +15,7 @@ import (
 // progress, because it changes the group's position or its number of pending entries.
 const censusActive = 32
 
-// groupFacts returns the facts from which the state of g follows. lag, idleMS and groups.heldBy are those in its row.
+// groupFacts returns the facts from which the state of g follows. lag, idleMS and heldBy are those in its row.
 func groupFacts(c *store.Walk, h *store.Head, g *store.Group, lag, idleMS int64, heldBy string) (groupstate.Facts, error) {
 	lags := lag != 0
 	free := heldBy == "" || heldBy == protocol.HeldByNothing

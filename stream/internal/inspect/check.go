@@ -13,8 +13,8 @@ import (
 // replicas have it alike. The consistency check finds such a bug at once. Tests run it, and so does the deep verification of a backup.
 //
 // The check trusts no count, bound or cache. state.Check reads all records of a shard in the order of their keys, and
-// hands those of each stream to a valueCheck. That works in two phases, because the order of keys is not the order of
-// dependence: for example, consumers (kind 'c') come before their group (kind 'g').
+// hands those of each stream to a valueCheck (check_stream.go). That works in two phases, because the order of keys is not the
+// order of dependence: for example, consumers (kind 'c') come before their group (kind 'g').
 //
 //  1. Add decodes each record, and collects its facts.
 //  2. Finish computes the counts and bounds again, and returns the first one that differs from the stored one.
@@ -31,12 +31,6 @@ import (
 // The count of pending entries is right. But Finish finds two places for one run, and reports that with the group's name.
 // Some records of streams are system keys, which lie apart from their stream: cleanups, manifests and garbage. A Check
 // collects those for the whole shard, and compares them with the streams at the end (check_cold.go).
-//
-// The family has three more parts, which also only read:
-//
-//   - print.go describes each key and record in words, for the dump tool, for tests and for errors.
-//   - size.go measures or estimates the bytes of a stream for MEMORY USAGE.
-//   - census.go lists streams and groups for metrics, in steps of about CensusStep records.
 //
 // The code relies on these invariants:
 //
@@ -93,14 +87,4 @@ func (c *Check) Finish(sys *keyspace.System) error {
 		}
 	}
 	return c.tier.finish(sys, c.firstSlot)
-}
-
-// CheckValueRecord implements keyspace.DataType.CheckRecord.
-func CheckValueRecord(kind byte, rest, value []byte) (err error) {
-	if kind == store.KindEntry {
-		_, err = checkedBlock(rest, value)
-	} else {
-		_, err = PrintValueRecord(kind, rest, value)
-	}
-	return err
 }

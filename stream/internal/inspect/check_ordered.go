@@ -50,7 +50,8 @@ type orderFound struct {
 // decode reads the records, whose form addOrder has verified.
 func (c *orderCheck) decode(err *keyspace.Findings, o *store.Ordering, fair bool) orderFound {
 	f := orderFound{
-		busy: map[store.KeyHash]store.BusyKey{}, pending: map[streamid.ID]store.KeyHash{}, parked: map[streamid.ID]store.KeyHash{}, queues: map[store.KeyHash][]streamid.ID{}, ranks: map[uint64]store.KeyHash{},
+		busy: map[store.KeyHash]store.BusyKey{}, pending: map[streamid.ID]store.KeyHash{}, parked: map[streamid.ID]store.KeyHash{},
+		queues: map[store.KeyHash][]streamid.ID{}, ranks: map[uint64]store.KeyHash{},
 		counted: map[streamid.ID]store.KeyHash{}, counts: map[store.KeyHash]uint64{}, held: map[store.KeyHash]uint64{},
 	}
 	addBusy := func(k store.BusyKey) {

@@ -33,8 +33,12 @@ type valueCheck struct {
 	layout *partition.Layout // nil: there was none
 }
 
-func NewValueCheck(h *store.Head) *valueCheck {
-	return &valueCheck{head: h, cold: coldStream{head: h}, iids: make(map[byte]uint64), ends: make(map[store.EntryEnd]bool), groups: make(map[uint64]*groupCheck)}
+// NewValueCheck returns the consistency check of the stream h. [Check.AddValue] takes it when it is finished.
+func NewValueCheck(h *store.Head) keyspace.Checker {
+	return &valueCheck{
+		head: h, cold: coldStream{head: h},
+		iids: make(map[byte]uint64), ends: make(map[store.EntryEnd]bool), groups: make(map[uint64]*groupCheck),
+	}
 }
 
 // of returns the groupCheck with this number, which it creates if necessary.
@@ -42,7 +46,8 @@ func (c *valueCheck) of(gid uint64) *groupCheck {
 	g := c.groups[gid]
 	if g == nil {
 		g = &groupCheck{
-			members: make(map[uint64]*store.Consumer), names: make(map[string]uint64), runs: make(map[streamid.ID]store.PendingEntry), pending: make(map[streamid.ID]store.PendingEntry),
+			members: make(map[uint64]*store.Consumer), names: make(map[string]uint64),
+			runs: make(map[streamid.ID]store.PendingEntry), pending: make(map[streamid.ID]store.PendingEntry),
 			owned: make(map[streamid.ID]uint64), due: make(map[streamid.ID]uint64), owns: make(map[uint64]map[streamid.ID]bool),
 		}
 		c.groups[gid] = g

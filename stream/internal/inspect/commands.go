@@ -2,7 +2,7 @@ package inspect
 
 import "millrace/internal/keyspace"
 
-// Commands are the commands of this package.
+// Commands lists the reads of the census, and _LATE. All are internal.
 var Commands = []*keyspace.Command{
 	&lateCmd, &censusStreams, &censusGroups, &censusParts,
 }

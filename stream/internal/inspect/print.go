@@ -77,6 +77,17 @@ func PrintValueRecord(kind byte, rest, value []byte) (string, error) {
 	return "", fmt.Errorf("stream: unknown kind %q", kind)
 }
 
+// CheckValueRecord returns an error if a record cannot be decoded. It takes the arguments of [PrintValueRecord], but
+// does not format entries, which are most of the records.
+func CheckValueRecord(kind byte, rest, value []byte) (err error) {
+	if kind == store.KindEntry {
+		_, err = checkedBlock(rest, value)
+	} else {
+		_, err = PrintValueRecord(kind, rest, value)
+	}
+	return err
+}
+
 // printGroupValue describes the value of a group or of one of its parts. rest is the key
 // after the kind.
 func printGroupValue(kind byte, rest, value []byte) (string, error) {
@@ -87,7 +98,8 @@ func printGroupValue(kind byte, rest, value []byte) (string, error) {
 			return "", err
 		}
 		return fmt.Sprintf("gid=%d delivered=%v entriesRead=%d pending=%d consumers=%d nextCID=%d released=%d minPending=%v maxPending=%v minDue=%#x,%v loose=%d%s",
-			g.GID, g.Delivered, g.EntriesRead, g.Pending, g.Consumers, g.NextCID, g.Released, g.MinPending, g.MaxPending, g.MinDue, g.MinDueID, g.Loose, g.PrintClaimFrom()+g.PrintLeftovers()+g.Wait.Print()+g.Retry.Print()+g.Order.Print()+g.Local.Print()+g.Misses.Print()), nil
+			g.GID, g.Delivered, g.EntriesRead, g.Pending, g.Consumers, g.NextCID, g.Released, g.MinPending, g.MaxPending, g.MinDue, g.MinDueID, g.Loose,
+			g.PrintClaimFrom()+g.PrintLeftovers()+g.Wait.Print()+g.Retry.Print()+g.Order.Print()+g.Local.Print()+g.Misses.Print()), nil
 	case store.KindName:
 		if len(value) != 8 {
 			return "", fmt.Errorf("stream: number of a consumer of %d bytes", len(value))

@@ -2,7 +2,6 @@ package partitions
 
 import (
 	"bytes"
-	"fmt"
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/intent"
@@ -28,13 +27,13 @@ import (
 // Parts run exactly once, so no step needs to be idempotent. But a FLUSHALL may remove the root or some partitions between any
 // two of them, and the name may be taken again. So each step compares the value number of the root.
 
-// _XCHANGE name CREATE field salt…
-// _XCHANGE name CONVERT field salt…
-// _XCHANGE name SCALE n version salt…
-// _XCHANGE name RESTORE definition [REPLACE]
-// _XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
+// XChange is the command that begins a change. It answers the client's reply, or an intent that ends with it.
 //
-// It answers the client's reply, or an intent that ends with it.
+//	_XCHANGE name CREATE field salt…
+//	_XCHANGE name CONVERT field salt…
+//	_XCHANGE name SCALE n version salt…
+//	_XCHANGE name RESTORE definition [REPLACE]
+//	_XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
 var XChange = keyspace.Command{
 	Command: command.Command{
 		Name: "_xchange", Arity: -3, Flags: command.Write | command.Internal, Group: "stream", Level: level.Three,
@@ -48,22 +47,9 @@ var XChange = keyspace.Command{
 // ChangeWork is the bound of a step: it may copy the groups of a whole family, or delete a consumer.
 var ChangeWork = keyspace.Work{Fixed: 10*groups.MakeRoomStep + 10*maxFamily*protocol.MaxPartitionedGroups}
 
-var (
-	errChangeLevel    = resp.Err("ERR a partitioned stream needs feature level 3")
-	errPartitionCount = resp.Err(fmt.Sprintf("ERR partitions must be between 1 and %d", partition.Max))
-	errRootName       = resp.Err(fmt.Sprintf("ERR the name of a partitioned stream has 1 to %d bytes", partition.MaxNameBytes))
-	errRootGroupName  = resp.Err(fmt.Sprintf("ERR the name of a group of a partitioned stream has at most %d bytes", partition.MaxNameBytes))
-	errPartitionField = resp.Err(fmt.Sprintf("ERR the partition field has 1 to %d bytes", partition.MaxFieldBytes))
-	errChangeBytes    = resp.Err(fmt.Sprintf("ERR the arguments of this command take at most %d bytes on a partitioned stream", maxChangeBytes))
-	errRootGroups     = resp.Err(fmt.Sprintf("ERR a partitioned stream has at most %d consumer groups", protocol.MaxPartitionedGroups))
-	errChangeRead     = resp.Err("ERR ENTRIESREAD is not supported on a partitioned stream")
-	errOrderedByOther = resp.Err("ERR ORDERED must name the partition field")
-	errCreateTaken    = resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
-	errCreateOrdinary = resp.Err("BUSYKEY the key holds an ordinary stream; XPART CONVERT gives it partitions")
-	errFairByOther    = resp.Err("ERR FAIR must name the partition field")
-	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
-)
+var errChangeLevel = resp.Err("ERR a partitioned stream needs feature level 3")
 
+// RunXChange runs [XChange]. With Tx.Mirroring it also takes the word RETIRE; see changeRetire.
 func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if tx.Level < level.Three {
 		return errChangeLevel, nil
@@ -339,6 +325,7 @@ func endChange(tx *store.Tx, roots ...*store.Head) {
 	}
 }
 
+// setPhase stores the phase of the root or partition h, and wakes the calls that wait on it.
 func setPhase(tx *store.Tx, h *store.Head, phase store.PartPhase) {
 	h.Part.Phase = phase
 	tx.Dirty(h)

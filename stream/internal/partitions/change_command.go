@@ -2,6 +2,7 @@ package partitions
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 
 	"millrace/internal/format/detail"
@@ -17,8 +18,22 @@ import (
 	"millrace/stream/streamid"
 )
 
+// An XGROUP or an XCFGSET runs on the root first, which has the groups and options of the stream and so can refuse it. Then the step
+// COMMAND repeats it in each partition. Some commands ask the partitions before that (change_check.go, rewind.go), and some need no
+// change at all (declare.go).
+
 // maxChangeBytes bounds the client's words in a change, because each partition gets them.
 const maxChangeBytes = 64 << 10
+
+var (
+	errChangeBytes    = resp.Err(fmt.Sprintf("ERR the arguments of this command take at most %d bytes on a partitioned stream", maxChangeBytes))
+	errRootGroups     = resp.Err(fmt.Sprintf("ERR a partitioned stream has at most %d consumer groups", protocol.MaxPartitionedGroups))
+	errRootGroupName  = resp.Err(fmt.Sprintf("ERR the name of a group of a partitioned stream has at most %d bytes", partition.MaxNameBytes))
+	errChangeRead     = resp.Err("ERR ENTRIESREAD is not supported on a partitioned stream")
+	errOrderedByOther = resp.Err("ERR ORDERED must name the partition field")
+	errFairByOther    = resp.Err("ERR FAIR must name the partition field")
+	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
+)
 
 // changeByCommand begins an XGROUP or an XCFGSET.
 func changeByCommand(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byte) (resp.Value, error) {

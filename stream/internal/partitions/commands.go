@@ -2,8 +2,10 @@ package partitions
 
 import "millrace/internal/keyspace"
 
-// Commands are the commands of this package.
+// Commands lists the commands of roots and partitions. All are internal: routers and intents send them.
 var Commands = []*keyspace.Command{
-	&xapply, &xcapped, &XChange, &xcleared, &xclose, &xearliest, &xgroups, &xhanded, &xknown, &xlayout, &xload, &xpage, &xpositions,
-	&xready, &xretake, &xstatus, &xstep, &xsummary, &xsurvey, &xtake, &xtold, &xallow, &xallowed, &xsettled, &xwant,
+	&XChange, &xapply, &xstep, &xload, // changes
+	&xlayout, &xpage, &xclose, &xsummary, &xstatus, &xgroups, &xready, &xsurvey, &xretake, &xpositions, &xknown, // for merged replies
+	&xtake, &xhanded, &xearliest, &xcleared, &xtold, &xcapped, // between parents and children
+	&xwant, &xallow, &xallowed, &xsettled, // the ledger
 }

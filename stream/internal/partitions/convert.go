@@ -21,8 +21,8 @@ import (
 //
 //  1. RESERVE: each partition takes its name with a closed placeholder. The stream is still ordinary, and serves its clients.
 //     After a failure, DROP removes the placeholders, and nothing has begun.
-//  2. In one record, the stream is checked again and renamed to be the origin, and a closed root takes its name, options and groups.
-//     Only names change, so the work does not depend on the entries. From here on nothing can fail.
+//  2. In one record, the stream is checked again (convert_check.go) and renamed to be the origin, and a closed root takes its name,
+//     options and groups. Only names change, so the work does not depend on the entries. From here on nothing can fail.
 //  3. SEED: each partition opens with the cut as its watermark, and with the options and groups of the root.
 //  4. The root and the origin open.
 //

@@ -147,7 +147,7 @@ const maxNeighbourGroups = 8192
 // refuseOtherSources refuses a family that gets letters from a stream outside of it, because these would have nowhere to go. An
 // ordinary stream does not know its sources, so it looks among the keys of the slot. Letters of one that it misses stay pending.
 func refuseOtherSources(tx *store.Tx, family []convertee) (*resp.Value, error) {
-	neighbours, err := neighbours(tx, family[0].name)
+	neighbours, err := keysInSlot(tx, family[0].name)
 	if err != nil {
 		return nil, err
 	}

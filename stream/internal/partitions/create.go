@@ -13,6 +13,17 @@ import (
 	"millrace/stream/internal/store"
 )
 
+// CREATE and DEL are changes of one step, and the root is closed while they run. CREATE adds the root and then the partitions. If the
+// name of a partition is taken, the step DROP removes them all again. DEL removes the partitions with DROP, and then the root.
+
+var (
+	errPartitionCount = resp.Err(fmt.Sprintf("ERR partitions must be between 1 and %d", partition.Max))
+	errRootName       = resp.Err(fmt.Sprintf("ERR the name of a partitioned stream has 1 to %d bytes", partition.MaxNameBytes))
+	errPartitionField = resp.Err(fmt.Sprintf("ERR the partition field has 1 to %d bytes", partition.MaxFieldBytes))
+	errCreateTaken    = resp.Err("BUSYKEY the key exists, and cannot be turned into a partitioned stream; choose another name")
+	errCreateOrdinary = resp.Err("BUSYKEY the key holds an ordinary stream; XPART CONVERT gives it partitions")
+)
+
 // changeCreate begins XPART CREATE. h is the value at the name, if there is one, and l its layout.
 func changeCreate(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byte) (resp.Value, error) {
 	if len(words) == 0 {

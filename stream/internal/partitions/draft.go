@@ -110,7 +110,7 @@ func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, tx.SetDeadline(&h.Key, tx.NowMS+protocol.DraftLifeMS)
 }
 
-// CanHaveAssigned reports whether partition p can have assigned the IDs and tickets of a piece. An origin may have any:
+// CanHaveAssigned reports whether partition p can have assigned the IDs and tickets in s. An origin may have any:
 // only its definition has the cut, so the import checks them.
 func CanHaveAssigned(s *rdb.Stream, p int) bool {
 	if p == protocol.WholeStream {

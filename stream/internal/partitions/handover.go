@@ -16,7 +16,7 @@ import (
 // key when the entry falls due, it hands the entry over with an intent:
 //
 //	the old partition                             the partition of the key
-//	promote collects due entries, begins    ->    _XTAKE adds as many as it can, and answers their number
+//	collects its due entries, and begins    ->    _XTAKE adds as many as it can, and answers their number
 //	_XHANDED deletes those that were taken  <-
 //
 // A part runs exactly once, and so does the command that ends an intent. The entries stay in the old partition until then, so one that

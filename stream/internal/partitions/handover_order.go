@@ -107,7 +107,7 @@ func runXCleared(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.OK, keyspace.FirstError(err, tx.Wake(h, tx.NowMS))
 }
 
-// promoteBefore promotes the entries that h keeps from the ticket from on and before the time AtMS, while the call has spent less than
+// promoteBefore promotes the entries that h keeps from the ticket from on and before the time atMS, while the call has spent less than
 // limit. It moves from on, and reports whether no such entry is left.
 func promoteBefore(tx *store.Tx, h *store.Head, from *streamid.ID, atMS uint64, limit int) (done bool, err error) {
 	if atMS <= max(from.MS, h.Sched.First.MS) {

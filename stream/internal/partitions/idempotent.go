@@ -11,8 +11,12 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A producer may repeat an idempotent XADD across a SCALE or a CONVERT. The key of its entry may then belong to a new partition, while
+// only an ancestor of that partition knows the idempotent ID. So the router first asks the ancestors with _XKNOWN.
+
 // _XKNOWN key word [word …]: looks up the idempotent ID of an XADD with these words in a partition, and answers the ID or the ticket that it got.
-// Otherwise it answers null, or 0 if IDMP-DURATION has passed since the last SCALE or an origin knows no ID any more, so that the router need not ask again.
+// Otherwise it answers null, or 0 if IDMP-DURATION has passed since the last SCALE or an origin knows no ID any more,
+// so that the router need not ask again.
 var xknown = keyspace.Command{
 	Command: command.Command{
 		Name: "_xknown", Arity: -5, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",

@@ -15,6 +15,8 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The router merges XINFO and the status of a partitioned stream from the reads in this file.
+
 // _XSUMMARY count bytes key [key …]: answers a map for each of the partitions, with the fields of XINFO STREAM but no entries. With
 // a count of -1, "groups" is their number. Otherwise it is the list of FULL with that COUNT, and lists of more than so many bytes are refused.
 var xsummary = keyspace.Command{
@@ -48,7 +50,7 @@ func runXSummary(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return entries.SizedReply(tx, resp.Value{}, err)
 		}
 		if room -= int64(keyspace.ReplyMemory(&full)); room < 0 {
-			return *tx.Reworded(&errSummaryTooLarge, &ErrMergedTooLarge), nil
+			return *tx.Reworded(&errSummaryTooLarge, &errMergedTooLarge), nil
 		}
 		out = append(out, resp.Map(append(fields, resp.BulkString("groups"), full)...))
 	}
@@ -57,8 +59,8 @@ func runXSummary(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 var errSummaryTooLarge = resp.Err("ERR the reply of XINFO STREAM FULL is larger than the output limit of a client; ask for less with COUNT")
 
-// ErrMergedTooLarge is the wording of errSummaryTooLarge below feature level 4.
-var ErrMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
+// errMergedTooLarge is the wording of errSummaryTooLarge below feature level 4.
+var errMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask for fewer entries with COUNT, if the command has it")
 
 // _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.
 var xstatus = keyspace.Command{
@@ -97,7 +99,7 @@ func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _XGROUPS key: answers the maps of XINFO GROUPS, with three more fields at their ends. "undelivered" is the least ID that the
 // group has yet to deliver, or null. "names" lists the consumers, because one consumer reads from many partitions.
-// From level.OldNamesCostLittle on, it is one string with the [ConsumerHash] of each, which is empty if they are too many.
+// From level.OldNamesCostLittle on, it is one string with the [protocol.ConsumerHash] of each, which is empty if they are too many.
 // "added" is the number of entries that the stream ever had.
 var xgroups = keyspace.Command{
 	Command: command.Command{

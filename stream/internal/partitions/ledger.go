@@ -13,6 +13,9 @@ import (
 	"millrace/stream/protocol"
 )
 
+// This file is the root's side of the ledger (groups/ledger.go), which divides the MAX-PENDING and the RATE of a group among the
+// partitions. It opens the accounts, and books the needs that the partitions report. quota.go is their side.
+
 // firstAllowances leaves the whole limits to each group of a new origin for which the partitions wait. Otherwise the group would
 // deliver nothing until all accounts have answered. The new partitions begin without allowances, so the limits hold.
 func firstAllowances(tx *store.Tx, root, origin *store.Head) error {

@@ -46,9 +46,9 @@ const (
 	loanTurnMS = 15_000
 )
 
-// wanted returns how much of a limit that is on g should be allowed in the origin h. UntilMS is the time at which that changes
+// wantedLoan returns how much of a limit that is on g should be allowed in the origin h. untilMS is the time at which that changes
 // by itself, or zero.
-func wanted(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) (n uint64, untilMS int64) {
+func wantedLoan(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) (n uint64, untilMS int64) {
 	limit, used, partitions := g.Limits().Of(k), groups.UsedOfLimit(tx, g, k), uint64(h.Part.Count)
 	fair := max(limit/(partitions+1), 1)
 	fresh := (&groups.StreamRead{H: h, G: g}).HasNew() || g.ReadyParked(h) > 0
@@ -69,7 +69,7 @@ func wanted(tx *store.Tx, h *store.Head, g *store.Group, k protocol.LimitKind) (
 	return min(used+g.Pending, fair), 0 // each pending entry may need a token for a retry or a claim
 }
 
-// afterTurn returns a loan of MAX-PENDING after the turn that is due, if any. AtMS is the time of the next one, or zero.
+// afterTurn returns a loan of MAX-PENDING after the turn that is due, if any. atMS is the time of the next one, or zero.
 func afterTurn(l protocol.Loan, limit, partitions uint64, nowMS int64) (_ protocol.Loan, atMS int64) {
 	var n uint64
 	switch rest := limit - min(limit, l.Lent); {
@@ -101,7 +101,7 @@ func nextLoans(tx *store.Tx, h *store.Head, g *store.Group) (next protocol.Loans
 			continue
 		}
 		old, used := g.Retry.Usage.Loans[k], groups.UsedOfLimit(tx, g, k)
-		wanted, untilMS := wanted(tx, h, g, k)
+		wanted, untilMS := wantedLoan(tx, h, g, k)
 		need := min(max(wanted, used), limits.Of(k))
 		l := old
 		l.Lent = max(need, min(old.Lent, need+old.Excess)) // an excess must not go to another partition as well
@@ -197,7 +197,7 @@ func watchLoans(tx *store.Tx, h *store.Head) error {
 	return keyspace.FirstError(err, tx.Resume(h, nextMS))
 }
 
-// Borrow is the duty of an origin with limits.
+// Borrow is the duty of an origin with limits. It begins a LEND if a group needs more or less of them than it has.
 func Borrow(tx *store.Tx, h *store.Head, _ int) (units int, nextMS int64, err error) {
 	if !h.IsOrigin() || tx.Level >= level.GroupLedger {
 		return 0, 0, nil

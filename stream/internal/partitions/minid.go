@@ -28,7 +28,7 @@ import (
 // all trims by age.
 const sparedDeliveries = 10
 
-// _XPOSITIONS key [key …]: answers a string for each partition, for [Positions.Add].
+// _XPOSITIONS key [key …]: answers a string for each partition, for [protocol.Positions.Add].
 var xpositions = keyspace.Command{
 	Command: command.Command{
 		Name: "_xpositions", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.MinIDsSpareHeldBack,

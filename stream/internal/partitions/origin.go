@@ -91,7 +91,7 @@ func watchOrigin(tx *store.Tx, h *store.Head) error {
 	return tx.Wake(h, tx.NowMS+retirePauseMS)
 }
 
-// RetireOrigin is the duty of an origin.
+// RetireOrigin is the duty of a drained origin. It begins the step INHERIT once nothing needs the origin any more.
 func RetireOrigin(tx *store.Tx, h *store.Head, _ int) (units int, nextMS int64, err error) {
 	if !isDrainedOrigin(h) {
 		return 0, 0, nil

@@ -15,7 +15,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// _XPAGE query key [key …]: answers a [Page] for each of the partitions, as a [PageQuery] describes it.
+// _XPAGE query key [key …]: answers a [protocol.Page] for each of the partitions, as a [protocol.PageQuery] describes it.
 var xpage = keyspace.Command{
 	Command: command.Command{
 		Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",

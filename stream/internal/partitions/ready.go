@@ -11,8 +11,9 @@ import (
 )
 
 // _XREADY, with the words of an XREADGROUP: answers 1 for each stream from which that command would get something, otherwise 0.
-// So a router finds the partitions with entries without a record. From level.NullMeansNothing on, the negative of an [Outlook] stands for 0.
-// From level.LastDeliveryAlone on, [ReadyWithOwedLast] may stand for 1. With command.ShareSurvey, each answer is a [Standing].
+// So a router finds the partitions with entries without a record. From level.NullMeansNothing on, the negative of an [protocol.Outlook]
+// stands for 0. From level.LastDeliveryAlone on, [protocol.ReadyWithOwedLast] may stand for 1. With command.ShareSurvey,
+// each answer is a [protocol.Standing].
 var xready = keyspace.Command{
 	Command: command.Command{
 		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
@@ -53,7 +54,7 @@ func runXReady(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			}
 			continue
 		}
-		o, err := outlook(tx, &reads[i])
+		o, err := outlookOf(tx, &reads[i])
 		if err != nil {
 			return resp.Value{}, err
 		}
@@ -62,8 +63,8 @@ func runXReady(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(answers...), nil
 }
 
-// outlook returns that of a stream from which r would get nothing.
-func outlook(tx *store.Tx, r *groups.StreamRead) (o protocol.Outlook, err error) {
+// outlookOf tells why r would get nothing from its stream, and whether that is about to change.
+func outlookOf(tx *store.Tx, r *groups.StreamRead) (o protocol.Outlook, err error) {
 	h, g := r.H, r.G
 	if tx.Level < level.NullMeansNothing || !h.IsPartition() || g.Paused() {
 		return 0, nil

@@ -45,8 +45,8 @@ func mustRelay(tx *store.Tx, g *store.Group, reached int) bool {
 	return tx.Level >= level.HeldKeysInPages && g.Ordered() && (s.Opened < uint64(reached) || s.Sweeping > 0 || s.Stale() > 0)
 }
 
-// relay begins the next KEYS of g. It returns the units of that step.
-func relay(tx *store.Tx, h *store.Head, g *store.Group, reached int) (units int, err error) {
+// relayKeys begins the next KEYS of g. It returns the units of that step.
+func relayKeys(tx *store.Tx, h *store.Head, g *store.Group, reached int) (units int, err error) {
 	b, err := tx.BusyKeys(h, g)
 	if err != nil {
 		return 0, err

@@ -14,6 +14,9 @@ import (
 	"millrace/stream/internal/store"
 )
 
+// A salt is the part of a partition's name that decides its slot: 41 in {p7.41}orders. The router chooses the salts so that the
+// partitions spread over the shards.
+
 // parseSalts reads the salts of all partitions.
 func parseSalts(words [][]byte) (salts []uint32, refusal *resp.Value) {
 	if len(words) < 1 || len(words) > partition.Max {
@@ -42,7 +45,7 @@ func alignSalts(tx *store.Tx, name, field []byte, salts []uint32, kept int) ([]u
 	if tx.Level < level.Four || tx.Mirroring {
 		return salts, nil
 	}
-	names, err := neighbours(tx, name)
+	names, err := keysInSlot(tx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -71,10 +74,11 @@ func alignSalts(tx *store.Tx, name, field []byte, salts []uint32, kept int) ([]u
 	return salts, nil
 }
 
+// maxNeighbours bounds the keys of a slot that a change searches for related streams.
 const maxNeighbours = 2000
 
-// neighbours returns the first maxNeighbours keys in the slot of a name.
-func neighbours(tx *store.Tx, name []byte) (names [][]byte, err error) {
+// keysInSlot returns the first maxNeighbours keys in the slot of a name.
+func keysInSlot(tx *store.Tx, name []byte) (names [][]byte, err error) {
 	slot := kv.Slot(name)
 	err = tx.EachKey(keyspace.Place(slot)<<keyspace.HashBits, func(p keyspace.Place, other []byte) (bool, error) {
 		if p.Slot() == slot {

@@ -25,7 +25,7 @@ import (
 //  3. START: each child opens with the cut of its parent as its watermark, and with the options and groups of the root.
 //  4. The root publishes the layout, gives it to its origin, and opens.
 //
-// The streams of dead letters take the same steps in the same records; see dead.go.
+// The streams of dead letters take the same steps in the same records; see dead_letters.go.
 
 var (
 	errScaleElsewhere = resp.Err("ERR not a partitioned stream")

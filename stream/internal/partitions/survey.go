@@ -12,9 +12,11 @@ import (
 	"millrace/stream/streamid"
 )
 
-// Each partition keeps its own position and pending list for a group. The commands of this file let a router see them as one.
+// Each partition keeps its own pending list for a group, but XAUTOCLAIM and the read of a history must go through them in the order of
+// IDs. So the router first lists the next pending entries of all partitions with _XSURVEY, which changes nothing. It merges the lists,
+// and then takes just the first entries with _XRETAKE.
 
-// survey is the first words of _XSURVEY and _XRETAKE.
+// survey holds the arguments that _XSURVEY and _XRETAKE share.
 type survey struct {
 	groups.StreamRead
 	history bool
@@ -22,6 +24,7 @@ type survey struct {
 	claim   groups.ClaimArgs
 }
 
+// openSurvey parses those arguments, and loads the stream and the group that they name.
 func openSurvey(tx *store.Tx, argv [][]byte) (s survey, refusal *resp.Value, err error) {
 	purpose := string(argv[4])
 	minIdleMS, ok := command.ParseInt(argv[5])
@@ -50,7 +53,7 @@ const coldPerByte = groups.MaxColdPassed / protocol.RetakeBytes
 // ID on. size is the bytes of the entry in a reply, or more if it is the first to need a cold block. The row of a last
 // delivery that must come alone has a third element.
 // next is the ID at which to go on, or null at the end of the list. If a claim must isolate last deliveries, the consumer's
-// [Standing] is a third element.
+// [protocol.Standing] is a third element.
 var xsurvey = keyspace.Command{
 	Command: command.Command{
 		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
@@ -94,7 +97,7 @@ func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		added := (tx.ColdWeight() - before) / coldPerByte
 		read, block = read+max(len(raw), added), max(block, added)
-		size, err := surveyed(tx, &s, c, groups.Claimable{ID: id, Pending: p, Raw: raw, Exists: exists && !tx.Ended(s.H, raw)})
+		size, err := surveyedSize(tx, &s, c, groups.Claimable{ID: id, Pending: p, Raw: raw, Exists: exists && !tx.Ended(s.H, raw)})
 		if size != protocol.SurveyPassed {
 			size, block = max(size, block), 0
 		}
@@ -122,8 +125,8 @@ func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return reply, err
 }
 
-// surveyed returns the size of an entry in a survey for the consumer c, which may be nil.
-func surveyed(tx *store.Tx, s *survey, c *store.Consumer, e groups.Claimable) (int, error) {
+// surveyedSize returns the size of an entry in a survey for the consumer c, which may be nil.
+func surveyedSize(tx *store.Tx, s *survey, c *store.Consumer, e groups.Claimable) (int, error) {
 	if !e.Exists {
 		return protocol.ReplyLen(goneEntry(e.ID)), nil
 	}

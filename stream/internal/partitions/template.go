@@ -10,6 +10,8 @@ import (
 	"millrace/stream/protocol"
 )
 
+// A template has the options and the groups of a root. It travels in the plan of a change, and each new partition begins with it.
+
 // maxTemplateBytes bounds the groups and options that a SCALE copies, because each child gets them in a record.
 const maxTemplateBytes = 256 << 10
 
@@ -30,6 +32,7 @@ func templateOf(tx *store.Tx, h *store.Head) (protocol.StreamTemplate, error) {
 	return t, err
 }
 
+// OptionsOf returns the options that XCFGSET has given the stream h, without those that it has from stream-policies.
 func OptionsOf(h *store.Head) protocol.StreamOptions {
 	o := protocol.StreamOptions{Compacts: h.Compaction.Field != "", IDMPSeconds: h.IDMP.Seconds, IDMPSize: h.IDMP.MaxSize}
 	if h.Policy != nil {
@@ -61,7 +64,7 @@ func setOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions) error {
 	return SetStreamOptions(tx, h, o, field)
 }
 
-// SetStreamOptions is setOptions for any stream, which is to be compacted by a field, or not if that is empty.
+// SetStreamOptions gives any stream h the options o, and refuses nothing. h is then compacted by field, or not at all if field is empty.
 func SetStreamOptions(tx *store.Tx, h *store.Head, o protocol.StreamOptions, field string) error {
 	err := retention.CompactBy(tx, h, field)
 	if err == nil && OptionsOf(h).Rules != o.Rules {

@@ -68,7 +68,8 @@ func renewWait(tx *store.Tx, h *store.Head, name []byte, c *change) error {
 // removalPauseMS is the time after a removal of entries at which all groups with a debt are checked.
 const removalPauseMS = 1000
 
-// WatchCuts puts the partitions on the agenda that the call may have brought past a cut.
+// WatchCuts runs at the end of a write. It puts the partitions on the agenda that the call may have brought past a cut. It also
+// follows up on the ledgers, allowances and origins that the call has touched.
 func WatchCuts(tx *store.Tx) (err error) {
 	if tx.Debtors == nil {
 		return nil
@@ -215,7 +216,7 @@ func ReleaseChildren(tx *store.Tx, h *store.Head, most int) (units int, nextMS i
 		case units >= most:
 			nextMS = tx.NowMS
 		default:
-			n, err := relay(tx, h, g, reached-passed)
+			n, err := relayKeys(tx, h, g, reached-passed)
 			if units += n; err != nil {
 				return 0, 0, err
 			}
