@@ -57,7 +57,7 @@ type Head struct {
 
 	Fence uint64 // the least fence that lets a writer add entries; zero: none is needed; see entries/fence.go
 
-	Origin protocol.Origin // see feed/mirror.go
+	Origin protocol.Origin // see feed/guard.go
 	// Carried says that the mirror of Origin has copied the state of the stream too. Otherwise its delayed entries are its own.
 	Carried bool
 

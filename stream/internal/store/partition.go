@@ -20,7 +20,7 @@ import (
 // and the groups and policies that each partition must have. The shards share no state, which leaves three problems:
 //
 //  1. IDs must be unique, and a reader must not miss one. Partition p assigns only sequence numbers that are p modulo
-//     1000, and only IDs above its watermark (partitions/add.go).
+//     1000, and only IDs above its watermark (partitions/page.go).
 //  2. A router may have an old layout. So it sends the layout's stamp with each command, and a partition redirects a
 //     command whose stamp does not fit (partitions/guard.go).
 //  3. XGROUP, XCFGSET, DEL and SCALE must reach every partition. The root runs each as a change, whose steps are intents
@@ -48,7 +48,7 @@ import (
 //   - A stamp includes the value number of the root. So the partitions of a deleted stream are never taken for those of a
 //     new stream with the same name.
 //
-// partitions/page.go and partitions/group.go have the reads from which the router merges its replies, and protocol/router_args.go
+// partitions/page.go, ready.go and survey.go have the reads from which the router merges its replies, and protocol/router_args.go
 // lends it the parsers of the commands.
 
 // PartPhase is the step that a root or a partition has reached in a change.
