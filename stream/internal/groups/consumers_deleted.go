@@ -19,14 +19,8 @@ import (
 // store.Head.Pending. _CLEANUP removes them later, in steps of cleanupStep. The shard's leader
 // proposes it while there are leftovers, as it proposes _EXPIRE; see state.State.Due.
 //
-// A system key for each group with leftovers tells _CLEANUP where to look. When the group
+// A store.CleanupKey for each group with leftovers tells _CLEANUP where to look. When the group
 // or the stream is deleted, the key stays until _CLEANUP finds nothing there.
-//
-//	 0      2        4      5     7      7+n
-//	+------+--------+------+-----+------+-------+
-//	| slot | 0xFFFF | 'c'  | n   | name | group |
-//	| u16  | u16    | u8   | u16 | n B  |       |
-//	+------+--------+------+-----+------+-------+
 
 const (
 	// cleanupStep is the number of leftovers that one _CLEANUP removes.

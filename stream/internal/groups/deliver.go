@@ -121,7 +121,7 @@ func fillFresh(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, 
 			passes, err = passesPending(tx, r, id)
 		}
 		if err != nil || passes {
-			AdvanceGroup(tx, r.H, r.G, id)
+			advance(tx, r.H, r.G, id)
 			tx.ChangedGroup(r.H, r.G)
 			limit.Skips--
 			return limit.Skips > 0, err
@@ -129,7 +129,7 @@ func fillFresh(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, 
 		if err := take.addNew(id, raw, extra); err != nil {
 			return false, err
 		}
-		AdvanceGroup(tx, r.H, r.G, id)
+		advance(tx, r.H, r.G, id)
 		tx.ChangedGroup(r.H, r.G)
 		if !a.NoAck {
 			if err := deliverNew(tx, r, c, id); err != nil {

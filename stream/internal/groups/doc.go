@@ -22,6 +22,7 @@
 //	filter.go           entries that a group passes over
 //	ordered_read.go     ordered and fair groups
 //	limits.go           MAX-PENDING and RATE; ledger.go divides them among partitions
-//	cold_pass.go        reads that go on while the bucket is away
+//	lag.go              the lag of a group; lag_age.go gives it an age
+//	cold_miss.go        reads that meet an absent cold block; cold_pass.go lets them go on
 //	retry_due.go        the work of _DUE for all of these
 package groups

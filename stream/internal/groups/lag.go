@@ -13,18 +13,26 @@ import (
 // deleted entry ahead of the group makes both unknown. The rules here are those of redis
 // src/t_stream.c: streamRangeHasTombstones, streamEstimateDistanceFromFirstEverEntry and
 // streamReplyWithCGLag.
-
+//
 // Redis has no lag for a group while an entry ahead of it is deleted. A stream that deletes entries by itself
 // would hardly ever have one, and an autoscaler would see no backlog. So the entries ahead of its groups are counted.
 
 // LagRecords bounds the entries and chunks that are read to count one lag.
 const LagRecords = 11_000
 
+// lagsRecords bounds the records that are read for the lags of all groups in a reply.
+const lagsRecords = 50_000
+
 // LagCounter counts the lags of the groups of a stream.
 type LagCounter struct {
 	Tx   *store.Tx
 	H    *store.Head
 	Left int // records that it may still read
+}
+
+// newLagCounter returns a counter for the groups in one reply. It leaves a call half of its budget.
+func newLagCounter(tx *store.Tx, h *store.Head) *LagCounter {
+	return &LagCounter{Tx: tx, H: h, Left: min(lagsRecords, (tx.Budget-tx.Spent)/2)}
 }
 
 // Progress returns entries-read and lag as XINFO answers them; either is null when it is not known.
@@ -56,7 +64,7 @@ func (c *LagCounter) applies() bool {
 	return c.H.IsPartition() && (inRead || c.Tx.Level >= level.Four)
 }
 
-// Count is countUnread with the parked entries.
+// Count returns the number of unread and parked entries of g. If exact is false, n is too high rather than too low.
 func (c *LagCounter) Count(g *store.Group) (n int64, exact bool, err error) {
 	n, exact, err = c.countUnread(g)
 	return g.WithParked(c.H, n), exact, err
@@ -110,60 +118,18 @@ func (c *LagCounter) countUnread(g *store.Group) (n int64, exact bool, err error
 	return n, exact, err
 }
 
-// AdvanceGroup moves g to the entry id of h, which is the next one after its position.
-func AdvanceGroup(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID) {
-	if tx.Level >= level.TrimsAreCounted {
-		g.Misses = g.MissesNow(h)
-		if !h.Spared.Has(id) {
-			g.Misses.Behind = min(g.Misses.Behind+1, h.Unspared())
+// CountFresh returns the number of new and ready entries of g. If that is not known, it counts all entries of h as new.
+func CountFresh(g *store.Group, h *store.Head) int {
+	fresh := g.ReadyParked(h)
+	if g.Refilters() {
+		fresh++
+	}
+	if (&StreamRead{H: h, G: g}).HasNew() {
+		n, ok := g.Unread(h)
+		if !ok {
+			n = int64(h.Length)
 		}
-		if id == h.LastEntry {
-			g.Misses.Behind = h.Unspared()
-		}
+		fresh += int(max(n, 1))
 	}
-	g.Advance(h, id)
-}
-
-// FutureMS is how far the position of a group in a partition may be ahead of the clock, because shards have different clocks.
-const FutureMS = 1000
-
-// SkipTo moves g to any ID, and assumes that all entries of h are behind it. The entries that it skips are not missed.
-func SkipTo(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID) {
-	if tx.Level < level.TrimsAreCounted || tx.Mirroring { // the groups of a mirror follow those of the source with a delay
-		g.Delivered, g.Misses = id, store.MissCount{}
-		return
-	}
-	g.Misses = g.MissesNow(h)
-	g.Delivered, g.Misses.Behind = id, h.Unspared()
-	// All partitions get the same position, which is after the last ID of most. But their next IDs come from the clock.
-	isPast := h.IsPartition() && id.MS <= uint64(tx.PeakMS())+FutureMS
-	if h.Last.Less(id) && !isPast {
-		g.Misses.Behind = store.UnknownBehind
-	}
-}
-
-// CountBehind follows SkipTo, and makes the number of entries behind g exact. It reads at most about LagRecords records, and none
-// if it can use entries-read, because an import sends an XGROUP SETID with ENTRIESREAD for each read in its source.
-func CountBehind(tx *store.Tx, h *store.Head, g *store.Group) error {
-	if !g.Misses.Kept || !g.Delivered.Less(h.LastEntry) {
-		return nil
-	}
-	if ahead, known := g.Unread(h); known && ahead > 0 && uint64(ahead) <= h.Length {
-		g.Misses.Behind = h.Unspared() - min(uint64(ahead), h.Unspared())
-		return nil
-	}
-	counter := LagCounter{Tx: tx, H: h, Left: LagRecords}
-	ahead, exact, err := counter.countUnread(g)
-	if exact {
-		g.Misses.Behind = h.Unspared() - min(uint64(ahead), h.Unspared())
-	}
-	return keyspace.FirstError(err, tx.Step(LagRecords-counter.Left))
-}
-
-// WithMissed adds the missed entries of g to its row in XINFO GROUPS key POLICY.
-func WithMissed(tx *store.Tx, h *store.Head, g *store.Group, policy resp.Value) resp.Value {
-	if tx.Level >= level.TrimsAreCounted {
-		policy.Elems = append(policy.Elems, resp.BulkString("missed"), protocol.CountValue(g.MissesNow(h).Missed))
-	}
-	return policy
+	return fresh
 }

@@ -145,11 +145,3 @@ func firstParked(c *LagCounter, g *store.Group) (first store.Span, found bool, e
 	})
 	return first, found, keyspace.FirstError(err, entries.Close())
 }
-
-// lagsRecords bounds the records that are read for the lags of all groups in a reply.
-const lagsRecords = 50_000
-
-// newLagCounter returns a counter for the groups in one reply. It leaves a call half of its budget.
-func newLagCounter(tx *store.Tx, h *store.Head) *LagCounter {
-	return &LagCounter{Tx: tx, H: h, Left: min(lagsRecords, (tx.Budget-tx.Spent)/2)}
-}

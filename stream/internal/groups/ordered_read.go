@@ -186,7 +186,7 @@ func (o *orderedRead) moveOn(may func() bool, f func(id streamid.ID, raw []byte)
 			return false, err
 		}
 		o.examine(raw)
-		AdvanceGroup(o.Tx, o.H, o.G, id)
+		advance(o.Tx, o.H, o.G, id)
 		ok, err := matchesNew(o.Tx, o.r, only, id, raw, limit)
 		if ok && err == nil && !retention.MissEnded(o.Tx, o.H, o.G, raw) {
 			o.countKeyless(raw)

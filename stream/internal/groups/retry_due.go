@@ -17,13 +17,8 @@ import (
 //   - It turns spent entries into dead letters; see deadletter.go.
 //   - After XGROUP CFGSET has changed a policy, it walks over the pending entries, and gives them new turns; see policy.go.
 //
-// A stream can have thousands of groups without a policy. So each group with one has a key, and the duty looks only at those.
-//
-//	 0      2        4        12    13
-//	+------+--------+--------+-----+------------+
-//	| slot | 0xFFFD | number | 'r' | group name |
-//	| u16  | u16    | u64    |     |            |
-//	+------+--------+--------+-----+------------+
+// A stream can have thousands of groups without a policy. So each group with one has a key (store.AppendRetryKey), and the duty
+// looks only at those.
 
 // TendUnits is the work that a duty counts for each group that it checks.
 const TendUnits = 2

@@ -53,7 +53,7 @@ func admitsNew(tx *store.Tx, r *StreamRead, id streamid.ID, limit *protocol.Read
 	}
 	isLast := pending && LastIsDeliverable(tx, r.G, p)
 	if isLast && limit.Isolation.BarsLast { // it comes as a retry, and must not hold up the entries behind it
-		r.NoteRetried(id)
+		r.noteRetried(id)
 		return true, releaseBarred(tx, r.H, r.G, id, p)
 	}
 	return !isLast || limit.AdmitsLast(), nil

@@ -78,7 +78,7 @@ func deliverRetries(tx *store.Tx, r *StreamRead, c *store.Consumer, extra int, t
 		take.addAgain(id, v)
 		most--
 		if r.G.Delivered.Less(id) {
-			r.NoteRetried(id)
+			r.noteRetried(id)
 		}
 		p.Time = uint64(tx.NowMS)
 		p.Delivered()

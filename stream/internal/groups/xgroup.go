@@ -45,6 +45,23 @@ func XGroupTarget(tx *store.Tx, argv [][]byte) (*store.Head, *store.Group, *resp
 	return h, g, nil, nil
 }
 
+// noGroupForKey is the refusal of XGROUP and XINFO CONSUMERS.
+func noGroupForKey(key, group []byte) *resp.Value {
+	e := resp.Err("NOGROUP No such consumer group '" + keyspace.InText(group) + "' for key name '" + keyspace.InText(key) + "'")
+	return &e
+}
+
+// Existing is store.Tx.StreamGroup for XPENDING, XCLAIM and similar commands, which refuse a
+// missing stream or group.
+func Existing(tx *store.Tx, key, name []byte) (*store.Head, *store.Group, *resp.Value, error) {
+	h, g, refusal, err := tx.StreamGroup(key, name)
+	if g == nil && refusal == nil && err == nil {
+		e := resp.Err("NOGROUP No such key '" + keyspace.InText(key) + "' or consumer group '" + keyspace.InText(name) + "'")
+		refusal = &e
+	}
+	return h, g, refusal, err
+}
+
 // XGroupDestroy is XGROUP DESTROY key group. It deletes the group with its consumers and its pending entries, and
 // answers 1, or 0 when there is no such group. Calls blocked on the group are answered
 // NOGROUP.

@@ -95,7 +95,7 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	g = tx.CreateGroup(h, argv[3], delivered, h.ReadAtMost(o.entriesRead))
 	SkipTo(tx, h, g, delivered)
 	g.Misses.Missed = 0 // earlier trims are not its losses
-	if err := CountBehind(tx, h, g); err != nil {
+	if err := countBehind(tx, h, g); err != nil {
 		return resp.Value{}, err
 	}
 	switch {
@@ -193,7 +193,7 @@ func RunXGroupSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if g.Retry != nil || g.Ordered() {
 		tx.TouchKey(&h.Key)
 	}
-	return resp.OK, keyspace.FirstError(CountBehind(tx, h, g), settleParked(tx, h, g))
+	return resp.OK, keyspace.FirstError(countBehind(tx, h, g), settleParked(tx, h, g))
 }
 
 // xgroupOptions holds the options of XGROUP CREATE and SETID.
@@ -272,20 +272,3 @@ var (
 	errFairForce = resp.Err("ERR FORCE is not supported in a fair group")
 	errFairOrder = resp.Err("ERR a group is either ORDERED or FAIR")
 )
-
-// Existing is StreamGroup for XPENDING, XCLAIM and similar commands, which refuse a
-// missing stream or group.
-func Existing(tx *store.Tx, key, name []byte) (*store.Head, *store.Group, *resp.Value, error) {
-	h, g, refusal, err := tx.StreamGroup(key, name)
-	if g == nil && refusal == nil && err == nil {
-		e := resp.Err("NOGROUP No such key '" + keyspace.InText(key) + "' or consumer group '" + keyspace.InText(name) + "'")
-		refusal = &e
-	}
-	return h, g, refusal, err
-}
-
-// noGroupForKey is the refusal of XGROUP and XINFO CONSUMERS.
-func noGroupForKey(key, group []byte) *resp.Value {
-	e := resp.Err("NOGROUP No such consumer group '" + keyspace.InText(group) + "' for key name '" + keyspace.InText(key) + "'")
-	return &e
-}

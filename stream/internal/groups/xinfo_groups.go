@@ -65,7 +65,7 @@ func RunXInfoGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			if err != nil {
 				return entries.SizedReply(tx, resp.Value{}, err)
 			}
-			rows[i] = entries.WithKeyless(WithMissed(tx, h, g, rows[i]), g.Keyless())
+			rows[i] = entries.WithKeyless(withMissed(tx, h, g, rows[i]), g.Keyless())
 			continue
 		}
 		read, lag, err := lags.Progress(g)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"millrace/internal/base/level"
+	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
@@ -11,6 +12,7 @@ import (
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // XReadGroup is XREADGROUP GROUP group consumer [COUNT n] [MAXCOUNT n] [MAXSIZE bytes] [BLOCK ms]
@@ -63,6 +65,39 @@ const (
 	// than their bytes. But an empty word takes 12 times its bytes.
 	smallMemory = 8 << 20
 )
+
+// StreamRead is one stream of an XREADGROUP.
+type StreamRead struct {
+	H     *store.Head
+	G     *store.Group
+	Fresh bool        // whether the ID is ">", which asks for new entries
+	After streamid.ID // otherwise the history is read after this ID
+	Owned bool        // whether CLAIM passes over the entries without an owner, because MAX-PENDING has no place for them
+	Cut   bool        // whether the read has ended at an absent cold block; see cutAtMiss
+
+	Unfinished bool // whether a history has stopped before a last delivery, or at its share of the work
+
+	Claims  bool           // whether CLAIM holds for this stream
+	Begun   bool           // whether the reply has come to this stream
+	Entries []resp.Value   // its entries so far
+	Listed  store.SpanList // their IDs, if the result is stored; see recall.go
+
+	Absent  []cold.Ref           // the blocks whose entries it passes over; see cold_pass.go
+	Retried map[streamid.ID]bool // the retries in the reply that are after the position of the group
+}
+
+// HasNew reports whether the stream has entries after the position of the group, and the position may move.
+func (r *StreamRead) HasNew() bool {
+	return r.H.Length > 0 && r.G.Delivered.Less(r.H.LastEntry) && !r.G.Order.Stopped() && !r.G.Rewinding()
+}
+
+// noteRetried makes the position of the group pass over id.
+func (r *StreamRead) noteRetried(id streamid.ID) {
+	if r.Retried == nil {
+		r.Retried = map[streamid.ID]bool{}
+	}
+	r.Retried[id] = true
+}
 
 func runXReadGroup(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	a, refusal := command.ParseRead(argv, true)

@@ -91,7 +91,8 @@ func runXReplay(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	return resp.Array(answers...), discardTwins(tx, h, &added)
 }
 
-// admitsLetters is retention.RefuseAppend for XREPLAY with READD. A full stream refuses the command only for the entries that it would add anew.
+// admitsLetters is retention.RefuseAppend for XREPLAY with READD. A full stream refuses the command only for the entries that
+// it would add anew.
 func admitsLetters(tx *store.Tx, h, dead *store.Head, ids []streamid.ID) (*resp.Value, error) {
 	refusal, err := retention.RefuseAppend(tx, h)
 	if err != nil || refusal == nil || h.Fence != 0 || tx.Level < level.Three {

@@ -113,6 +113,12 @@ func (tx *Tx) CountLeftovers(h *Head, g *Group, cid uint64, n int) error {
 }
 
 // CleanupKey returns the key that makes _CLEANUP look at a group.
+//
+//	 0      2        4      5     7      7+n
+//	+------+--------+------+-----+------+-------+
+//	| slot | 0xFFFF | 'c'  | n   | name | group |
+//	| u16  | u16    | u8   | u16 | n B  |       |
+//	+------+--------+------+-----+------+-------+
 func CleanupKey(slot uint16, name, group []byte) []byte {
 	k := append(make([]byte, 0, 7+len(name)+len(group)), kv.SystemKey(slot, kv.SystemCleanup)...)
 	k = binary.BigEndian.AppendUint16(k, uint16(len(name)))

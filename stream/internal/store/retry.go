@@ -338,6 +338,13 @@ func (p *RetryPolicy) Abandoned(e PendingEntry, nowMS int64) protocol.Turn {
 	return t
 }
 
+// AppendRetryKey appends the key that marks a group with a retry policy. prefix is that of its stream.
+//
+//	 0      2        4        12    13
+//	+------+--------+--------+-----+------------+
+//	| slot | 0xFFFD | number | 'r' | group name |
+//	| u16  | u16    | u64    |     |            |
+//	+------+--------+--------+-----+------------+
 func AppendRetryKey(dst, prefix, group []byte) []byte {
 	return append(append(append(dst, prefix...), KindRetry), group...)
 }

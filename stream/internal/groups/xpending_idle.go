@@ -12,7 +12,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// The two walks of EachIdle alternate after this many runs. In most calls the walk by ID
+// The two walks of eachIdle alternate after this many runs. In most calls the walk by ID
 // finds the answer at once, or the walk in order of claims has few runs to look at.
 const (
 	idleStrideByID    = 64
@@ -20,8 +20,8 @@ const (
 )
 
 // eachIdle calls f on the pending entries of g, or only on those of c when c is not nil,
-// with IDs from a.from to a.to that have been idle for a.minIdleMS. It calls f in the order
-// of the IDs, at most a.count times.
+// with IDs from a.From to a.To that have been idle for a.MinIdleMS. It calls f in the order
+// of the IDs, at most a.Count times.
 //
 // Neither index alone is fast enough. By ID, a million young entries may come before the
 // first idle one. In the order of claims, a million entries may be idle although the call
@@ -52,13 +52,13 @@ func eachIdle(tx *store.Tx, h *store.Head, g *store.Group, c *store.Consumer, a 
 	return nil
 }
 
-// idleEntry is a pending entry that EachIdle has found.
+// idleEntry is a pending entry that eachIdle has found.
 type idleEntry struct {
 	id streamid.ID
 	p  store.PendingEntry
 }
 
-// idleWalk is the state of one EachIdle.
+// idleWalk is the state of one eachIdle.
 type idleWalk struct {
 	h     *store.Head
 	g     *store.Group
@@ -70,7 +70,7 @@ type idleWalk struct {
 	runs  *store.RunCursor
 	run   store.Run   // the latest
 	found []idleEntry // the walk by ID: idle entries so far, in order
-	least lowestIdle  // the walk in order of claims: the a.count lowest IDs so far
+	least lowestIdle  // the walk in order of claims: the a.Count lowest IDs so far
 }
 
 func (w *idleWalk) walk(kv kv.Reader, below uint64) (err error) {

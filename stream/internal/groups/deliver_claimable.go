@@ -29,7 +29,7 @@ type claimVisit struct {
 	run     store.Run // the latest
 }
 
-// eachClaimable calls f on the pending entries of r.g whose place in the order of claims is below a due
+// eachClaimable calls f on the pending entries of r.G whose place in the order of claims is below a due
 // and whose entries exist, in that order, until f returns false or an error. It takes one from skips for
 // each other one, and ends when skips is zero. It returns the place that comes next. In an ordered group, f also
 // gets the deleted entries, with a nil raw.
