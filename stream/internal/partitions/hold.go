@@ -169,7 +169,7 @@ func digestOf(lists []store.HeldKeys, owed, all int) uint64 {
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
-// applyHold opens a waiting group of partition p for all but some keys. The words of c are the ReleaseWords of the group, and the list.
+// applyHold opens a waiting group of partition p for all but some keys. The words of c are the releaseArgs of the group, and the list.
 func applyHold(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	if len(c.words) != 3 || !store.HeldKeys(c.words[2]).Valid() {
 		return command.ErrSyntax, nil

@@ -166,7 +166,7 @@ func listHeld(counts map[store.KeyHash]uint64) store.HeldKeys {
 	return store.HeldKeys(b)
 }
 
-// applyKeys gives a waiting group of partition p the counts of some keys. The words of c are the ReleaseWords of the group, the
+// applyKeys gives a waiting group of partition p the counts of some keys. The words of c are the releaseArgs of the group, the
 // keys as store.HeldKeys in which a count may be zero, and a byte that is 1 for the last page.
 func applyKeys(tx *store.Tx, c *change, p int) (resp.Value, error) {
 	if len(c.words) != 4 || len(c.words[2])%store.HeldKeyBytes != 0 || store.HeldKeys(c.words[2]).Len() > relayPageKeys || len(c.words[3]) != 1 {

@@ -231,7 +231,7 @@ func ReleaseChildren(tx *store.Tx, h *store.Head, most int) (units int, nextMS i
 }
 
 // tellChildren begins a RELEASE, a HOLD or a KEYS for the children that h has got so many SCALEs ago; 1 is the last one. An origin has only the
-// first partitions as its children. The words of a RELEASE are the ReleaseWords of each group.
+// first partitions as its children. The words of a RELEASE are the releaseArgs of each group.
 func tellChildren(tx *store.Tx, h *store.Head, ago int, step changeStep, words [][]byte) error {
 	l, err := tx.LoadLayout(h)
 	if err != nil || ago > len(l.Earlier) && !h.IsOrigin() {
