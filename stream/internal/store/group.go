@@ -85,7 +85,7 @@ type Group struct {
 	MinDueID   streamid.ID
 	Loose      uint64
 
-	ClaimFrom ClaimPlace // no entry before it can be claimed by XREADGROUP; see pending_claimable.go
+	ClaimFrom ClaimPlace // no entry before it can be claimed by XREADGROUP; see groups/deliver_claimable.go
 
 	Leftovers []Leftover // of deleted consumers, by number; see groups/consumers_deleted.go
 
