@@ -58,7 +58,7 @@ func (tx *Tx) KeyRemoving(k *keyspace.Key) error {
 		return nil
 	}
 	h.WasCold = h.HasCold()
-	err := tx.RemoveTier(h)
+	err := removeTier(&tx.Tx, h)
 	h.Open = nil
 	return err
 }
@@ -153,4 +153,19 @@ func refuseOwnLetters(tx *store.Tx, h *store.Head, name []byte) (*resp.Value, er
 		}
 	}
 	return nil, keyspace.FirstError(err, tx.Step(len(groups)/retention.GroupsUnit))
+}
+
+// removeTier gives up the manifest and the upload of h, which is being removed.
+func removeTier(tx *store.Tx, h *store.Head) error {
+	if h.Tier == nil {
+		return nil
+	}
+	if err := tx.AbandonUpload(h); err != nil {
+		return err
+	}
+	h.Tier.Wanted, h.Tier.Draining = false, false
+	if h.HasCold() {
+		return tx.ReleaseCold(h)
+	}
+	return tx.NoteTier(h)
 }

@@ -27,7 +27,7 @@ type Dumper struct {
 
 func NewDumper(tx *store.Tx, h *store.Head, budget rdb.Budget) *Dumper {
 	return &Dumper{Tx: tx, H: h, budget: budget, Room: store.PageRoom{Items: math.MaxInt, Bytes: math.MaxInt}, Out: &rdb.Stream{
-		Length: h.Length, Last: h.Last, MaxDeleted: h.MaxDeleted, Added: h.Added, Fence: h.Fence, Policy: h.Policy.Rules(),
+		Length: h.Length, Last: h.Last, MaxDeleted: h.MaxDeleted, Added: h.Added, Fence: h.Fence, Policy: dumpedRules(h.Policy),
 		Compact: []byte(h.Compaction.Field), Tickets: h.Sched.Last, Counts: countsOf(tx, h),
 	}}
 }
@@ -127,4 +127,13 @@ func (d *Dumper) ScheduledIn(from, to streamid.ID) (upTo streamid.ID, err error)
 		return !d.Room.Full(), d.budget.Entry(0, len(record))
 	})
 	return upTo, err
+}
+
+// dumpedRules returns the stream's own rules for DUMP, or nil if there are none. It leaves the local limits out, because
+// a payload may go to a cluster without a bucket.
+func dumpedRules(p *store.Policy) []byte {
+	if p == nil || p.Own.WithoutLocal() == (protocol.RuleSet{}) {
+		return nil
+	}
+	return new(p.Own.WithoutLocal()).Append(nil)
 }

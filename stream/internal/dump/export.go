@@ -52,7 +52,7 @@ func exportPolicy(tx *store.Tx, h *store.Head, s *rdb.Stream) error {
 	if err != nil {
 		return err
 	}
-	own, inherited := p.Own.WithoutLocal(), p.Inherited().WithoutLocal()
+	own, inherited := p.Own.WithoutLocal(), inheritedRules(p).WithoutLocal()
 	if tx.Level < level.ExportsKeepInheritance {
 		own, inherited = p.WithoutLocal(), protocol.RuleSet{}
 	}
@@ -156,4 +156,18 @@ func (q *iterHeap) Push(any) { panic("stream: a merge gains no stream") }
 func (q *iterHeap) Pop() any {
 	*q = (*q)[:len(*q)-1]
 	return nil
+}
+
+// inheritedRules returns the rules that are in force only because of stream-policies.
+func inheritedRules(p *store.Policy) protocol.RuleSet {
+	rules := p.Given
+	for _, o := range protocol.LimitOptions {
+		if *o.Field(&p.Own) != 0 {
+			*o.Field(&rules) = 0
+		}
+	}
+	if p.Own.Refs != 0 {
+		rules.Refs = 0
+	}
+	return rules
 }

@@ -116,7 +116,7 @@ func restoreOrder(tx *store.Tx, h *store.Head, g *store.Group, from *rdb.Group) 
 // mergeOrder is restoreOrder for a StatePage. Pages come in any order, so the group may have older or newer entries of the same keys.
 func mergeOrder(b store.BusyKeys, from *rdb.Group) error {
 	for i, p := range from.Pending {
-		if err := b.MergePending(store.KeyHash(from.Order.Keys[i*streamid.Size:]), p.ID); err != nil {
+		if err := mergePendingKey(b, store.KeyHash(from.Order.Keys[i*streamid.Size:]), p.ID); err != nil {
 			return err
 		}
 	}
@@ -182,4 +182,33 @@ func restoreParkedID(b store.BusyKeys, entries *store.EntryCursor, id streamid.I
 		return err
 	}
 	return b.LineUp(b.HashOf(raw), id)
+}
+
+// mergePendingKey makes a key busy with id, which has just become pending.
+func mergePendingKey(b store.BusyKeys, hash store.KeyHash, id streamid.ID) error {
+	k, err := b.Find(hash)
+	switch {
+	case err != nil:
+		return err
+	case k == nil:
+		return b.Occupy(hash, id, 0)
+	case b.Table.Fair():
+		if err := b.Occupy(hash, id, 0); err != nil {
+			return err
+		}
+		full, err := b.IsFull(hash)
+		if err != nil || !full || !k.InLine() {
+			return err
+		}
+		b.ReturnRank()
+		return b.Change(k, k.ID, store.RankFull)
+	case !k.IsParked(): // the source is done with that entry, or id would not be pending
+		if err := b.Tx.DropPending(b.H, b.G, k.ID); err != nil {
+			return err
+		}
+		return mergePendingKey(b, hash, id)
+	case k.InLine():
+		b.ReturnRank()
+	}
+	return b.Displace(k, id, 0)
 }

@@ -141,7 +141,7 @@ const (
 
 // Promote is the duty that adds scheduled entries to their stream, in the order of their tickets.
 func Promote(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
-	if h.Sched.Count > 0 && h.PromotionWaits() { // the end of the wait wakes it
+	if h.Sched.Count > 0 && promotionWaits(h) { // the end of the wait wakes it
 		return 0, tx.NowMS + store.MirroredPauseMS, nil
 	}
 	before, first := tx.Spent, streamid.Max // of the tickets that stay
@@ -265,3 +265,8 @@ func keptUntilMS(tx *store.Tx, s *protocol.Scheduled) int64 {
 
 // MaxTicketPart bounds the time and the number of a restored ticket, so that no sum overflows.
 const MaxTicketPart = 1 << 53
+
+// promotionWaits reports whether h must promote nothing for now: it has a handover under way, or it is an origin whose partitions are not open yet.
+func promotionWaits(h *store.Head) bool {
+	return h.IsPartition() && (!h.Part.Family.Handed.IsZero() || h.Part.Phase == store.PhaseClosed)
+}

@@ -284,7 +284,7 @@ func runXSchedCancel(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	canceled := int64(0)
 	for _, word := range argv[3:] {
 		ticket, s, err := FindScheduled(tx, h, word)
-		if err == nil && s != nil && !h.HandsOver(ticket) {
+		if err == nil && s != nil && !handsOver(h, ticket) {
 			canceled++
 			err = Unschedule(tx, h, ticket, s)
 		}
@@ -402,3 +402,8 @@ func replyElems(raw []byte, head int) ([]resp.Value, error) {
 
 // IDReply returns id as a bulk string.
 func IDReply(id streamid.ID) resp.Value { return resp.Bulk(id.Append(make([]byte, 0, 24))) }
+
+// handsOver reports whether the scheduled entry with a ticket may have been added to another partition already. h may be any stream.
+func handsOver(h *store.Head, ticket streamid.ID) bool {
+	return h.IsPartition() && !h.Part.Family.Handed.IsZero() && !h.Part.Family.Handed.Less(ticket)
+}

@@ -53,7 +53,7 @@ func LedgerNeeds(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.L
 			n++
 		}
 		needs[k] = a.Told.Next(a.Allowed, used, n)
-		isDrained := waiting == 0 && n == 0 && h.EndsAtCut()
+		isDrained := waiting == 0 && n == 0 && endsAtCut(h)
 		if k == protocol.OfRate && isDrained && tx.Level >= level.LimitsFollowTheCut {
 			needs[k].Wanted = 0 // no more deliveries are to be expected here, so the children get all tokens in one step
 		}
@@ -154,4 +154,10 @@ func passSpent(tx *store.Tx, g *store.Group, a *store.Account) (passed store.Rat
 // parent may need these places of MAX-PENDING to reach its cut. With fixed shares, it does so only while it is above its share.
 func withholdsAll(tx *store.Tx, h *store.Head, g *store.Group) bool {
 	return g.Paused() || g.Waits() && tx.Level < level.GroupLedger && pendingLeft(tx, h, g) >= 0
+}
+
+// endsAtCut reports whether h is an origin or a parent that has got no entry since its last cut.
+func endsAtCut(h *store.Head) bool {
+	cuts := h.Part.Family.Cuts
+	return len(cuts) > 0 && !cuts[len(cuts)-1].Less(h.LastEntry)
 }

@@ -3,6 +3,7 @@ package groups
 import (
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
+	"millrace/stream/streamid"
 )
 
 // A walk of a group can meet a cold block that is not loaded. If the call has something to answer, the walk ends there, and
@@ -34,4 +35,17 @@ func cutAtMiss(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, err error
 		tx.TouchKey(&r.H.Key) // so that a blocked call goes on where this one had to end
 	}
 	return nil
+}
+
+// FirstEntryBetween returns the first entry of h from one ID to another, and whether there is one. It needs no cold block: without
+// the block it returns the least ID that the entry could have.
+func FirstEntryBetween(tx *store.Tx, h *store.Head, from, to streamid.ID) (first streamid.ID, ok bool, err error) {
+	err = tx.WalkEntries(h, from, to, false, func(id streamid.ID, _ []byte) (bool, error) {
+		first, ok = id, true
+		return false, nil
+	})
+	if tx.Forgive(err) {
+		return streamid.Greater(from, h.First), true, nil
+	}
+	return first, ok, err
 }

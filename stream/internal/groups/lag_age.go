@@ -117,7 +117,7 @@ func firstUnread(c *LagCounter, g *store.Group) (_ store.Span, found bool, err e
 		}
 		from = h.HotFrom()
 	}
-	id, found, err := c.Tx.FirstBetween(h, from, streamid.Max)
+	id, found, err := FirstEntryBetween(c.Tx, h, from, streamid.Max)
 	return store.Span{From: id, To: id}, found, err
 }
 

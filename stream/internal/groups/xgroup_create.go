@@ -92,7 +92,7 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case h.GroupCount >= store.MaxGroups:
 		return store.ErrManyGroups, nil
 	}
-	g = tx.CreateGroup(h, argv[3], delivered, h.ReadAtMost(o.entriesRead))
+	g = tx.CreateGroup(h, argv[3], delivered, entriesReadAtMost(h, o.entriesRead))
 	SkipTo(tx, h, g, delivered)
 	g.Misses.Missed = 0 // earlier trims are not its losses
 	if err := countBehind(tx, h, g); err != nil {
@@ -188,7 +188,7 @@ func RunXGroupSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	SkipTo(tx, h, g, delivered)
 	retention.LimitCareful(tx, h, g)
-	g.EntriesRead = h.ReadAtMost(o.entriesRead)
+	g.EntriesRead = entriesReadAtMost(h, o.entriesRead)
 	tx.ChangedGroup(h, g)
 	if g.Retry != nil || g.Ordered() {
 		tx.TouchKey(&h.Key)
@@ -272,3 +272,12 @@ var (
 	errFairForce = resp.Err("ERR FORCE is not supported in a fair group")
 	errFairOrder = resp.Err("ERR a group is either ORDERED or FAIR")
 )
+
+// entriesReadAtMost returns the number n of an ENTRIESREAD option, reduced to the number of
+// entries ever added. As in Redis, that number may exceed the greatest int64.
+func entriesReadAtMost(h *store.Head, n int64) int64 {
+	if n != protocol.UnknownRead && uint64(n) > h.Added {
+		return int64(h.Added)
+	}
+	return n
+}

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -60,7 +61,7 @@ func pendingSummary(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, er
 	if g.Pending == 0 {
 		return resp.Array(resp.Int(0), resp.Null(), resp.Null(), resp.NullArray()), nil
 	}
-	first, last, err := tx.PendingEnds(h, g)
+	first, last, err := pendingEnds(tx, h, g)
 	if err != nil {
 		return resp.Value{}, err
 	}
@@ -167,4 +168,37 @@ func pendingState(g *store.Group, p store.PendingEntry, nowMS int64) (inMS int64
 		return inMS, "waiting"
 	}
 	return inMS, "taken"
+}
+
+// pendingEnds returns the least and the greatest ID of g's pending entries, of which there
+// must be one.
+func pendingEnds(tx *store.Tx, h *store.Head, g *store.Group) (first, last streamid.ID, err error) {
+	if err := tx.WriteRuns(h, g); err != nil {
+		return streamid.ID{}, streamid.ID{}, err
+	}
+	lo, hi := store.PendingBounds(h, g)
+	it, err := tx.KV.Iter(lo, hi)
+	if err != nil {
+		return streamid.ID{}, streamid.ID{}, err
+	}
+	defer func() { err = keyspace.FirstError(err, it.Close()) }()
+	var r store.Run
+	find := func(start, move func() bool) error {
+		for ok := start(); ok; ok = move() {
+			err := r.Decode(store.IDOfKey(it.Key()), it.Value())
+			if err = keyspace.FirstError(err, tx.Step(1)); err != nil || !g.Hides(r.PendingEntry) {
+				return err
+			}
+		}
+		return keyspace.FirstError(it.Error(), fmt.Errorf("stream: there is no key from %s on, but a count is not zero", store.PrintKey(lo)))
+	}
+	if err := find(it.First, it.Next); err != nil {
+		return streamid.ID{}, streamid.ID{}, err
+	}
+	first = r.IDs[0]
+	err = find(it.Last, it.Prev)
+	if err == nil {
+		last = r.IDs[len(r.IDs)-1]
+	}
+	return first, last, err
 }

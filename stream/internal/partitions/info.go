@@ -199,7 +199,7 @@ func firstUndelivered(tx *store.Tx, h *store.Head, g *store.Group) (first resp.V
 	if first = resp.Null(); end != nil {
 		return first, nil
 	}
-	id, ok, err := tx.FirstBetween(h, from, streamid.Max)
+	id, ok, err := groups.FirstEntryBetween(tx, h, from, streamid.Max)
 	if ok {
 		first = entries.IDReply(id)
 	}

@@ -133,7 +133,7 @@ func cutsPassed(tx *store.Tx, h *store.Head, g *store.Group) (passed, reached in
 	}
 	if from, err := g.Delivered.Succ(); err == nil {
 		// Inside an absent cold block, a cut may count as passed only when the group has read the entry after it.
-		id, ok, err := tx.FirstBetween(h, from, cuts[len(cuts)-1])
+		id, ok, err := groups.FirstEntryBetween(tx, h, from, cuts[len(cuts)-1])
 		if err != nil {
 			return 0, 0, err
 		}

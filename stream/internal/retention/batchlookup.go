@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/internal/store"
@@ -107,7 +108,7 @@ func (f *Finder) countErased(id streamid.ID, tombstone bool) error {
 	if tombstone && h.MaxDeleted.Less(id) {
 		h.MaxDeleted = id
 	}
-	if tombstone && f.Tx.CountsRemovals(h) && !h.Spared.Has(id) {
+	if tombstone && countsRemovals(f.Tx, h) && !h.Spared.Has(id) {
 		h.Removed.Deleted++
 	}
 	h.Length--
@@ -209,4 +210,9 @@ func rising(ids []streamid.ID) []int {
 		return cmp.Or(ids[i].Compare(ids[j]), cmp.Compare(i, j))
 	})
 	return order
+}
+
+// countsRemovals reports whether an entry that leaves h counts in Head.Removed.
+func countsRemovals(tx *store.Tx, h *store.Head) bool {
+	return h.GroupCount > 0 && tx.Level >= level.TrimsAreCounted
 }

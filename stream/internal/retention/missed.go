@@ -41,7 +41,7 @@ func (f *Finder) missPending(g *store.Group, id streamid.ID, e store.PendingEntr
 	switch {
 	case f.Cause == ByLimit:
 		MissHeldEntry(f.Tx, f.H, g, id)
-	case f.Cause == byCompaction && g.AwaitsRetry(e, f.Tx.NowMS): // also after a move backwards, because it is no loss as an unread entry
+	case f.Cause == byCompaction && awaitsRetry(g, e, f.Tx.NowMS): // also after a move backwards, because it is no loss as an unread entry
 		CountLost(f.Tx, f.H, g, 1)
 	}
 }
@@ -216,4 +216,15 @@ func (f *Finder) countDeletion(id streamid.ID) {
 			CountLost(tx, h, g, 1)
 		}
 	}
+}
+
+// awaitsRetry reports whether a delivery of the pending entry e has failed. Only then is it a loss if compaction replaces the entry,
+// which it often does while a worker has it.
+func awaitsRetry(g *store.Group, e store.PendingEntry, nowMS int64) bool {
+	if e.State == protocol.TurnUnfiltered { // it was never delivered
+		return false
+	}
+	hasTimeout := g.Retry.On() && g.Retry.AckTimeoutMS > 0
+	timedOut := hasTimeout && e.Time+g.Retry.AckTimeoutMS <= uint64(nowMS)
+	return e.CID == 0 || timedOut
 }

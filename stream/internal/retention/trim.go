@@ -152,7 +152,7 @@ func TrimStart(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error
 func dropCounted(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error) {
 	before := h.Unspared()
 	n, err := dropStart(tx, h, t)
-	if tx.CountsRemovals(h) {
+	if countsRemovals(tx, h) {
 		h.Removed.Trimmed += before - h.Unspared()
 	}
 	return n, err

@@ -54,7 +54,7 @@ func readZoneFront(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
 	for ok := true; ok && it.In == &it.Decoded; ok = len(z.Erasures) < depth && it.Next() {
 		if last := it.In.Last(); last != e.Last {
 			e = store.Erasure{Last: last, Holes: it.Holes, IsAlone: it.Alone()}
-			live = it.LiveWithin(store.Span{From: h.First, To: streamid.Max})
+			live = liveWithin(it, store.Span{From: h.First, To: streamid.Max})
 		}
 		live--
 		e.ID = it.ID()
@@ -268,7 +268,7 @@ func (f *Finder) eraseWithin(ids store.Span, n uint64) error {
 	if err != nil {
 		return err
 	}
-	from, end, err := it.PunchEnds(ids)
+	from, end, err := punchEnds(it, ids)
 	if err = keyspace.FirstError(it.Close(), err); err != nil || !from.Less(end) {
 		return err
 	}
@@ -295,4 +295,47 @@ func (f *Finder) deleteRecords(kind byte, from, end streamid.ID, n uint64) error
 		err = tx.Batch.Delete(it.Key())
 	}
 	return keyspace.FirstError(err, it.Error(), it.Close())
+}
+
+// punchEnds deletes the entries within ids from the two blocks that may have other live entries. The blocks that end
+// in [from, end) have no such entries.
+func punchEnds(it *store.EntryIter, ids store.Span) (from, end streamid.ID, err error) {
+	if !it.First() {
+		return from, end, fmt.Errorf("stream: no entry from %v on", ids.From)
+	}
+	from = ids.From
+	if liveWithin(it, store.Span{it.H.First, ids.To}) > liveWithin(it, ids) {
+		from = streamid.Following(it.In.Last())
+		if err := punchBlock(it, ids); err != nil {
+			return from, end, err
+		}
+	}
+	if !it.Seek(streamid.Following(ids.To)) {
+		return from, end, fmt.Errorf("stream: no entry after %v", ids.To)
+	}
+	return from, it.ID(), punchBlock(it, ids)
+}
+
+// punchBlock makes holes of the entries within ids in the block at it.
+func punchBlock(it *store.EntryIter, ids store.Span) error {
+	before := it.Holes
+	for i, id := range it.In.IDs {
+		if ids.Covers(store.Span{id, id}) {
+			it.Holes.Set(i)
+		}
+	}
+	if it.Holes == before {
+		return nil
+	}
+	return it.Tx.PutHoles(it.H, it.In.Last(), it.Holes)
+}
+
+// liveWithin returns how many entries within ids the block at it has, without its holes.
+func liveWithin(it *store.EntryIter, ids store.Span) (n int) {
+	for i, id := range it.In.IDs {
+		if ids.Covers(store.Span{id, id}) && !it.Holes.Has(i) {
+			n++
+		}
+	}
+	return n
 }

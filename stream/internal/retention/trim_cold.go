@@ -157,7 +157,7 @@ func (w *refTrim) trimCold() (rest store.Span, err error) {
 		w.deleted, w.blocks = w.deleted+c.Live, w.blocks+1
 		w.limit = max(w.limit, w.deleted)
 		if held > 0 || isBehindHeld {
-			return true, tx.DropColdBlock(h, c)
+			return true, DropColdBlock(tx, h, c)
 		}
 		// A trim of the front leaves no gaps, for which the segment would be rewritten.
 		_, _, err := dropChunks(tx, h, c, &protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: h.Length - c.Live, Work: 1}, math.MaxUint64)
@@ -251,4 +251,30 @@ func (r *room) trimCold(f *Finder, t *protocol.TrimArgs) (passed bool, err error
 		r.length -= n
 		return whole, nil
 	})
+}
+
+// DropColdBlock deletes all entries of the cold chunk c of h, without its block. It is a trim: Head.MaxDeleted stays.
+// First and LastEntry may be bounds afterwards.
+func DropColdBlock(tx *store.Tx, h *store.Head, c store.Chunk) error {
+	it := tx.ColdIter(h, c.First, c.Last)
+	if !it.BlockFrom(c.First) {
+		return keyspace.FirstError(it.Err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
+	}
+	if err := tx.PutGaps(h, &it.Ref().Row, &store.Gaps{}); err != nil {
+		return err
+	}
+	h.Tier.Entries -= c.Live
+	h.Length -= c.Live
+	h.Spared.Forget(&c, c.Last, c.Live)
+	ends := store.StreamEnds(0)
+	if !h.First.Less(c.First) || h.Length == 0 {
+		ends |= store.FirstEnd
+	}
+	if !c.Last.Less(h.LastEntry) {
+		ends |= store.LastEnd
+	}
+	tx.Unsettle(h, ends)
+	tx.Modify(&h.Key)
+	c.Drop(c.Live)
+	return tx.UpdateChunk(h, &c)
 }

@@ -43,7 +43,7 @@ func leaveEntries(tx *store.Tx, h *store.Head, count uint64, next *store.Chunk) 
 // only if too many are stored.
 func leaveBefore(tx *store.Tx, h *store.Head, count uint64, first streamid.ID) error {
 	if h.HasCold() {
-		if count = tx.LeaveCold(h, count); count == 0 {
+		if count = leaveCold(tx, h, count); count == 0 {
 			h.First = first
 			tx.Modify(&h.Key)
 			return nil
@@ -62,4 +62,17 @@ func leaveBefore(tx *store.Tx, h *store.Head, count uint64, first streamid.ID) e
 		}
 	}
 	return tx.ReclaimLater(h)
+}
+
+// leaveCold takes the cold ones among the first count entries from h, and returns how many of count are hot.
+// If some are, it moves Head.First behind the cold ones.
+func leaveCold(tx *store.Tx, h *store.Head, count uint64) (hot uint64) {
+	n := min(count, h.Tier.Entries)
+	h.Tier.Entries -= n
+	h.Length -= n
+	tx.Unsettle(h, 0) // so that Tx.EndCommand drops the segments
+	if n < count {
+		h.First = h.HotFrom()
+	}
+	return count - n
 }

@@ -458,7 +458,7 @@ func (w *sparingTrim) trimBlock(c store.Chunk) error {
 	}
 	w.blocks++
 	w.limit = max(w.limit, w.deleted+c.Live)
-	return w.remove(ids, c.Live, func() error { return f.Tx.DropColdBlock(h, c) })
+	return w.remove(ids, c.Live, func() error { return DropColdBlock(f.Tx, h, c) })
 }
 
 // leaveReferences is Finder.TakeReferences with KEEPREF for the n entries of a cold block. It may reach the bound of work before.

@@ -213,19 +213,6 @@ func (tx *Tx) DropHint(h *Head) error {
 	return tx.Batch.Delete(tx.hintKey(h.Name))
 }
 
-// LeaveCold takes the cold ones among the first count entries from h, and returns how many of count are hot.
-// If some are, it moves Head.First behind the cold ones.
-func (tx *Tx) LeaveCold(h *Head, count uint64) (hot uint64) {
-	n := min(count, h.Tier.Entries)
-	h.Tier.Entries -= n
-	h.Length -= n
-	tx.Unsettle(h, 0) // so that Tx.EndCommand drops the segments
-	if n < count {
-		h.First = h.HotFrom()
-	}
-	return count - n
-}
-
 // SpanOf returns the IDs of a row.
 func SpanOf(row *cold.Row) Span { return Span{row.First, row.Last} }
 

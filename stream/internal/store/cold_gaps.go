@@ -140,29 +140,3 @@ func (c *EntryCursor) eraseCold(id streamid.ID) error {
 	tx.Unsettle(h, 0) // so that Tx.EndCommand drops the segments
 	return tx.PutGaps(h, &it.Ref().Row, &it.Gaps)
 }
-
-// DropColdBlock deletes all entries of the cold chunk c of h, without its block. It is a trim: Head.MaxDeleted stays.
-// First and LastEntry may be bounds afterwards.
-func (tx *Tx) DropColdBlock(h *Head, c Chunk) error {
-	it := tx.ColdIter(h, c.First, c.Last)
-	if !it.BlockFrom(c.First) {
-		return keyspace.FirstError(it.Err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
-	}
-	if err := tx.PutGaps(h, &it.Ref().Row, &Gaps{}); err != nil {
-		return err
-	}
-	h.Tier.Entries -= c.Live
-	h.Length -= c.Live
-	h.Spared.Forget(&c, c.Last, c.Live)
-	ends := streamEnds(0)
-	if !h.First.Less(c.First) || h.Length == 0 {
-		ends |= FirstEnd
-	}
-	if !c.Last.Less(h.LastEntry) {
-		ends |= LastEnd
-	}
-	tx.Unsettle(h, ends)
-	tx.Modify(&h.Key)
-	c.Drop(c.Live)
-	return tx.UpdateChunk(h, &c)
-}

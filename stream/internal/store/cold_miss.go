@@ -7,7 +7,6 @@ import (
 
 	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
-	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -108,57 +107,10 @@ func (tx *Tx) wishAhead(h *Head, id streamid.ID) error {
 	return c.Err
 }
 
-// MayMiss reports whether the only command of a call needs a savepoint, because it may need a cold block. A savepoint
-// ends the open blocks, so XADD must do without one: its trims take whole cold blocks.
-func (tx *Tx) MayMiss(in *keyspace.Invocation) (bool, error) {
-	switch c := in.Cmd; {
-	case c == nil || in.Malformed != nil || c.Name == "xadd":
-		return false, nil
-	case c.Is(command.Internal) || c.Name == "xreplay":
-		return c.Name != "_tierload", nil
-	}
-	for _, i := range in.Cmd.KeyIndexes(in.Args) {
-		if h, err := tx.LoadHead(in.Args[i]); err != nil || h != nil && h.HasCold() {
-			return true, err
-		}
-	}
-	return false, nil
-}
-
-// NeedsRehearsal is MayMiss, but false for a command that names only local entries. A rehearsal costs a record and the shard's caches.
-func (tx *Tx) NeedsRehearsal(in *keyspace.Invocation) (bool, error) {
-	if may, err := tx.MayMiss(in); !may || err != nil || !namesEntries(in.Cmd) || in.Cmd.Is(command.Internal) {
-		return may, err
-	}
-	h, err := tx.LoadHead(in.Args[1])
-	if err != nil {
-		return false, err
-	}
-	ids := in.Cmd.IDs(in.Args)
-	return slices.ContainsFunc(in.Args[ids.From:ids.To], func(word []byte) bool {
-		id, ok := protocol.ParseID(word, 0)
-		return ok && h.IsCold(id)
-	}), nil
-}
-
 // Miss returns the blocks without which the call must not succeed, or nil.
 func (tx *Tx) Miss() *cold.Miss { return tx.Missing }
 
-// CompleteMiss adds the blocks of the IDs among the arguments of a command to its miss, if the command needs each of these
-// entries. So one repetition is enough.
-func (tx *Tx) CompleteMiss(c *keyspace.Command, argv [][]byte) error {
-	if !namesEntries(c) {
-		return nil
-	}
-	return tx.missNamed(argv)
-}
-
-// namesEntries reports whether c needs exactly the entries whose IDs are among its arguments. c may be nil.
-func namesEntries(c *keyspace.Command) bool {
-	return c != nil && slices.Contains([]string{"xdel", "xdelex", "xackdel", "xclaim", "xnack", "_xretake"}, c.Name)
-}
-
-func (tx *Tx) missNamed(argv [][]byte) error {
+func (tx *Tx) MissNamed(argv [][]byte) error {
 	h, m := tx.missHead, tx.Missing
 	var ids []streamid.ID
 	for _, word := range argv[2:] {
@@ -222,17 +174,4 @@ func (tx *Tx) WishUnread(h *Head, g *Group) error {
 // ColdFrom reports whether a walk over the entries of h from id on begins among cold ones.
 func (h *Head) ColdFrom(id streamid.ID) bool {
 	return h.HasCold() && h.IsCold(streamid.Greater(id, h.First))
-}
-
-// FirstBetween returns the first entry of h from one ID to another, and whether there is one. It needs no cold block: without
-// the block it returns the least ID that the entry could have.
-func (tx *Tx) FirstBetween(h *Head, from, to streamid.ID) (first streamid.ID, ok bool, err error) {
-	err = tx.WalkEntries(h, from, to, false, func(id streamid.ID, _ []byte) (bool, error) {
-		first, ok = id, true
-		return false, nil
-	})
-	if tx.Forgive(err) {
-		return streamid.Greater(from, h.First), true, nil
-	}
-	return first, ok, err
 }

@@ -144,21 +144,6 @@ func (tx *Tx) ReleaseCold(h *Head) (err error) {
 	return keyspace.FirstError(err, tx.NoteTier(h))
 }
 
-// RemoveTier gives up the manifest and the upload of h, which is being removed.
-func (tx *Tx) RemoveTier(h *Head) error {
-	if h.Tier == nil {
-		return nil
-	}
-	if err := tx.AbandonUpload(h); err != nil {
-		return err
-	}
-	h.Tier.Wanted, h.Tier.Draining = false, false
-	if h.HasCold() {
-		return tx.ReleaseCold(h)
-	}
-	return tx.NoteTier(h)
-}
-
 // PutGarbage puts a segment or an upload on the garbage list. An upload counts as in use since its beginning, because this
 // cluster may be restored from one that went on to commit it.
 func (tx *Tx) PutGarbage(home uint16, s *cold.Segment, diedMS int64) error {

@@ -135,11 +135,11 @@ func (tx *Tx) PutEntry(h *Head, id streamid.ID, words [][]byte, size uint64, end
 	return tx.appendChunk(h, id, words, size)
 }
 
-// streamEnds is a set of the ends of a stream.
-type streamEnds uint8
+// StreamEnds is a set of the ends of a stream.
+type StreamEnds uint8
 
 const (
-	FirstEnd streamEnds = 1 << iota
+	FirstEnd StreamEnds = 1 << iota
 	LastEnd
 )
 
@@ -150,7 +150,7 @@ const (
 // Both are exact between commands and in a stored head. Within a command, a bound can reach stored bytes: the start of
 // the trimmed entries, or a time on the agenda. So the places that settle are part of the rules of a level, and from
 // level 3 on they do not depend on a cache.
-func (tx *Tx) Unsettle(h *Head, ends streamEnds) {
+func (tx *Tx) Unsettle(h *Head, ends StreamEnds) {
 	if h.unsettled == 0 {
 		tx.unsettled = append(tx.unsettled, h)
 	}

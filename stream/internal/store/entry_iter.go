@@ -14,7 +14,7 @@ import (
 // When a move returns false, close tells whether the entries ended or a read failed.
 type EntryIter struct {
 	Tx       *Tx
-	h        *Head
+	H        *Head
 	from, to streamid.ID // of the entries, both included
 
 	cold   *coldIter // nil if the range has no cold entries; otherwise from is the first hot ID
@@ -44,7 +44,7 @@ func (tx *Tx) EntryIter(h *Head, from, to streamid.ID) (*EntryIter, error) {
 	if tx.closedIter = nil; it == nil {
 		it = new(EntryIter)
 	}
-	it.Tx, it.h, it.from, it.to = tx, h, streamid.Greater(from, h.First), to
+	it.Tx, it.H, it.from, it.to = tx, h, streamid.Greater(from, h.First), to
 	if h.LastEntry.Less(to) {
 		it.to = h.LastEntry
 	}
@@ -78,7 +78,7 @@ func (it *EntryIter) Close() error {
 		err = keyspace.FirstError(it.stored.Error(), err, it.stored.Close())
 	}
 	if err != nil {
-		err = fmt.Errorf("iterate over entries of %q: %w", it.h.Name, err)
+		err = fmt.Errorf("iterate over entries of %q: %w", it.H.Name, err)
 	}
 	it.Decoded.reset()
 	it.Tx.closedIter = it
@@ -160,7 +160,7 @@ func (it *EntryIter) Last() bool { return it.lastHot() || it.lastCold() }
 // lastHot moves to the last entry that is not cold.
 func (it *EntryIter) lastHot() bool {
 	it.inCold = false
-	endsWithStored := it.stored != nil && len(it.open.IDs) == 0 && it.to == it.h.LastEntry
+	endsWithStored := it.stored != nil && len(it.open.IDs) == 0 && it.to == it.H.LastEntry
 	if endsWithStored { // after a seek forward, the first step back would search each level again
 		it.enter(it.stored.Last())
 	}
@@ -218,7 +218,7 @@ func (it *EntryIter) seekStored(id streamid.ID) bool {
 }
 
 func (it *EntryIter) keyOf(id streamid.ID) []byte {
-	it.key = id.AppendBytes(append(append(it.key[:0], it.h.Prefix...), KindEntry))
+	it.key = id.AppendBytes(append(append(it.key[:0], it.H.Prefix...), KindEntry))
 	return it.key
 }
 
@@ -281,8 +281,8 @@ func (it *EntryIter) enter(ok bool) bool {
 			it.Tx.blockBytes += len(value)
 		}
 		if err = it.Decoded.Decode(last, value); err == nil {
-			it.Holes, err = it.Tx.holesOf(it.h, last)
-			it.modified = it.h.Modified
+			it.Holes, err = it.Tx.holesOf(it.H, last)
+			it.modified = it.H.Modified
 		}
 	default:
 		it.Decoded.reset()

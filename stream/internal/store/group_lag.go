@@ -33,15 +33,6 @@ func (h *Head) readUpTo(id streamid.ID) int64 {
 	return int64(h.Added - h.Length)
 }
 
-// ReadAtMost returns the number n of an ENTRIESREAD option, reduced to the number of
-// entries ever added. As in Redis, that number may exceed the greatest int64.
-func (h *Head) ReadAtMost(n int64) int64 {
-	if n != protocol.UnknownRead && uint64(n) > h.Added {
-		return int64(h.Added)
-	}
-	return n
-}
-
 // Advance moves the group g of h to the entry id, which is being delivered.
 func (g *Group) Advance(h *Head, id streamid.ID) {
 	if g.EntriesRead != protocol.UnknownRead && !g.Delivered.Less(h.First) && !h.TombstoneFrom(g.Delivered) {

@@ -51,11 +51,6 @@ func (r removals) print() string {
 	return fmt.Sprintf(" removed={trimmed:%d deleted:%d}", r.Trimmed, r.Deleted)
 }
 
-// CountsRemovals reports whether an entry that leaves h counts in Head.Removed.
-func (tx *Tx) CountsRemovals(h *Head) bool {
-	return h.GroupCount > 0 && tx.Level >= level.TrimsAreCounted
-}
-
 // groupMisses is the bit in the version of a group's record that says that a MissCount follows. It needs level.TrimsAreCounted.
 const groupMisses = 8
 
@@ -155,15 +150,4 @@ func (tx *Tx) AddMissed(h *Head, g *Group, n uint64) {
 		g.Misses.Missed += n
 		tx.ChangedGroup(h, g)
 	}
-}
-
-// AwaitsRetry reports whether a delivery of the pending entry e has failed. Only then is it a loss if compaction replaces the entry,
-// which it often does while a worker has it.
-func (g *Group) AwaitsRetry(e PendingEntry, nowMS int64) bool {
-	if e.State == protocol.TurnUnfiltered { // it was never delivered
-		return false
-	}
-	hasTimeout := g.Retry.On() && g.Retry.AckTimeoutMS > 0
-	timedOut := hasTimeout && e.Time+g.Retry.AckTimeoutMS <= uint64(nowMS)
-	return e.CID == 0 || timedOut
 }

@@ -106,7 +106,7 @@ type Head struct {
 	Recent     recent
 	Next       readAhead
 
-	unsettled streamEnds                          // the ends at which First or LastEntry is a bound only; see Tx.Settle
+	unsettled StreamEnds                          // the ends at which First or LastEntry is a bound only; see Tx.Settle
 	WasCold   bool                                // whether it had cold entries when it was removed
 	Renamed   struct{ DutiesMS, ReclaimMS int64 } // its times on the agenda while RENAME has taken it off
 }

@@ -172,35 +172,6 @@ func (g *Group) Rewinding() bool { return g.Parked() > 0 && g.Delivered.Less(g.O
 // HasParkedUpTo reports whether g has a parked entry that is not after id.
 func (g *Group) HasParkedUpTo(id streamid.ID) bool { return g.Parked() > 0 && !id.Less(g.Order.First) }
 
-// MergePending makes a key busy with id, which has just become pending.
-func (b BusyKeys) MergePending(hash KeyHash, id streamid.ID) error {
-	k, err := b.Find(hash)
-	switch {
-	case err != nil:
-		return err
-	case k == nil:
-		return b.Occupy(hash, id, 0)
-	case b.Table.Fair():
-		if err := b.Occupy(hash, id, 0); err != nil {
-			return err
-		}
-		full, err := b.IsFull(hash)
-		if err != nil || !full || !k.inLine() {
-			return err
-		}
-		b.ReturnRank()
-		return b.Change(k, k.ID, RankFull)
-	case !k.IsParked(): // the source is done with that entry, or id would not be pending
-		if err := b.Tx.DropPending(b.H, b.G, k.ID); err != nil {
-			return err
-		}
-		return b.MergePending(hash, id)
-	case k.inLine():
-		b.ReturnRank()
-	}
-	return b.Displace(k, id, 0)
-}
-
 // Displace gives the key k to id, and puts its ready entry back into the queue.
 func (b BusyKeys) Displace(k *BusyKey, id streamid.ID, rank uint64) error {
 	ready := k.ID

@@ -196,10 +196,10 @@ type BusyKey struct {
 // NoSlot is the slot of a key outside the table.
 const NoSlot = -1
 
-// IsParked reports whether k.id is still to be delivered, and inLine whether it is ready for that. They differ only for a key that is full.
+// IsParked reports whether k.id is still to be delivered, and InLine whether it is ready for that. They differ only for a key that is full.
 func (k *BusyKey) IsParked() bool { return k.Rank != 0 }
 
-func (k *BusyKey) inLine() bool { return k.Rank != 0 && k.Rank != RankFull }
+func (k *BusyKey) InLine() bool { return k.Rank != 0 && k.Rank != RankFull }
 
 func (k *BusyKey) append(b []byte) []byte {
 	b = k.ID.AppendShort(append(b, k.Hash[:]...))

@@ -184,7 +184,7 @@ func (b BusyKeys) Drop(k *BusyKey, id streamid.ID) (err error) {
 	case k.Queued > 0:
 		b.G.Local.Rank = min(b.G.Local.Rank, k.Rank)
 		err = b.promote(k, k.Rank)
-	case k.inLine():
+	case k.InLine():
 		b.ReturnRank()
 		err = b.free(k)
 	default:

@@ -106,7 +106,7 @@ func (t *busyTable) remove(k *BusyKey) {
 }
 
 func (t *busyTable) index(k *BusyKey) {
-	if k.inLine() {
+	if k.InLine() {
 		t.byRank[k.Rank] = k
 	} else if !k.IsParked() {
 		t.byID[k.ID] = k
@@ -329,7 +329,7 @@ func (b BusyKeys) spill(k *BusyKey) error {
 	switch {
 	case b.Table.counted(k):
 		return b.spillFair(k)
-	case k.inLine():
+	case k.InLine():
 		b.SpiltReady++
 		return keyspace.FirstError(b.save(k), b.Tx.Batch.Set(b.rankKey(k.Rank), k.Hash[:]))
 	case k.IsParked():
@@ -347,7 +347,7 @@ func (b BusyKeys) unspill(k *BusyKey) error {
 	}
 	err := b.Tx.Batch.Delete(b.spiltKey(k))
 	switch {
-	case k.inLine():
+	case k.InLine():
 		b.SpiltReady--
 		return keyspace.FirstError(err, b.Tx.Batch.Delete(b.rankKey(k.Rank)))
 	case k.IsParked():

@@ -204,16 +204,6 @@ func (p *PartHead) Fits(s partition.Stamp) bool {
 	return s.Number == p.Stamp.Number && (s.Version == p.Stamp.Version || s.Version == partition.AnyVersion)
 }
 
-// HandsOver reports whether the scheduled entry with a ticket may have been added to another partition already. h may be any stream.
-func (h *Head) HandsOver(ticket streamid.ID) bool {
-	return h.IsPartition() && !h.Part.Family.Handed.IsZero() && !h.Part.Family.Handed.Less(ticket)
-}
-
-// PromotionWaits reports whether h must promote nothing for now: it has a handover under way, or it is an origin whose partitions are not open yet.
-func (h *Head) PromotionWaits() bool {
-	return h.IsPartition() && (!h.Part.Family.Handed.IsZero() || h.Part.Phase == PhaseClosed)
-}
-
 // IsOrigin reports whether h, which may be nil, is the origin of a converted stream.
 func (h *Head) IsOrigin() bool { return h.IsPartition() && h.Part.Index == partition.OriginNumber }
 

@@ -171,9 +171,3 @@ func readAllowances(r *keyspace.Reader) allowances {
 func (tx *Tx) HasAllowances(h *Head, g *Group) bool {
 	return g.Retry != nil && tx.Level >= level.GroupLedger && h.IsPartition() && g.Retry.Limits.Shared()
 }
-
-// EndsAtCut reports whether h is an origin or a parent that has got no entry since its last cut.
-func (h *Head) EndsAtCut() bool {
-	cuts := h.Part.Family.Cuts
-	return len(cuts) > 0 && !cuts[len(cuts)-1].Less(h.LastEntry)
-}

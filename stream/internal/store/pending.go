@@ -414,39 +414,6 @@ func (tx *Tx) FirstTurn(h *Head, g *Group, from ClaimPlace, below uint64) (atMS 
 	return atMS, err
 }
 
-// PendingEnds returns the least and the greatest ID of g's pending entries, of which there
-// must be one.
-func (tx *Tx) PendingEnds(h *Head, g *Group) (first, last streamid.ID, err error) {
-	if err := tx.WriteRuns(h, g); err != nil {
-		return streamid.ID{}, streamid.ID{}, err
-	}
-	lo, hi := PendingBounds(h, g)
-	it, err := tx.KV.Iter(lo, hi)
-	if err != nil {
-		return streamid.ID{}, streamid.ID{}, err
-	}
-	defer func() { err = keyspace.FirstError(err, it.Close()) }()
-	var r Run
-	find := func(start, move func() bool) error {
-		for ok := start(); ok; ok = move() {
-			err := r.Decode(IDOfKey(it.Key()), it.Value())
-			if err = keyspace.FirstError(err, tx.Step(1)); err != nil || !g.Hides(r.PendingEntry) {
-				return err
-			}
-		}
-		return keyspace.FirstError(it.Error(), fmt.Errorf("stream: there is no key from %s on, but a count is not zero", PrintKey(lo)))
-	}
-	if err := find(it.First, it.Next); err != nil {
-		return streamid.ID{}, streamid.ID{}, err
-	}
-	first = r.IDs[0]
-	err = find(it.Last, it.Prev)
-	if err == nil {
-		last = r.IDs[len(r.IDs)-1]
-	}
-	return first, last, err
-}
-
 // RunCursor looks up records of one kind by their IDs. Along an index the IDs mostly rise,
 // so that most look-ups cost one step of an iterator instead of a search. A cursor sees
 // the records as they were at its first look-up.

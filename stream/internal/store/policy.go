@@ -88,15 +88,6 @@ func (p *Policy) append(b []byte) []byte {
 	return b
 }
 
-// Rules returns the stream's own rules for DUMP, or nil if there are none. It leaves the local limits out, because
-// a payload may go to a cluster without a bucket.
-func (p *Policy) Rules() []byte {
-	if p == nil || p.Own.WithoutLocal() == (protocol.RuleSet{}) {
-		return nil
-	}
-	return new(p.Own.WithoutLocal()).Append(nil)
-}
-
 func readPolicy(r *keyspace.Reader) *Policy {
 	version := r.U8()
 	if version == 0 {
@@ -272,18 +263,4 @@ func (h *Head) FullWith(more uint64) bool {
 	}
 	most, ok := h.Policy.FullBytes.Get()
 	return ok && h.Policy.Sizes.Complete() && h.Policy.Sizes.Bytes+more >= most
-}
-
-// Inherited returns the rules that are in force only because of stream-policies.
-func (p *Policy) Inherited() protocol.RuleSet {
-	rules := p.Given
-	for _, o := range protocol.LimitOptions {
-		if *o.Field(&p.Own) != 0 {
-			*o.Field(&rules) = 0
-		}
-	}
-	if p.Own.Refs != 0 {
-		rules.Refs = 0
-	}
-	return rules
 }

@@ -152,5 +152,5 @@ func dropLostBlock(tx *store.Tx, h *store.Head, row *cold.Row) error {
 	h.MaxDeleted = streamid.Greater(h.MaxDeleted, g.Live.To) // so that no group computes its lag across the hole
 	h.Ahead = h.Ahead[:0]
 	h.Next.Reset()
-	return tx.DropColdBlock(h, c)
+	return retention.DropColdBlock(tx, h, c)
 }
