@@ -23,7 +23,7 @@ type Blocked struct {
 	looked  atomic.Pointer[[]misses] // with FILTER: one for each stream
 }
 
-// misses says that no entry up to an ID has matched, in the stream with this Head.Number.
+// misses says that no entry up to an ID has matched, in the stream with this store.Head.Number.
 type misses struct {
 	number uint64
 	upTo   []byte
@@ -37,7 +37,7 @@ func (b *Blocked) Parse(in *keyspace.Invocation) {
 	}
 }
 
-// Takes returns the group for which an XREADGROUP takes entries, in the form that [groups.Stock] wants, and how many of one stream at
+// Takes returns the group for which an XREADGROUP takes entries, in the form that [Tx.Stock] wants, and how many of one stream at
 // most. ok is false for an XREAD, which leaves all entries to others.
 func (b *Blocked) Takes() (group string, most int, ok bool) {
 	if b.in.Cmd != &groups.XReadGroup {

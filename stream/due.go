@@ -31,7 +31,7 @@ import (
 //
 //  1. Write a duty, and add it to the list. It does the work that is due, but not more than it may, and answers when it
 //     wants to be called next.
-//  2. Call Tx.Wake wherever a command creates work, or makes it due earlier.
+//  2. Call store.Tx.Wake wherever a command creates work, or makes it due earlier.
 //
 // DEL, RENAME, COPY and splits of the shard need nothing more, because they know the agenda.
 
@@ -40,7 +40,22 @@ var duties []store.Duty
 
 // The list is set here, because commands refer to it.
 func init() {
-	duties = []store.Duty{retention.EndEntries, retention.SweepEnds, retention.FinishTrims, retention.Retain, partitions.TrimCapped, groups.EvictSpared, groups.TendRetries, entries.Promote, retention.TendCompaction, partitions.FreeReleased, partitions.ReleaseChildren, partitions.Borrow, tier.Tend, partitions.RetireOrigin}
+	duties = []store.Duty{
+		retention.EndEntries,
+		retention.SweepEnds,
+		retention.FinishTrims,
+		retention.Retain,
+		partitions.TrimCapped,
+		groups.EvictSpared,
+		groups.TendRetries,
+		entries.Promote,
+		retention.TendCompaction,
+		partitions.FreeReleased,
+		partitions.ReleaseChildren,
+		partitions.Borrow,
+		tier.Tend,
+		partitions.RetireOrigin,
+	}
 }
 
 // _DUE [NOSPACE] [SHORT]: does work of streams whose time has come. With NOSPACE, work that adds entries waits. With SHORT, it does less.
@@ -138,7 +153,7 @@ func allDuties(tx *store.Tx, h *store.Head, most int) (units int, err error) {
 	added, pending := h.Added, h.Pending
 	units, err = tx.DoDuties(h, duties, most)
 	if err == nil && h.Policy != nil && (h.Added != added || h.Pending != pending) {
-		err = tx.Wake(h, tx.NowMS+retention.RetainPauseMS) // a duty behind retain has added entries, or freed some
+		err = tx.Wake(h, tx.NowMS+retention.RetainPauseMS) // a duty after retention.Retain has added entries, or freed some
 	}
 	return units, err
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // Tx is the transaction of one call, as package state sees it. It embeds that of the store, and adds the steps of a
-// call that need the packages above. It is also the Observer of the key space (observer.go).
+// call that need several packages. It is also the Observer of the key space (observer.go).
 type Tx struct{ store.Tx }
 
 // Reset prepares tx for a new call. A write has a State. A read may have the notes of its view.
@@ -58,11 +58,6 @@ func (tx *Tx) RefuseFlush(names [][]byte, all bool) *resp.Value {
 	return feed.RefuseFlush(&tx.Tx, names, all)
 }
 
-// RefuseUnits returns the refusal of a command whose duration or time is a bare number in the wrong unit, or nil.
-func (tx *Tx) RefuseUnits(c *keyspace.Command, argv [][]byte) (*resp.Value, error) {
-	return refuseUnits(&tx.Tx, c, argv)
-}
-
 // NoSpaceRefusal returns the refusal of a call in which an XADD has found no room on the disks, or nil.
 func (tx *Tx) NoSpaceRefusal() *resp.Value { return entries.NoSpaceRefusal(&tx.Tx) }
 
@@ -84,3 +79,14 @@ func (tx *Tx) Load(k *rdb.Key) error { return dump.Load(&tx.Tx, k) }
 func (tx *Tx) ExportPartitions(k *keyspace.Key, out *rdb.Key, walkErr *error) (*protocol.Partitioning, error) {
 	return dump.ExportPartitions(&tx.Tx, store.HeadOf(k), out, walkErr)
 }
+
+// NameRoots puts the root's name in place of those of partitions in an error reply, because the client has sent that name.
+func NameRoots(in *keyspace.Invocation, reply resp.Value) resp.Value {
+	return partitions.NameRoots(in, reply)
+}
+
+// RootRedirects reports whether the root of a partitioned stream, at an index of the arguments, answers a command with a redirect.
+func RootRedirects(in *keyspace.Invocation, at int) bool { return partitions.RootRedirects(in, at) }
+
+// IsTooCold reports whether a refusal says that one call needs more cold entries than it may load.
+func IsTooCold(refusal *resp.Value) bool { return store.IsTooCold(refusal) }

@@ -24,7 +24,8 @@ var Type = keyspace.DataType{
 	Commands: commands,
 	Counted:  true,
 	Kinds: string([]byte{
-		store.KindEntry, store.KindHoles, store.KindGaps, store.KindChunk, store.KindEnd, store.KindNewest, store.KindLayout, store.KindScheduled, store.KindRepeating,
+		store.KindEntry, store.KindHoles, store.KindGaps, store.KindChunk, store.KindEnd, store.KindNewest,
+		store.KindLayout, store.KindScheduled, store.KindRepeating,
 		store.KindGroup, store.KindName, store.KindConsumer, store.KindPending, store.KindOwned, store.KindDue, store.KindOrder, store.KindRetry,
 		store.KindIID, store.KindIIDOrder, store.KindIIDAge, store.KindProducer,
 	}),
@@ -46,6 +47,7 @@ var Type = keyspace.DataType{
 	},
 }
 
+// commands lists the commands of all packages of the stack.
 var commands = slices.Concat(
 	retention.Commands, entries.Commands, groups.Commands, dump.Commands, tier.Commands, partitions.Commands, inspect.Commands, feed.Commands,
 	[]*keyspace.Command{&dueCmd},

@@ -8,7 +8,6 @@ import (
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/groups"
 	"millrace/stream/internal/partitions"
-	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 )
 
@@ -18,35 +17,35 @@ import (
 // repeat at each start what it has set under an earlier release. Mirrors, RESTORE and the later steps of a partitioned
 // stream's change only copy stored values, so they are not checked.
 
-// refuseUnits returns the refusal of a command that has a number in the wrong unit, or nil.
-func refuseUnits(tx *store.Tx, c *keyspace.Command, argv [][]byte) (*resp.Value, error) {
+// RefuseUnits returns the refusal of a command whose duration or time is a bare number in the wrong unit, or nil.
+func (tx *Tx) RefuseUnits(c *keyspace.Command, argv [][]byte) (*resp.Value, error) {
 	if tx.Level < level.WrongUnitsAreRefused || tx.Mirroring {
 		return nil, nil
 	}
 	switch c {
 	case &entries.XAdd:
-		argv, _ = entries.UnmarkNoSpace(tx, argv)
+		argv, _ = entries.UnmarkNoSpace(&tx.Tx, argv)
 		return protocol.RefuseUnitsOfAdd(argv, tx.NowMS), nil
 	case &groups.XNack:
 		if i := groups.NackDelayIndex(argv); i > 0 {
 			return protocol.WrongUnit(timeunit.Check(argv[i], argv[i+1], tx.NowMS)), nil
 		}
 	case &entries.XCfgSet:
-		return refuseNewUnits(tx, argv[2:], func() (protocol.StoredTimes, error) { return timesOfStream(tx, argv[1]) })
+		return tx.refuseNewUnits(argv[2:], func() (protocol.StoredTimes, error) { return tx.timesOfStream(argv[1]) })
 	case &groups.XGroupCfgSet:
-		return refuseNewUnits(tx, argv[4:], func() (protocol.StoredTimes, error) { return timesOfGroup(tx, argv[2], argv[3]) })
+		return tx.refuseNewUnits(argv[4:], func() (protocol.StoredTimes, error) { return tx.timesOfGroup(argv[2], argv[3]) })
 	case &entries.XSchedSet:
-		return refuseNewUnits(tx, argv[4:], func() (protocol.StoredTimes, error) { return timesOfSchedule(tx, argv[2], argv[3]) })
+		return tx.refuseNewUnits(argv[4:], func() (protocol.StoredTimes, error) { return tx.timesOfSchedule(argv[2], argv[3]) })
 	case &partitions.XChange:
 		if inner, refusal := tx.Machine.Lookup(argv[2:]); refusal == nil {
-			return refuseUnits(tx, inner, argv[2:])
+			return tx.RefuseUnits(inner, argv[2:])
 		}
 	}
 	return nil, nil
 }
 
 // refuseNewUnits checks options and their values. It calls load only if one of them is suspect.
-func refuseNewUnits(tx *store.Tx, options [][]byte, load func() (protocol.StoredTimes, error)) (*resp.Value, error) {
+func (tx *Tx) refuseNewUnits(options [][]byte, load func() (protocol.StoredTimes, error)) (*resp.Value, error) {
 	if protocol.CheckUnits(options, nil, tx.NowMS) == nil {
 		return nil, nil
 	}
@@ -57,7 +56,7 @@ func refuseNewUnits(tx *store.Tx, options [][]byte, load func() (protocol.Stored
 	return protocol.WrongUnit(protocol.CheckUnits(options, stored, tx.NowMS)), nil
 }
 
-func timesOfStream(tx *store.Tx, key []byte) (protocol.StoredTimes, error) {
+func (tx *Tx) timesOfStream(key []byte) (protocol.StoredTimes, error) {
 	h, _, err := tx.Stream(key)
 	if err != nil || h == nil || h.Policy == nil {
 		return nil, err
@@ -65,7 +64,7 @@ func timesOfStream(tx *store.Tx, key []byte) (protocol.StoredTimes, error) {
 	return protocol.TimesOfRules(&h.Policy.RuleSet), nil
 }
 
-func timesOfGroup(tx *store.Tx, key, name []byte) (protocol.StoredTimes, error) {
+func (tx *Tx) timesOfGroup(key, name []byte) (protocol.StoredTimes, error) {
 	_, g, _, err := tx.StreamGroup(key, name)
 	if err != nil || g == nil || g.Retry == nil {
 		return nil, err
@@ -73,12 +72,12 @@ func timesOfGroup(tx *store.Tx, key, name []byte) (protocol.StoredTimes, error) 
 	return protocol.StoredTimes{"ACK-TIMEOUT": {g.Retry.AckTimeoutMS}, "BACKOFF": g.Retry.BackoffMS}, nil
 }
 
-func timesOfSchedule(tx *store.Tx, key, name []byte) (protocol.StoredTimes, error) {
+func (tx *Tx) timesOfSchedule(key, name []byte) (protocol.StoredTimes, error) {
 	h, _, err := tx.Stream(key)
 	if err != nil {
 		return nil, err
 	}
-	_, s, err := entries.FindScheduled(tx, h, name)
+	_, s, err := entries.FindScheduled(&tx.Tx, h, name)
 	if err != nil || s == nil {
 		return nil, err
 	}

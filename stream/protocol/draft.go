@@ -11,6 +11,8 @@ import (
 	"millrace/stream/rdb"
 )
 
+// An import loads a large stream or a partition in pieces, under another name; see partitions/draft.go and dump/adopt.go.
+// That stream is a draft. Its name begins with DraftPrefix and a token.
 const (
 	DraftPrefix   = "millrace-import:draft:"
 	maxDraftToken = 64
@@ -24,7 +26,7 @@ func DraftName(token string, partitionName []byte) []byte {
 	return append([]byte(DraftPrefix+token), partitionName...)
 }
 
-// WholeSuffix ends the name of such a draft. It follows a hash tag, where no partition has it.
+// WholeSuffix ends the name of the draft of an ordinary stream. It follows a hash tag, where no partition has it.
 const WholeSuffix = "}:whole"
 
 // StreamDraftName returns the name of the draft of the ordinary stream key. token is as for DraftName.

@@ -14,12 +14,13 @@ import (
 // it is empty.
 const MaxEntryFields = 1 << 16
 
+// ErrEntryFields refuses an entry with more than MaxEntryFields fields.
 var ErrEntryFields = resp.Err(fmt.Sprintf("ERR an entry has at most %d fields", MaxEntryFields))
 
 // AppendEntry appends the value of an entry with these words: field, value, field, value …
 //
-// The ID is in the key, or in the block (store/entry_block.go).
-// The format has no version of its own: the version of the stream's head covers it.
+// The ID is in the key, or in the block (store/entry_block.go). The format has no version of its own, because the version
+// of the stream's head covers it.
 //
 //	+---------+----------+-------+----------+-------+----
 //	| pairs   | n        | field | n        | value | …
@@ -65,9 +66,10 @@ func ReadEnd(r *keyspace.Reader) int64 {
 	return int64(atMS)
 }
 
+// ReadID returns an ID that streamid.ID.AppendBytes wrote.
 func ReadID(r *keyspace.Reader) streamid.ID { return streamid.ID{MS: r.U64(), Seq: r.U64()} }
 
-// ReadShortID returns an ID that ID.AppendShort wrote.
+// ReadShortID returns an ID that streamid.ID.AppendShort wrote.
 func ReadShortID(r *keyspace.Reader) streamid.ID {
 	return streamid.ID{MS: r.Uvarint(), Seq: r.Uvarint()}
 }

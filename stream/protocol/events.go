@@ -5,7 +5,7 @@ import "sync/atomic"
 // Event is something that streams and groups do by themselves.
 type Event int
 
-// The events that a State counts.
+// The events that a shard counts.
 const (
 	DueWork        Event = iota // a unit of work in a _DUE
 	Trimmed                     // a policy has deleted an entry
@@ -23,5 +23,5 @@ const (
 	numEvents
 )
 
-// Events has the count of each Event, for all States that share it. The counts are not part of the state.
+// Events has the count of each Event, for all shards that share it. The counts are not part of the state.
 type Events [numEvents]atomic.Uint64

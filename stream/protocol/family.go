@@ -20,8 +20,8 @@ const MaxCuts = 8
 //	| n uvarint, and n short IDs | removed uvarint | source, with its length | stray: a short ID      |
 //	+----------------------------+-----------------+-------------------------+------------------------+
 //
-// stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for handed and cleared, which follow it,
-// and for the uvarints telling (level 5) and keyless (level 6). freeing and capped are only bits of n.
+// Stray is stored only if it is set, which needs level 4. Then familyHasStray is added to n. The same holds for Handed and Cleared,
+// which follow it, and for the uvarints Telling (level 5) and Keyless (level 6). Freeing and Capped are only bits of n.
 type FamilyHead struct {
 	Cuts []streamid.ID // of a partition: one for each SCALE since it exists, the oldest first
 	// Removed is the number of entries that had left the partition when partitions.WatchCuts last looked.
@@ -50,6 +50,7 @@ const familyHasKeyless = 2048
 // Capping is the RefPolicy of the first cap that has removed an entry, plus one. Zero means that none has.
 type Capping uint8
 
+// Append appends the encoding of f.
 func (f *FamilyHead) Append(b []byte) []byte {
 	n := uint64(len(f.Cuts)) + uint64(f.Capped)*familyCapped
 	if !f.Stray.IsZero() {
@@ -92,6 +93,7 @@ func (f *FamilyHead) Append(b []byte) []byte {
 	return b
 }
 
+// ReadFamily reads the bytes that FamilyHead.Append wrote.
 func ReadFamily(r *keyspace.Reader) (f FamilyHead) {
 	n := r.Uvarint()
 	hasStray, hasHanded, hasClear := n&familyHasStray != 0, n&familyHasHanded != 0, n&familyHasClear != 0
@@ -127,6 +129,7 @@ func ReadFamily(r *keyspace.Reader) (f FamilyHead) {
 	return f
 }
 
+// Print returns the fields of f that are set, each after a blank, for the printer of records.
 func (f *FamilyHead) Print() (text string) {
 	if len(f.Cuts) > 0 {
 		text = fmt.Sprintf(" cuts=%v removed=%d", f.Cuts, f.Removed)
@@ -162,7 +165,7 @@ func (f *FamilyHead) Print() (text string) {
 //	+----------------+-----------------+-----------+
 type Clearance struct {
 	UpTo    streamid.ID // no ancestor will hand over an entry with a ticket before it
-	SinceMS uint64      // the time at which an entry has begun to wait for upTo to rise; zero: none has
+	SinceMS uint64      // the time at which an entry has begun to wait for UpTo to rise; zero: none has
 	Asking  bool        // a question is under way
 }
 

@@ -59,7 +59,7 @@ type FeedState struct {
 	Tickets uint64  `json:",omitempty"` // the number of the last ticket that the stream has given
 	Journal changes.JournalMark
 	Changed uint64 // no note about the stream has a greater number
-	Carried bool   `json:",omitempty"` // see Head.Carried
+	Carried bool   `json:",omitempty"` // see store.Head.Carried
 	// Holds says that a group without retries has pending or parked entries. In a copy they are left from before a failback.
 	Holds bool `json:",omitempty"`
 }

@@ -16,6 +16,7 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The bounds of a StatePage and of a StateQuery.
 const (
 	// PageItems bounds the items of a page, and also its spans. It ends earlier once it has feed.feedBytes.
 	PageItems = 2000
@@ -41,6 +42,7 @@ type StateSpan struct {
 	From, To streamid.ID
 }
 
+// Compare orders spans by their section, their group and their first ID.
 func (s StateSpan) Compare(o StateSpan) int {
 	return cmp.Or(cmp.Compare(s.Section, o.Section), bytes.Compare(s.Group, o.Group), s.From.Compare(o.From))
 }
@@ -87,7 +89,7 @@ type StateBase struct {
 
 // HeldCount counts the items of a group.
 type HeldCount struct {
-	Exact           bool // see Group.CopiedExactly; otherwise the page has neither its position nor its items
+	Exact           bool // see store.Group.CopiedExactly; otherwise the page has neither its position nor its items
 	Pending, Parked uint64
 }
 

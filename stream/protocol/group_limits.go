@@ -36,6 +36,7 @@ func readGroupLimits(r *keyspace.Reader) GroupLimits {
 	return GroupLimits{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()}
 }
 
+// None reports whether all limits are off.
 func (l GroupLimits) None() bool { return l == GroupLimits{} }
 
 // Valid reports whether XGROUP CFGSET could have set l.
@@ -123,27 +124,30 @@ func SumHeldBy(a, b string) string {
 // LimitKind names a limit that partitions divide.
 type LimitKind int
 
+// The limits that partitions divide, and their number.
 const (
 	OfMaxPending LimitKind = iota
 	OfRate
 	LimitKinds
 )
 
+// Of returns the limit of a kind, or zero if it is off.
 func (l GroupLimits) Of(k LimitKind) uint64 { return [...]uint64{l.MaxPending, l.Rate}[k] }
 
-// A Loan is the part of a limit that the partitions leave to the origin. The root and the partitions have only lent and first.
+// A Loan is the part of a limit that the partitions leave to the origin. The root and the partitions have only Lent and First.
 type Loan struct {
 	Lent   uint64
 	First  uint64 // the partition that gets the first place of the rest
-	Excess uint64 // the part of lent that the partitions may still be using
+	Excess uint64 // the part of Lent that the partitions may still be using
 	Wanted uint64 // the origin delivers no more than this allows, so that a loan can shrink while it is in use
 
-	GrownMS, AskedMS int64 // the times of the last LEND that has raised lent, and of the last LEND
+	GrownMS, AskedMS int64 // the times of the last LEND that has raised Lent, and of the last LEND
 }
 
 // Loans are stored as six uvarints each.
 type Loans [LimitKinds]Loan
 
+// Append appends the encoding of the loans.
 func (all Loans) Append(b []byte) []byte {
 	for _, l := range all {
 		b = keyspace.AppendUvarints(b, l.Lent, l.First, l.Excess, l.Wanted, uint64(l.GrownMS), uint64(l.AskedMS))
@@ -151,6 +155,7 @@ func (all Loans) Append(b []byte) []byte {
 	return b
 }
 
+// ReadLoans reads the bytes that Loans.Append wrote.
 func ReadLoans(r *keyspace.Reader) (all Loans) {
 	for k := range all {
 		l := Loan{r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint(), int64(r.Uvarint()), int64(r.Uvarint())}

@@ -35,6 +35,7 @@ type GroupRules struct {
 
 const rulesHaveLimits = 2 * MaxBackoffs
 
+// Append appends the encoding of the rules.
 func (s *GroupRules) Append(b []byte) []byte {
 	n := uint64(len(s.BackoffMS))
 	if !s.Limits.None() {
@@ -50,6 +51,7 @@ func (s *GroupRules) Append(b []byte) []byte {
 	return s.Limits.append(b)
 }
 
+// ReadGroupRules reads the bytes that GroupRules.Append wrote.
 func ReadGroupRules(r *keyspace.Reader) GroupRules {
 	s := GroupRules{AckTimeoutMS: r.Uvarint()}
 	n := r.Uvarint()
@@ -67,7 +69,7 @@ func ReadGroupRules(r *keyspace.Reader) GroupRules {
 	return s
 }
 
-// Print has no blank, because blanks separate the fields of a record.
+// Print returns the rules for the printer of records. The text has no blank, because blanks separate the fields of a record.
 func (r *GroupRules) Print() string {
 	text := fmt.Sprintf("ackTimeoutMS:%d,backoffMS:%v,paused:%t,maxDeliveries:%d,deadPause:%d,deadLetter:%s,filter:%s",
 		r.AckTimeoutMS, r.BackoffMS, r.Paused, r.MaxDeliveries, r.DeadPause, r.DeadLetter, r.Filter)
@@ -92,7 +94,7 @@ func (p *GroupRules) FilterRefusal() (refusal *resp.Value) {
 	return refusal
 }
 
-// The bounds of the options.
+// The bounds of the options of XGROUP CFGSET.
 const (
 	minAckTimeoutMS = 100
 	maxAckTimeoutMS = 7 * 86_400_000
@@ -120,9 +122,10 @@ var groupOptions = append([]GroupOption{
 	{"FILTER", (*GroupRules).setFilter, "OFF or an expression"},
 }, GroupLimitOptions...)
 
+// ErrDeadItself refuses to make a stream the DEAD-LETTER of one of its own groups.
 var ErrDeadItself = resp.Err("ERR DEAD-LETTER must be OFF or the name of another stream")
 
-// CfgSetKeys returns the indexes of the stream and of its dead letters.
+// CfgSetKeys returns the indexes of the keys of an XGROUP CFGSET: that of the stream, and that of its dead letters if it names them.
 func CfgSetKeys(argv [][]byte) []int {
 	for i := 4; i+1 < len(argv); i += 2 {
 		if command.IsWord(argv[i], "DEAD-LETTER") && !command.IsWord(argv[i+1], "OFF") {
@@ -145,7 +148,7 @@ func ParseGroupOptions(argv [][]byte, p *GroupRules) *resp.Value {
 	return p.FilterRefusal()
 }
 
-// SetGroupOptions sets options of p.
+// SetGroupOptions changes p by words, which are options and their values in turn.
 func SetGroupOptions(words [][]byte, p *GroupRules) *resp.Value {
 	if len(words) == 0 {
 		return &errCfgNone

@@ -2,7 +2,8 @@ package protocol
 
 import "millrace/internal/protocol/command"
 
-// Standing is a set of facts about a consumer in one stream, or the union for several streams.
+// Standing is a set of facts about a consumer in one stream, or the union for several streams. It decides whether the consumer
+// may get the last delivery of an entry; groups/retry_isolation.go explains the rules.
 type Standing uint16
 
 // The facts of a Standing.
@@ -19,7 +20,7 @@ const (
 	CycleServes                      // a last delivery is due, and the cycle is in its drain or in the part for last deliveries
 	Leaves                           // see groups.leavesJobs
 	Starves                          // that delivery has waited for an ACK-TIMEOUT
-	Watched                          // see hand.WatchedMS
+	Watched                          // see groups/hand.go
 	Unwatched                        // a last delivery is due, and the consumer has yet to be watched
 )
 

@@ -6,13 +6,14 @@ type Turn struct {
 	At    uint64 // when the state ends by itself, in ms
 	Owner uint64 // number of the last owner, if XNACK has released the entry
 	Late  bool   // that owner has only missed its ACK-TIMEOUT, so its heartbeat takes the entry back
-	// Delayed says that XNACK DELAY has chosen at during the walk after a reset of the shard's time, which must leave it alone.
+	// Delayed says that XNACK DELAY has chosen At during the walk after a reset of the shard's time, which must leave it alone.
 	Delayed bool
 }
 
 // TurnState says what happens to a pending entry next. The numbers are stored.
 type TurnState uint8
 
+// The states of a turn.
 const (
 	TurnNone  TurnState = iota
 	TurnRetry           // it is delivered again from Turn.At on
@@ -31,7 +32,9 @@ func (t Turn) Final() bool { return t.State >= TurnLast }
 // Spent reports whether the last delivery of the entry has failed by nowMS.
 func (t Turn) Spent(nowMS int64) bool { return t.Final() && t.At <= uint64(nowMS) }
 
-// The order of claims has the entries with a turn behind all others, and those to be delivered again first. The place
+// TurnGroup separates the kinds of turns in the order of claims, and bounds Turn.At.
+//
+// That order has the entries with a turn behind all others, and those to be delivered again first. The place
 // is the sum of store.TurnPlaces, the group of the state, and Turn.At.
 const TurnGroup = 1 << 60
 

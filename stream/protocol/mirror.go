@@ -67,7 +67,7 @@ const Unmirrored = "unmirrored:"
 // its fence is above those of the original; see entries.nextFence.
 type Origin struct {
 	Epoch  uint64 // of the mirror
-	Number uint64 // Head.Number at the source
+	Number uint64 // store.Head.Number at the source
 }
 
 // Holds reports whether m keeps clients from writing.
@@ -78,6 +78,7 @@ func (m Mirror) RefuseWrite(key []byte) *resp.Value {
 	return new(resp.Err(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", key, m.Name)))
 }
 
+// MirrorsName reports whether a mirror with a prefix copies the stream name. It ignores Mirror.Tagged.
 func MirrorsName(prefix string, name []byte) bool {
 	return bytes.HasPrefix(name, []byte(prefix)) && !bytes.HasPrefix(name, []byte(Unmirrored))
 }

@@ -110,6 +110,7 @@ type PageRow struct {
 	Units int // that the filter has taken
 }
 
+// Values returns the two strings as which p travels.
 func (p *Page) Values() (meta, data resp.Value) {
 	b := wire.AppendBool(wire.AppendBool(make([]byte, 0, 40+12*len(p.Rows)), p.Copy), p.More)
 	b = keyspace.AppendUvarints(p.Next.AppendShort(p.Closed.AppendShort(p.Last.AppendShort(b))), p.Length, uint64(p.NextBytes))

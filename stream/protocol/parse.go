@@ -56,7 +56,7 @@ func ParseID(b []byte, missingSeq uint64) (streamid.ID, bool) {
 	return id, ok
 }
 
-// parseNewID reads the ID of XADD: an ID, or "ms-*". For "ms-*" AutoSeq is true, and the
+// parseNewID reads the ID of XADD: an ID, or "ms-*". For "ms-*" autoSeq is true, and the
 // stream chooses the sequence number. The caller handles "*" alone.
 func parseNewID(b []byte) (id streamid.ID, autoSeq, ok bool) {
 	msText, seqText, hasSeq, ok := splitID(b)

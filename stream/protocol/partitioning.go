@@ -91,11 +91,13 @@ func (p *Partitioning) Check(root *rdb.Stream) error {
 	return nil
 }
 
+// The format and the bounds of a definition.
 const (
 	definitionFormat = 1
 	// maxDefinitionBytes leaves room for the rest of a plan in the command that carries the definition from step to step.
 	maxDefinitionBytes = 2 << 20
-	WaitsBytes         = MaxPartitionedGroups / 8
+	// WaitsBytes is the length of Adoption.Waits.
+	WaitsBytes = MaxPartitionedGroups / 8
 )
 
 // DecodeDefinition reads a definition, and reports whether it is valid. words has the encoded adoption of each partition.
@@ -139,7 +141,7 @@ type Adoption struct {
 	Token     string // in the name of the draft
 	Pieces    uint64 // of the whole draft
 	Watermark streamid.ID
-	Family    FamilyHead // only cuts, stray and keyless
+	Family    FamilyHead // only Cuts, Stray and Keyless
 	Waits     []byte     // a bit for each group of the template
 }
 

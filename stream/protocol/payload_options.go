@@ -46,7 +46,7 @@ func refusalError(refusal *resp.Value) error {
 // RetentionOf returns the options of XCFGSET by which s deletes or refuses entries.
 func RetentionOf(s *rdb.Stream) Options {
 	o := Options{}
-	rules, _ := ParseRules(s.Policy) // Export or SetRetention has written them
+	rules, _ := ParseRules(s.Policy) // dump.Export or SetRetention has written them
 	for _, option := range PolicyOptions {
 		l := *option.Field(&rules)
 		if n, set := l.Get(); set {
@@ -108,7 +108,7 @@ var turnNames = [...]string{
 
 // RetryOf returns the policy of g. It has no options if g has none.
 func RetryOf(g *rdb.Group) Retry {
-	p, turns, _ := ReadDumpedPolicy(g) // Export or SetRetry has written it
+	p, turns, _ := ReadDumpedPolicy(g) // dump.Export or SetRetry has written it
 	r := Retry{Options: p.Options(), Redeliveries: p.Redeliveries, DeadLetters: p.DeadLetters, DeadRun: p.DeadRun, Turns: map[streamid.ID]NamedTurn{}}
 	for id, t := range turns {
 		if t.State != TurnNone && int(t.State) < len(turnNames) {
@@ -201,10 +201,12 @@ func (s Schedule) Record() ([]byte, error) {
 	return r.Encode(), nil
 }
 
+// DumpedPolicyVersion begins the retry policy of a group in a payload.
+//
 // A payload of DUMP has the scheduled entries of a stream as their records. The retry policy of a group has this form:
 //
 //	+--------+------------+----------------------------------------------+-------------------------------------------------------+
-//	| u8 = 1 | GroupRules | redeliveries, deadLetters, DeadRun: uvarints | of each entry without an owner: state u8, at uvarint, |
+//	| u8 = 1 | GroupRules | Redeliveries, DeadLetters, DeadRun: uvarints | of each entry without an owner: state u8, at uvarint, |
 //	|        |            |                                              | place of its last owner from 1, or 0: uvarint         |
 //	+--------+------------+----------------------------------------------+-------------------------------------------------------+
 //

@@ -22,9 +22,10 @@ type PendingArgs struct {
 	From, To  streamid.ID
 	Count     int64
 	Consumer  []byte
-	ByOne     bool // only entries of consumer
+	ByOne     bool // only entries of Consumer
 }
 
+// ParsePendingArgs reads the arguments of XPENDING.
 func ParsePendingArgs(argv [][]byte) (a PendingArgs, refusal *resp.Value) {
 	at := 3 // of RETRY
 	if len(argv) > at && command.IsWord(argv[at], "IDLE") {
@@ -78,7 +79,7 @@ type PendingQuery struct {
 	start int // index of the first ID among the words
 }
 
-// ParsePending reads the words of XPENDING.
+// ParsePending reads an XPENDING for the router, which merges the pages of several partitions.
 func ParsePending(argv [][]byte) (PendingQuery, *resp.Value) {
 	a, refusal := ParsePendingArgs(argv)
 	q := PendingQuery{Summary: a.Summary, From: a.From, Count: a.Count, argv: argv, start: 3}
@@ -98,6 +99,7 @@ func (q *PendingQuery) Page(from streamid.ID, count int) [][]byte {
 	return argv
 }
 
+// The bounds of XAUTOCLAIM.
 const (
 	defaultAutoClaim = 100
 	// AutoClaimLooks is the number of entries that may be looked at for each one that may
@@ -111,6 +113,7 @@ const (
 	AutoClaimMemory = 1 << 36
 )
 
+// Refusals of XAUTOCLAIM.
 var (
 	errAutoMinIdle = resp.Err("ERR Invalid min-idle-time argument for XAUTOCLAIM")
 	ErrAutoMemory  = resp.Err("ERR Insufficient memory, failed allocating transient memory, COUNT too high.")
@@ -124,6 +127,7 @@ type AutoClaimArgs struct {
 	JustID    bool
 }
 
+// ParseAutoClaimArgs reads the arguments of XAUTOCLAIM as the client has given them.
 func ParseAutoClaimArgs(argv [][]byte) (a AutoClaimArgs, refusal *resp.Value) {
 	var ok bool
 	if a.MinIdleMS, ok = command.ParseInt(argv[4]); !ok {
@@ -157,7 +161,7 @@ type AutoClaim struct {
 	JustID bool
 }
 
-// ParseAutoClaim reads the words of XAUTOCLAIM.
+// ParseAutoClaim reads an XAUTOCLAIM for the router, which applies the bounds of one call to all partitions together.
 func ParseAutoClaim(argv [][]byte) (AutoClaim, *resp.Value) {
 	a, refusal := ParseAutoClaimArgs(argv)
 	if refusal == nil && a.Count >= AutoClaimMemory {

@@ -11,14 +11,14 @@ import (
 // RuleSet holds the rules of a policy.
 //
 //	+--------+----------------+------------------+------------------+-------------------+---------+
-//	| u8 = 1 | MaxLen uvarint | MaxBytes uvarint | maxAgeMS uvarint | FullBytes uvarint | refs u8 |
+//	| u8 = 1 | MaxLen uvarint | MaxBytes uvarint | MaxAgeMS uvarint | FullBytes uvarint | Refs u8 |
 //	| u8 = 2 | the same, and then: LocalBytes uvarint, LocalAgeMS uvarint                         |
 //	+--------+------------------------------------------------------------------------------------+
 //
 // Version 2 is written only if a local limit is set, which needs level 3.
 type RuleSet struct {
 	MaxLen    limit // entries
-	MaxBytes  limit // of the entries; see Chunk.Size
+	MaxBytes  limit // of the entries; see store.Chunk.Size
 	MaxAgeMS  limit
 	FullBytes limit     // bytes at which XADD is refused
 	Refs      refChoice // how trims treat the groups
@@ -32,6 +32,7 @@ const (
 	rulesVersionLocal = 2
 )
 
+// Append appends the encoding of s.
 func (s *RuleSet) Append(b []byte) []byte {
 	version := byte(rulesVersion)
 	if s.HasLocal() {
@@ -110,6 +111,7 @@ func (c refChoice) Policy() RefPolicy {
 // limit is a number that XCFGSET sets: 0 if it was not set, 1 for OFF, and otherwise the number plus 2.
 type limit uint64
 
+// LimitOff is a limit that was set to OFF. Unlike one that was not set, it overrides stream-policies.
 const LimitOff limit = 1
 
 // Get returns the number, and whether there is one.

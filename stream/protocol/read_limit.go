@@ -11,8 +11,9 @@ import (
 // reaches it, and the caller continues after that entry. With the largest entry, it is below a client's output limit.
 const MaxReadBytes = 32 << 20
 
-// The bounds of one XREADGROUP. Its streams share them (entries/read_shares.go), and the next call gets the rest.
-const MaxReadGroupBytes = 1 << 20 // in a record, because nothing else runs in the shard meanwhile
+// MaxReadGroupBytes bounds the reply of one XREADGROUP in a Raft record, because nothing else runs in the shard meanwhile. Its
+// streams share the bound (entries/read_shares.go), and the next call gets the rest.
+const MaxReadGroupBytes = 1 << 20
 
 // MaxClaimSkips bounds the pending entries that one XREADGROUP with CLAIM skips. The next one goes on
 // after them.
@@ -30,7 +31,8 @@ type ReadLimit struct {
 	Examined int   // entries of ordered groups so far; see entries.MaxExamined
 	Probed   int   // units of their probes so far; see groups.probeUnits
 
-	HeldExamined, HeldSkips int // the parts of entries.MaxExamined and of the skips that are kept for other streams; see entries/read_shares.go
+	// The parts of entries.MaxExamined and of the skips that are kept for other streams; see entries/read_shares.go.
+	HeldExamined, HeldSkips int
 
 	Joined bool // whether the router joins the reply with other entries; see groups/retry_last.go
 	single bool // whether the first entry ends the reply
@@ -120,8 +122,10 @@ func ReplyLen(v resp.Value) int {
 	return len("$-1\r\n")
 }
 
+// BulkLen returns the number of bytes that a bulk string of n bytes takes in a reply.
 func BulkLen(n int) int { return 1 + Digits(uint64(n)) + 2 + n + 2 }
 
+// Digits returns the number of decimal digits of n.
 func Digits(n uint64) int {
 	d := 1
 	for ; n >= 10; n /= 10 {

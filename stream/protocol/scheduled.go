@@ -22,6 +22,7 @@ const (
 	maxScheduleName = 256
 )
 
+// ValidScheduleName reports whether a repeating entry may have a name. A name must not look like a ticket.
 func ValidScheduleName(name []byte) bool {
 	return len(name) > 0 && len(name) <= maxScheduleName && name[0] != '@'
 }
@@ -29,7 +30,7 @@ func ValidScheduleName(name []byte) bool {
 // Scheduled is the record of a scheduled entry.
 //
 //	+--------+-------------------------------------------+------------------------------------+---------------------------+
-//	| u8 = 1 | TTLMS, EndMS, EveryMS, UntilMS: uvarints  | name, times: length uvarint, bytes | entry (store/entry.go)        |
+//	| u8 = 1 | TTLMS, EndMS, EveryMS, UntilMS: uvarints  | Name, Times: length uvarint, bytes | Entry; see AppendEntry    |
 //	+--------+-------------------------------------------+------------------------------------+---------------------------+
 type Scheduled struct {
 	TTLMS uint64 // how long the entry lives after its promotion; zero: see EndMS
@@ -37,13 +38,14 @@ type Scheduled struct {
 	Entry []byte
 
 	Name    []byte // of a repeating entry; empty: it is promoted once
-	EveryMS uint64 // its period; zero: see times
+	EveryMS uint64 // its period; zero: see Times
 	Times   []byte // a cron.Times
 	UntilMS uint64 // no run is later (entries/scheduled.go); zero: it repeats for ever
 }
 
 const scheduledVersion = 1
 
+// Encode returns the record of s.
 func (s *Scheduled) Encode() []byte {
 	b := keyspace.AppendUvarints([]byte{scheduledVersion}, s.TTLMS, s.EndMS, s.EveryMS, s.UntilMS)
 	return append(wire.AppendBytes(wire.AppendBytes(b, s.Name), s.Times), s.Entry...)
@@ -58,6 +60,7 @@ func DecodeScheduled(b []byte) (*Scheduled, error) {
 	return s, r.Err("scheduled entry", nil)
 }
 
+// Repeats reports whether s is a repeating entry of XSCHED SET.
 func (s *Scheduled) Repeats() bool { return len(s.Name) > 0 }
 
 // Expires reports whether the entry will have a deadline.
@@ -78,7 +81,7 @@ func (s *Scheduled) Valid() bool {
 	return s.EveryMS >= MinEveryMS && s.EveryMS <= YearMS && ValidScheduleName(s.Name)
 }
 
-// Runs returns the last time of a repeating entry from DueMS to nowMS, and the first one after nowMS; zero if none comes.
+// Runs returns the last time of a repeating entry from dueMS to nowMS, and the first one after nowMS; zero if none comes.
 // With EVERY 10s, a ticket for 20 s and nowMS at 47 s, they are 40 s and 50 s.
 func (s *Scheduled) Runs(dueMS, nowMS int64) (lastMS, nextMS int64, err error) {
 	until := int64(math.MaxInt64)
@@ -102,7 +105,7 @@ func (s *Scheduled) Runs(dueMS, nowMS int64) (lastMS, nextMS int64, err error) {
 	return lastMS, nextMS, nil
 }
 
-// WithTime returns the words with which s is added for the time AtMS. words are those of its entry.
+// WithTime returns the words with which s is added for the time atMS. words are those of its entry.
 func (s *Scheduled) WithTime(words [][]byte, atMS int64) [][]byte {
 	if !s.Repeats() {
 		return words

@@ -37,7 +37,7 @@ func (s *Scheduled) continuing(old *Scheduled) (times, oldTimes *cron.Times) {
 }
 
 // Succeed prepares s, which XSCHED SET stores in place of old. If s brings other rules for the same times, rezoned is true, and movedMS
-// is the new time of the run that old has at DueMS. If the rules of old are newer, s takes them, so that no router undoes a correction.
+// is the new time of the run that old has at dueMS. If the rules of old are newer, s takes them, so that no router undoes a correction.
 func (s *Scheduled) Succeed(old *Scheduled, dueMS, nowMS int64) (movedMS int64, rezoned bool) {
 	s.keepNewerRules(old)
 	times, oldTimes := s.continuing(old)

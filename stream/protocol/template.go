@@ -35,6 +35,7 @@ type StreamOptions struct {
 	IDMPSeconds, IDMPSize uint64
 }
 
+// GroupTemplate is a group in a StreamTemplate.
 type GroupTemplate struct {
 	Name      []byte
 	Delivered streamid.ID
@@ -43,6 +44,7 @@ type GroupTemplate struct {
 	Loans     Loans // stored only if the rules have limits
 }
 
+// Append appends the encoding of t.
 func (t *StreamTemplate) Append(b []byte) []byte {
 	o := &t.Options
 	b = wire.AppendBool(wire.AppendBytes(b, o.Rules.Append(nil)), o.Compacts)
@@ -59,6 +61,7 @@ func (t *StreamTemplate) Append(b []byte) []byte {
 	return b
 }
 
+// ReadTemplate reads the bytes that StreamTemplate.Append wrote. It marks r as bad unless commands could have made the template.
 func ReadTemplate(r *keyspace.Reader) (t StreamTemplate) {
 	rules, ok := ParseRules(r.Bytes())
 	flags := r.U8()

@@ -9,15 +9,17 @@ import (
 // TrimBy is a trimming strategy.
 type TrimBy uint8
 
+// The strategies of a trim.
 const (
 	TrimNone   TrimBy = iota
 	TrimMaxLen        // keep the newest MaxLen entries
-	TrimMinID         // keep the entries from minID on
+	TrimMinID         // keep the entries from MinID on
 )
 
 // RefPolicy decides how deleting an entry treats the pending entries of groups.
 type RefPolicy uint8
 
+// The policies KEEPREF, DELREF and ACKED.
 const (
 	KeepRef  RefPolicy = iota // they stay pending, although the entry is gone
 	DelRef                    // they are deleted with the entry
@@ -54,9 +56,9 @@ type TrimArgs struct {
 	End      streamid.ID  // a trim by MAXLEN deletes nothing from this ID on; 0-0: it has no such bound
 	Passed   PassedBlocks // the trim advances it; see retention/trim_cold.go
 	Resumed  bool         // whether an earlier run has stopped at its bound
-	StepWork int          // a lower bound of work than the usual one; unlike work, it changes no rule of the trim
+	StepWork int          // a lower bound of work than the usual one; unlike Work, it changes no rule of the trim
 
-	GivenMinID streamid.ID // the MINID of the client, if a later step has lowered minID
+	GivenMinID streamid.ID // the MINID of the client, if a later step has lowered MinID
 
 	Until streamid.ID // entries go only before it, because a group may hold the next; 0-0: all may
 	Work  int         // only for policies: operations on the key space after which the trim ends; zero: its usual bound
@@ -91,6 +93,7 @@ var (
 
 var errTrimStrategy = resp.Err("ERR syntax error, XTRIM must be called with a trimming strategy")
 
+// ParseTrim reads the arguments of XTRIM.
 func ParseTrim(argv [][]byte) (t TrimArgs, refusal *resp.Value) {
 	for i := 2; i < len(argv); i++ {
 		last, refusal := t.option(argv, i)
@@ -184,7 +187,7 @@ func (t *TrimArgs) check() *resp.Value {
 // with KEEPREF; with DELREF and ACKED it only sets a limit.
 func (t *TrimArgs) ChunksOnly() bool { return t.Approx && t.Refs == KeepRef }
 
-// EndsBy reports whether until keeps the trim from the entry id.
+// EndsBy reports whether Until keeps the trim from the entry id.
 func (t *TrimArgs) EndsBy(id streamid.ID) bool { return !t.Until.IsZero() && !id.Less(t.Until) }
 
 // BlocksOnly reports whether the trim must not need a cold block.

@@ -72,16 +72,17 @@ func UncheckedMinID(argv [][]byte) (id streamid.ID, at int, ok bool) {
 // deliverySkewMS is how far the clock of a delivery may be behind that of an ID in another shard.
 const deliverySkewMS = 1000
 
-// PartPositions is the answer of one partition.
+// PartPositions is the answer of one partition to _XPOSITIONS. partitions/minid.go explains why a trim by MINID needs it.
 //
 //	+----------------+-----------------------------------------------------------------------------+
 //	| last: short ID | of each group: hash uvarint | delivered, pending: short IDs | AtMS uvarint  |
 //	+----------------+-----------------------------------------------------------------------------+
 type PartPositions struct {
-	Last   streamid.ID // Head.Last
+	Last   streamid.ID // store.Head.Last
 	Groups []GroupPosition
 }
 
+// GroupPosition says how far one group has come in a partition.
 type GroupPosition struct {
 	Hash      uint64 // of the group's name. If two names collide, a trim only spares more
 	Delivered streamid.ID
@@ -89,6 +90,7 @@ type GroupPosition struct {
 	AtMS      uint64      // its last delivery
 }
 
+// Encode returns the answer that [Positions.Add] takes.
 func (p *PartPositions) Encode() []byte {
 	b := p.Last.AppendShort(nil)
 	for _, g := range p.Groups {

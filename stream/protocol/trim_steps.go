@@ -9,8 +9,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// StepMark begins the last argument of an XTRIM that runs in steps; see retention/trim_steps.go.
 const StepMark = "_STEP"
 
+// IsStepMark reports whether word is the mark of a step.
 func IsStepMark(word []byte) bool { return bytes.HasPrefix(word, []byte(StepMark)) }
 
 // TrimSteps tells a router how to run an XTRIM on one stream or partition. Each step is the command with some further words.

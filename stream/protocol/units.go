@@ -13,7 +13,8 @@ import (
 	"millrace/resp"
 )
 
-// RefuseUnitsOfAdd is stream.refuseUnits for an XADD, which needs no state.
+// RefuseUnitsOfAdd returns the refusal of an XADD whose delay or deadline is a number in the wrong unit, or nil. Unlike other
+// commands (stream/units.go), XADD needs no stored state for this check.
 func RefuseUnitsOfAdd(argv [][]byte, nowMS int64) *resp.Value {
 	if string(argv[2]) == "*" || !slices.ContainsFunc(argv[2:], isTimeOfAdd) {
 		return nil
@@ -91,6 +92,7 @@ func (s StoredTimes) has(option, value []byte) bool {
 	return slices.Equal(given, s[string(bytes.ToUpper(option))])
 }
 
+// TimesOfRules returns the durations that are in force in a policy.
 func TimesOfRules(rules *RuleSet) StoredTimes {
 	maxAgeMS, _ := rules.MaxAgeMS.Get()
 	localAgeMS, _ := rules.LocalAgeMS.Get()

@@ -122,6 +122,7 @@ func PlainValue(option, value string) (string, error) {
 	return value, nil
 }
 
+// YesOrNo returns the plain value of a switch as a reply.
 func YesOrNo(yes bool) resp.Value {
 	if yes {
 		return resp.BulkString("YES")

@@ -14,18 +14,18 @@ type AddArgs struct {
 	Cond       AppendIf
 	NoMkStream bool
 	Auto       bool // the ID is "*"
-	AutoSeq    bool // the ID is "ms-*"; id holds ms
+	AutoSeq    bool // the ID is "ms-*"; ID holds ms
 	ID         streamid.ID
-	PID, iid   []byte   // producer ID and idempotent ID; pid is nil when there is no IDMP
-	autoIID    bool     // whether iid is computed from words (IDMPAUTO)
+	PID, iid   []byte   // producer ID and idempotent ID; PID is nil when there is no IDMP
+	autoIID    bool     // whether iid is computed from Words (IDMPAUTO)
 	TimedIID   bool     // whether the delay is a part of that iid; see entries/idmp.go
 	Words      [][]byte // fields and values in turn
 	Delay      delayArg
 	End        keyspace.DeadlineArg
-	EndMS      int64 // the deadline of the entry, once place was called; zero: none
+	EndMS      int64 // the deadline of the entry, once the command has computed it; zero: none
 }
 
-// Refusals of XADD.
+// ErrAddZero refuses an entry with the ID 0-0.
 var ErrAddZero = resp.Err("ERR The ID specified in XADD must be greater than 0-0")
 
 // ParseAdd reads the arguments of XADD. The options come first, in any order. The ID is the
@@ -132,6 +132,7 @@ type delayArg struct {
 	Index           int // of the option in argv, also if its value was refused; zero: there is none
 }
 
+// Refusals of DELAY and AT.
 var (
 	ErrDelay        = resp.Err("ERR invalid delay in 'xadd' command")
 	errDelayOnlyNew = resp.Err("ERR syntax error, DELAY and AT can be used only with auto-generated IDs")

@@ -19,8 +19,8 @@ var (
 	errCfgSizeTwice     = resp.Err("ERR IDMP-MAXSIZE specified multiple times")
 )
 
-// ParseCfgSet reads the options. A zero result means that the option is not given. Check does not
-// call it, because Redis looks at the key before the options.
+// ParseCfgSet reads the options of XCFGSET. seconds and size are IDMP-DURATION and IDMP-MAXSIZE, or zero if these are not given.
+// Command.Check does not call it, because Redis looks at the key before the options.
 func ParseCfgSet(opts [][]byte) (seconds, size int64, change PolicyChange, refusal *resp.Value) {
 	if len(opts) == 0 {
 		return 0, 0, change, &errCfgNone
@@ -74,6 +74,7 @@ const (
 	maxAgeMS = 3650 * 24 * 3600 * 1000
 )
 
+// PolicyOptions are the limits by which a stream deletes or refuses entries.
 var PolicyOptions = []policyOption{
 	{"TRIM-MAXLEN", command.ParseInt, 0, math.MaxInt64 - 2, "an integer >= 0", func(s *RuleSet) *limit { return &s.MaxLen }},
 	{"TRIM-MAXBYTES", command.ParseMemory, 1024, math.MaxInt64 - 2, "at least 1024 bytes", func(s *RuleSet) *limit { return &s.MaxBytes }},
@@ -84,6 +85,7 @@ var PolicyOptions = []policyOption{
 // MinLocalBytes is the least LOCAL-MAXBYTES. Half of it makes an upload, which should fill some blocks.
 const MinLocalBytes = 1 << 20
 
+// LocalOptions are the limits beyond which entries move to the bucket.
 var LocalOptions = []policyOption{
 	{"LOCAL-MAXBYTES", command.ParseMemory, MinLocalBytes, math.MaxInt64 - 2, "at least 1048576 bytes", func(s *RuleSet) *limit { return &s.LocalBytes }},
 	{"LOCAL-MAXAGE", ParseDuration, minAgeMS, maxAgeMS, "between 1 second and 10 years", func(s *RuleSet) *limit { return &s.LocalAgeMS }},
@@ -103,6 +105,7 @@ func isPolicyOption(word []byte) bool {
 	return name == "TRIM-REFS"
 }
 
+// IsLocalOption reports whether word names one of LocalOptions.
 func IsLocalOption(word []byte) bool {
 	return slices.ContainsFunc(LocalOptions, func(o policyOption) bool { return command.IsWord(word, o.Name) })
 }
@@ -171,7 +174,7 @@ var errPolicyRefs = resp.Err("ERR TRIM-REFS must be KEEPREF, DELREF, ACKED or DE
 // None reports whether no option of a RuleSet was given.
 func (c *PolicyChange) None() bool { return len(c.limits) == 0 && !c.HasRefs }
 
-// Apply changes s.
+// Apply sets the options in s that the change names.
 func (c *PolicyChange) Apply(s *RuleSet) {
 	for _, o := range LimitOptions {
 		if l, ok := c.limits[o.Name]; ok {
@@ -188,6 +191,7 @@ func (c *PolicyChange) HasLocal() bool {
 	return slices.ContainsFunc(LocalOptions, func(o policyOption) bool { _, ok := c.limits[o.Name]; return ok })
 }
 
+// MaxCompactField bounds the bytes of the field that COMPACT names.
 const MaxCompactField = 256
 
 var (

@@ -12,6 +12,7 @@ type RangeArgs struct {
 	Count      int64 // -1 when there is no COUNT
 }
 
+// ParseRange reads the arguments of XRANGE, or of XREVRANGE if reverse is set.
 func ParseRange(argv [][]byte, reverse bool) (a RangeArgs, refusal *resp.Value) {
 	first, last := argv[2], argv[3]
 	if reverse {

@@ -69,7 +69,7 @@ func ParseSchedListAt(active uint8, words [][]byte) (a SchedListArgs, refusal *r
 	return a, nil
 }
 
-// SchedListQuery holds the options of XSCHED LIST.
+// SchedListQuery is an XSCHED LIST that the router answers from the pages of several partitions.
 type SchedListQuery struct {
 	Count int64
 	After streamid.ID

@@ -36,6 +36,7 @@ func (a ID) Compare(b ID) int {
 	return 1
 }
 
+// Lesser returns the earlier of two IDs.
 func Lesser(a, b ID) ID {
 	if b.Less(a) {
 		return b
@@ -43,6 +44,7 @@ func Lesser(a, b ID) ID {
 	return a
 }
 
+// Greater returns the later of two IDs.
 func Greater(a, b ID) ID {
 	if a.Less(b) {
 		return b
@@ -62,6 +64,14 @@ func (a ID) Succ() (ID, error) {
 		return ID{a.MS + 1, 0}, nil
 	}
 	return ID{}, ErrSpace
+}
+
+// Following returns the ID after id, or Max if there is none.
+func Following(id ID) ID {
+	if next, err := id.Succ(); err == nil {
+		return next
+	}
+	return Max
 }
 
 // Pred returns the ID right before a, or ErrSpace for 0-0.
@@ -117,15 +127,7 @@ func (a ID) AppendShort(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, a.MS), a.Seq)
 }
 
-// FromBytes reads what AppendBytes wrote; b holds at least 16 bytes.
+// FromBytes reads the ID that AppendBytes wrote. b must have at least Size bytes.
 func FromBytes(b []byte) ID {
 	return ID{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
-}
-
-// Following returns the ID after id, or Max if there is none.
-func Following(id ID) ID {
-	if next, err := id.Succ(); err == nil {
-		return next
-	}
-	return Max
 }

@@ -33,12 +33,14 @@ var xadopt = keyspace.Command{
 	Run:  store.WithTx(runXAdopt),
 }
 
+// Refusals of _XADOPT.
 var (
 	ErrAdoptLevel       = resp.Err("TRYAGAIN The shard has yet to reach feature level 7. The command was not done.")
 	errAdoptLacking     = resp.Err("ERR the draft is missing or not whole, so the stream was not created")
 	errAdoptPartitioned = resp.Err("ERR the key belongs to a partitioned stream; delete that first")
 )
 
+// ErrRestoreTaken refuses to give a draft the name of a key that exists.
 var ErrRestoreTaken = resp.Err("BUSYKEY the key exists; only REPLACE overwrites it")
 
 func runXAdopt(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -93,7 +95,7 @@ func adoptStream(tx *store.Tx, h *store.Head, key []byte, options *rdb.Stream, e
 		return err
 	}
 	tx.Modify(&h.Key)
-	own, _ := protocol.ParseRules(options.Policy) // restorable has checked it
+	own, _ := protocol.ParseRules(options.Policy) // Restorable has checked it
 	if err := RestorePolicy(tx, h, own); err != nil {
 		return err
 	}

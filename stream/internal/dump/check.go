@@ -121,7 +121,8 @@ func restorableQueue(s *rdb.Stream) bool {
 	return len(names) <= entries.MaxRepeating && s.Tickets <= entries.MaxTicketPart && len(s.Compact) <= protocol.MaxCompactField
 }
 
-// AdmitRestored serves as keyspace.Restorer.Admit.
+// AdmitRestored returns the refusal of a stream that the feature level or the policy for its name forbids, or nil. checked is
+// the result of CheckRestored. It serves as keyspace.Restorer.Admit.
 func AdmitRestored(tx *store.Tx, name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
 	if tx.InScript && tx.Level < level.Four && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
 		checked = &keyspace.ErrRestoreFormat
@@ -136,7 +137,7 @@ func AdmitRestored(tx *store.Tx, name []byte, s *rdb.Stream, checked *resp.Value
 		if tx.Level < level.Four && hasLimits(s) {
 			return &groups.ErrLimitLevel, nil
 		}
-		own, _ := protocol.ParseRules(s.Policy) // restorable has checked it
+		own, _ := protocol.ParseRules(s.Policy) // Restorable has checked it
 		refusal, err = retention.RefuseCompacted(tx, name, string(s.Compact), &store.Policy{Own: own})
 	}
 	if err == nil && !tx.Mirroring { // a mirror must be able to copy all that its source has taken

@@ -30,7 +30,7 @@ func groupCountsOf(tx *store.Tx, h *store.Head, g *store.Group) rdb.GroupCounts 
 	return rdb.GroupCounts{Missed: g.MissesNow(h).Missed, Keyless: g.Keyless()}
 }
 
-// SetCounts is the reverse of countsOf. A stream without a policy has no counts of trims.
+// SetCounts gives h the counters of a copy. A stream without a policy has no counts of trims.
 func SetCounts(tx *store.Tx, h *store.Head, c rdb.Counts) {
 	if p := h.Policy; p != nil {
 		p.Trimmed, p.TrimmedPending = c.Trimmed, c.TrimmedPending

@@ -12,19 +12,21 @@ import (
 	"millrace/stream/streamid"
 )
 
-// Dumper reads a stream into out.
+// Dumper reads the stream H into Out. A mirror calls its methods one by one, and bounds a page by Room.
 type Dumper struct {
 	Tx     *store.Tx
 	H      *store.Head
 	budget rdb.Budget
 	Out    *rdb.Stream
-	idmp   bool // whether out needs a format that has idempotent producers
+	idmp   bool // whether Out needs a format that has idempotent producers
 
 	Room      store.PageRoom // for items; see feed/state_page.go
-	ForMirror bool           // whether out is a StatePage
-	producer  map[string]int // the index of each producer in out
+	ForMirror bool           // whether Out is for a protocol.StatePage
+	producer  map[string]int // the index of each producer in Out
 }
 
+// NewDumper returns a Dumper whose Out has the options and the counters of h. Its methods add the other parts, and return
+// rdb.ErrTooLarge when these exceed the budget.
 func NewDumper(tx *store.Tx, h *store.Head, budget rdb.Budget) *Dumper {
 	return &Dumper{Tx: tx, H: h, budget: budget, Room: store.PageRoom{Items: math.MaxInt, Bytes: math.MaxInt}, Out: &rdb.Stream{
 		Length: h.Length, Last: h.Last, MaxDeleted: h.MaxDeleted, Added: h.Added, Fence: h.Fence, Policy: dumpedRules(h.Policy),

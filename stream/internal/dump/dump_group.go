@@ -45,6 +45,7 @@ func (d *Dumper) GroupHead(g *store.Group) *GroupDump {
 	return out
 }
 
+// Finish returns the group with its retry policy. It comes last, because the policy has the turns of the pending entries.
 func (g *GroupDump) Finish() rdb.Group {
 	g.Policy = dumpedPolicy(g.From.Retry, g.turns, g.index)
 	return g.Group

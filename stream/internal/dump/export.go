@@ -15,7 +15,8 @@ import (
 	"millrace/stream/streamid"
 )
 
-// Export fills in out with the stream h. The entries are read only when the caller ranges over out.Chunks.
+// Export fills in out with the stream h. The entries are read only when the caller ranges over out.Chunks, and an error
+// of that walk goes to walkErr.
 func Export(tx *store.Tx, h *store.Head, out *rdb.Key, walkErr *error) error {
 	s, holders, err := exportStream(tx, h)
 	out.Stream = s

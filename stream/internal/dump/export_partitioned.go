@@ -16,7 +16,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// JSON lines have a partitioned stream partition by partition (Head.ExportPartitions).
+// JSON lines have a partitioned stream partition by partition (ExportPartitions).
 //
 // An RDB file has it as one ordinary stream under the name of its root. One position cannot say what a group
 // has done in each partition. So the group stands before its oldest unacknowledged entry and has no pending entries: it

@@ -44,7 +44,7 @@ func (d *Dumper) IDMPHead() *rdb.IDMP {
 	return &rdb.IDMP{Seconds: m.Seconds, MaxSize: m.MaxSize, Added: m.Added, Duplicates: m.Duplicates}
 }
 
-// TokensIn dumps the idempotent IDs in a span of SectionTokens, and returns the ID up to which it had room.
+// TokensIn dumps the idempotent IDs in a span of protocol.SectionTokens, and returns the ID up to which it had room.
 func (d *Dumper) TokensIn(from, to streamid.ID) (upTo streamid.ID, err error) {
 	upTo = to
 	err = EachToken(d.Tx, d.H, from, to, func(number uint64, pid, iid store.IDMPKey) (bool, error) {
@@ -102,7 +102,7 @@ func readToken(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey) (Token, erro
 	return t, err
 }
 
-// EachToken calls f on the idempotent IDs in a span of SectionTokens, until f returns false or an error.
+// EachToken calls f on the idempotent IDs in a span of protocol.SectionTokens, until f returns false or an error.
 func EachToken(tx *store.Tx, h *store.Head, from, to streamid.ID, f func(number uint64, pid, iid store.IDMPKey) (bool, error)) error {
 	m := &h.IDMP
 	lo, hi := max(from.Seq, m.OldestSeq), streamid.Lesser(to, streamid.ID{Seq: m.NextSeq - 1}).Seq

@@ -113,7 +113,7 @@ func restoreOrder(tx *store.Tx, h *store.Head, g *store.Group, from *rdb.Group) 
 	return nil
 }
 
-// mergeOrder is restoreOrder for a StatePage. Pages come in any order, so the group may have older or newer entries of the same keys.
+// mergeOrder is restoreOrder for a protocol.StatePage. Pages come in any order, so the group may have older or newer entries of the same keys.
 func mergeOrder(b store.BusyKeys, from *rdb.Group) error {
 	for i, p := range from.Pending {
 		if err := mergePendingKey(b, store.KeyHash(from.Order.Keys[i*streamid.Size:]), p.ID); err != nil {

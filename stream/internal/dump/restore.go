@@ -101,7 +101,7 @@ func restoreChunk(tx *store.Tx, h *store.Head, from *rdb.Chunk, last bool, ends 
 	return tx.PutChunk(h, &n)
 }
 
-// RestoreTail is restoreChunk for a stream that may get further chunks.
+// RestoreTail adds a chunk and its entries to the end of h, which may get further chunks. ends are the deadlines of entries.
 func RestoreTail(tx *store.Tx, h *store.Head, c *rdb.Chunk, ends map[streamid.ID]int64) error {
 	if h.Chunks == 0 {
 		h.First = c.Entries[0].ID
@@ -112,7 +112,7 @@ func RestoreTail(tx *store.Tx, h *store.Head, c *rdb.Chunk, ends map[streamid.ID
 	return restoreChunk(tx, h, c, true, ends)
 }
 
-// RestorePolicy gives h its own rules after restoreChunk, which notes no sizes and no ages.
+// RestorePolicy gives h its own rules. It comes after the entries, because restoring these notes no sizes and no ages.
 func RestorePolicy(tx *store.Tx, h *store.Head, own protocol.RuleSet) error {
 	p := h.Policy // of stream-policies
 	if p == nil {
@@ -141,7 +141,7 @@ func RestoreQueue(tx *store.Tx, h *store.Head, s *rdb.Stream) error {
 // come from a clock that is ahead: no time in the group is later than that of the record.
 func RestoreGroup(tx *store.Tx, h *store.Head, from *rdb.Group) error {
 	g := tx.CreateGroup(h, from.Name, from.Delivered, from.EntriesRead)
-	policy, turns, _ := groups.RestoredPolicy(from) // restorable has checked it
+	policy, turns, _ := groups.RestoredPolicy(from) // Restorable has checked it
 	policy.DeadLetter = ""                          // see DropDeadLetter
 	if err := tx.SetRetry(h, g, policy); err != nil {
 		return err
@@ -161,6 +161,7 @@ func RestoreGroup(tx *store.Tx, h *store.Head, from *rdb.Group) error {
 	return nil
 }
 
+// RestoreConsumer adds a consumer to g. None of its times is later than that of the Raft record.
 func RestoreConsumer(tx *store.Tx, h *store.Head, g *store.Group, from rdb.Consumer) (*store.Consumer, error) {
 	c, err := tx.CreateConsumer(h, g, from.Name)
 	if err != nil {
