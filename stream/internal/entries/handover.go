@@ -148,3 +148,8 @@ func AskAncestors(tx *store.Tx, h *store.Head) error {
 	_, err = txn.Begin(&tx.Tx, h.Name, in)
 	return err
 }
+
+// handsOver reports whether the scheduled entry with a ticket may have been added to another partition already. h may be any stream.
+func handsOver(h *store.Head, ticket streamid.ID) bool {
+	return h.IsPartition() && !h.Part.Family.Handed.IsZero() && !h.Part.Family.Handed.Less(ticket)
+}

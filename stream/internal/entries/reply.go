@@ -12,6 +12,47 @@ import (
 	"millrace/stream/streamid"
 )
 
+// IDReply returns id as a bulk string.
+func IDReply(id streamid.ID) resp.Value { return resp.Bulk(id.Append(make([]byte, 0, 24))) }
+
+// Reply returns the reply [id, [field, value, …]]. It copies raw.
+func Reply(id streamid.ID, raw []byte) (resp.Value, error) { return ReplyWith(id, raw, 0) }
+
+// ReplyWith is Reply with extra more elements after the fields: Elems[2:],
+// which the caller fills.
+func ReplyWith(id streamid.ID, raw []byte, extra int) (resp.Value, error) {
+	// Two allocations: one for the text of the ID and the copy, one for all elements.
+	buf := id.Append(make([]byte, 0, 41+len(raw)))
+	n := len(buf)
+	buf = append(buf, raw...)
+	elems, err := replyElems(buf[n:], 2+extra)
+	if err != nil {
+		return resp.Value{}, fmt.Errorf("entry %v: %w", id, err)
+	}
+	elems[0] = resp.Bulk(buf[:n:n])
+	elems[1] = resp.Array(elems[2+extra:]...)
+	return resp.Array(elems[: 2+extra : 2+extra]...), nil
+}
+
+// replyElems returns the fields and values of raw as reply elements, after head empty
+// elements that the caller fills. They share memory with raw.
+func replyElems(raw []byte, head int) ([]resp.Value, error) {
+	r := keyspace.NewReader(raw)
+	pairs := r.Uvarint()
+	if pairs > uint64(len(raw)) {
+		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
+	}
+	elems := make([]resp.Value, head, head+2*int(pairs))
+	for range 2 * pairs {
+		elems = append(elems, resp.Bulk(r.Bytes()))
+	}
+	protocol.ReadEnd(&r)
+	if !r.Done() {
+		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
+	}
+	return elems, nil
+}
+
 // EntryList is a reply [[id, [field, value, …]], …] that is encoded while it grows. As Values, an
 // entry of one field would take two allocations and three times the memory.
 type EntryList struct {

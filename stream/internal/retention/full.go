@@ -246,3 +246,48 @@ func (r *room) trim(t *protocol.TrimArgs) error {
 		return looked < RoomEntries && !r.enough(), tx.StepRead(len(raw))
 	}))
 }
+
+// trimCold is room.trim for the cold entries, and reports whether the trim goes on behind them. Entries beyond MAXLEN count
+// although they stay until their whole block goes. Otherwise a full stream would never get there. So FULL-BYTES can be exceeded by a block.
+func (r *room) trimCold(f *Finder, t *protocol.TrimArgs) (passed bool, err error) {
+	tx, h, blocks := r.tx, r.h, 0
+	coldEntries := h.ColdPart().Entries
+	if h.First.Less(r.from) {
+		coldEntries -= h.Spared.Count
+	}
+	takesAll := t.By == protocol.TrimMaxLen && r.length >= t.MaxLen+coldEntries || t.By == protocol.TrimMinID && !t.MinID.Less(h.HotFrom())
+	if r.onDisk && t.Refs == protocol.KeepRef && takesAll { // the blocks free nothing, so none needs a look, however many they are
+		r.length -= coldEntries
+		return true, nil
+	}
+	return eachColdChunkFrom(tx, h, r.from, func(c store.Chunk) (bool, error) {
+		if blocks++; blocks > maxHeldBlocks || r.enough() || t.By == protocol.TrimMaxLen && r.length <= t.MaxLen {
+			return false, nil
+		}
+		whole, n := takesWholeChunk(t, &c, r.length), c.Live
+		switch {
+		case !whole && t.By == protocol.TrimMinID:
+			return false, nil
+		case !whole:
+			n = r.length - t.MaxLen
+		}
+		if t.Refs == protocol.AckedRef {
+			if err := f.ListHolders(); err != nil || f.Holders.unread.Less(c.Last) {
+				return false, err
+			}
+			if needed, err := f.holdsAny(&c); needed || err != nil {
+				t.MaxLen += c.Live
+				return whole, err
+			}
+		}
+		it := tx.ColdIter(h, c.First, c.Last)
+		if !it.BlockFrom(c.First) {
+			return false, keyspace.FirstError(it.Err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
+		}
+		if !r.onDisk {
+			r.freed += store.ShareOf(uint64(it.Ref().Plain), n, uint64(it.Ref().Count))
+		}
+		r.length -= n
+		return whole, nil
+	})
+}

@@ -162,23 +162,3 @@ func noteTiered(tx *store.Tx, h *store.Head) error {
 	nextMS, err := WatchTier(tx, h, false)
 	return keyspace.FirstError(err, tx.Resume(h, nextMS))
 }
-
-// tierFields returns the fields of XINFO STREAM key POLICY about tiering. The bytes are null while they are not known.
-func tierFields(p *store.Policy, h *store.Head) []resp.Value {
-	rules, t := p.LocalRules(h), h.ColdPart()
-	local, cold := resp.Null(), resp.Null()
-	if p.Sizes.Complete() {
-		local = resp.Int(int64(p.Sizes.Bytes - t.Bytes))
-	}
-	if p.Sizes.Complete() || !h.HasCold() {
-		cold = resp.Int(int64(t.Bytes))
-	}
-	return []resp.Value{
-		resp.BulkString("local-maxbytes"), rules.LocalBytes.Value(),
-		resp.BulkString("local-maxage"), rules.LocalAgeMS.Value(),
-		resp.BulkString("local-bytes"), local,
-		resp.BulkString("cold-bytes"), cold,
-		resp.BulkString("cold-entries"), resp.Int(int64(t.Entries)),
-		resp.BulkString("cold-segments"), resp.Int(int64(t.Segments)),
-	}
-}

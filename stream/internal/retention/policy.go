@@ -1,14 +1,8 @@
 package retention
 
 import (
-	"strconv"
-
-	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
-	"millrace/internal/format/intent"
 	"millrace/internal/keyspace"
-	"millrace/internal/kv"
-	"millrace/internal/txn"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -376,60 +370,4 @@ func ApparentAge(tx *store.Tx, maxAgeMS int64) (ageMS, changesMS int64, err erro
 	}
 	lagMS, changesMS := sys.Steps.Lag(tx.NowMS, maxAgeMS)
 	return maxAgeMS + lagMS, changesMS, nil
-}
-
-// MeasureSizes adds up to most chunks of h that were not counted so far. It returns how many it read.
-func MeasureSizes(tx *store.Tx, h *store.Head, most int) (n int, err error) {
-	s := &h.Policy.Sizes
-	tx.Dirty(h)
-	if h.Tail.First.Less(s.UpTo) { // the chunks that were still to be counted are gone
-		s.UpTo = streamid.Max
-		return 1, nil
-	}
-	if h.Chunks > 1 {
-		front, err := tx.FrontChunk(h)
-		if err != nil {
-			return 0, err
-		}
-		lo, hi := tx.Bounds(h, store.KindChunk, streamid.Greater(s.UpTo, front.First), h.Tail.First)
-		err = tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
-			if n >= most {
-				return false, nil
-			}
-			c, err := store.DecodeChunk(store.IDOfKey(key), value)
-			if c.First == front.First {
-				c = front // its record may be old
-			}
-			if c.First == h.Tail.First || err != nil {
-				return false, err
-			}
-			n++
-			h.AddSize(&c, c.Size())
-			s.UpTo, err = c.First.Succ()
-			return true, err
-		})
-		if err != nil || n >= most {
-			return n, err
-		}
-	}
-	h.AddSize(&h.Tail, h.Tail.Size())
-	s.UpTo = streamid.Max
-	return n + 1, nil
-}
-
-// noteCapped follows a trim t that has removed entries of h, which may be any stream. refs is the rule of the command or policy behind t.
-func noteCapped(tx *store.Tx, h *store.Head, t *protocol.TrimArgs, refs protocol.RefPolicy) error {
-	isCap := t.By == protocol.TrimMaxLen && refs != protocol.AckedRef && !t.LimitGiven
-	if !isCap || !h.IsPartition() || h.IsOrigin() || tx.Level < level.CapsReachTheOrigin || h.Part.Family.Capped != 0 || tx.MirrorOf(h.Name) != nil {
-		return nil
-	}
-	h.Part.Family.Capped = protocol.Capping(refs) + 1
-	tx.Dirty(h)
-	l, err := tx.LoadLayout(h)
-	if err != nil || !l.HasOrigin() {
-		return err
-	}
-	capped := [][]byte{[]byte("_XCAPPED"), l.OriginName(), strconv.AppendUint(nil, l.Number, 10), strconv.AppendUint(nil, uint64(refs), 10)}
-	_, err = txn.Begin(&tx.Tx, h.Name, intent.Intent{Parts: []intent.Part{{Slot: kv.Slot(l.OriginName()), Cmds: [][][]byte{capped}}}, Unattended: true})
-	return err
 }

@@ -247,16 +247,6 @@ func (f *Finder) dropUnfiltered(id streamid.ID) error {
 	return nil
 }
 
-// touchStopped wakes the blocked readers of h before a trim that does not look at the groups. It may take the parked entries at which
-// a position has stopped, and only a read finds that out. If nothing is pending, such a group has ready entries, and no reader sleeps,
-// unless its keys are held by an ancestor.
-func touchStopped(tx *store.Tx, h *store.Head) {
-	mayHaveHeldKeys := tx.Level >= level.Four && h.IsPartition()
-	if tx.Level >= level.Three && h.Pending > 0 || mayHaveHeldKeys {
-		tx.TouchKey(&h.Key)
-	}
-}
-
 // parkedIn reports whether id is parked in g.
 func (f *Finder) parkedIn(g *store.Group, id streamid.ID) (bool, error) {
 	if !g.MayBeParked(id) {

@@ -25,92 +25,6 @@ import (
 //	601-0 to 800-0   as whole chunks
 //	801-0 to 819-0   by the list
 
-// zoneFront returns the entries behind the zone of h, of which there must be one.
-func zoneFront(tx *store.Tx, h *store.Head) (*store.ZoneFront, error) {
-	s := &h.Spared
-	if s.Front == nil || s.Front.From != s.Zone.UpTo {
-		s.Front = &store.ZoneFront{From: s.Zone.UpTo}
-	}
-	if !s.Front.First.IsZero() {
-		return s.Front, nil
-	}
-	return s.Front, readZoneFront(s.Front, tx, h)
-}
-
-// readZoneFront sets first and erasures.
-func readZoneFront(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
-	it, err := tx.EntryIter(h, z.From, streamid.Max)
-	if err != nil {
-		return err
-	}
-	if !it.First() {
-		return keyspace.FirstError(it.Close(), fmt.Errorf("stream: %q has no entry from %v on", h.Name, z.From))
-	}
-	depth := int(askDepth(tx.State, h, h.Unspared()))
-	z.First = it.ID()
-	z.Erasures = make([]store.Erasure, 0, depth)
-	var e store.Erasure
-	live := 0
-	for ok := true; ok && it.In == &it.Decoded; ok = len(z.Erasures) < depth && it.Next() {
-		if last := it.In.Last(); last != e.Last {
-			e = store.Erasure{Last: last, Holes: it.Holes, IsAlone: it.Alone()}
-			live = liveWithin(it, store.Span{From: h.First, To: streamid.Max})
-		}
-		live--
-		e.ID = it.ID()
-		if e.Empties = live == 0; !e.Empties {
-			e.Holes.Set(it.At)
-		}
-		z.Erasures = append(z.Erasures, e)
-	}
-	return it.Close()
-}
-
-// eraseFirstOfZone is EntryCursor.Erase for z.first.
-func eraseFirstOfZone(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
-	if len(z.Erasures) == 0 {
-		if h.Open != nil && h.Open.Spans(z.First) {
-			if err := tx.Seal(h); err != nil {
-				return err
-			}
-		}
-		if err := readZoneFront(z, tx, h); err != nil {
-			return err
-		}
-	}
-	e := z.Erasures[0]
-	z.Erasures = z.Erasures[1:]
-	z.From = streamid.Following(e.ID)
-	z.First = streamid.ID{}
-	if len(z.Erasures) > 0 {
-		z.First = z.Erasures[0].ID
-	}
-	if h.Tier != nil {
-		h.Tier.Upload.NoteDeleted(e.ID)
-	}
-	switch {
-	case e.IsAlone:
-		return tx.Batch.Delete(tx.IDKey(h, store.KindEntry, e.ID))
-	case e.Empties:
-		return tx.DropBlock(h, e.Last, e.Holes)
-	}
-	return tx.PutHoles(h, e.Last, e.Holes)
-}
-
-// chunkBehindZone returns the chunk of the first entry behind the zone of h.
-func chunkBehindZone(tx *store.Tx, h *store.Head) (store.Chunk, error) {
-	z, err := zoneFront(tx, h)
-	switch {
-	case err != nil:
-		return store.Chunk{}, err
-	case !z.First.Less(h.Tail.First):
-		return h.Tail, nil
-	case z.Chunk.Last.Less(z.First):
-		z.Chunk, err = tx.ChunkOf(h, z.First)
-	}
-	return z.Chunk, err
-}
-
 // dropUnheld deletes the hot entries behind the zone, up to one that the trim has to look up in the groups.
 func (w *sparingTrim) dropUnheld() error {
 	h, s := w.f.H, &w.f.H.Spared
@@ -338,4 +252,104 @@ func liveWithin(it *store.EntryIter, ids store.Span) (n int) {
 		}
 	}
 	return n
+}
+
+// zoneFront returns the entries behind the zone of h, of which there must be one.
+func zoneFront(tx *store.Tx, h *store.Head) (*store.ZoneFront, error) {
+	s := &h.Spared
+	if s.Front == nil || s.Front.From != s.Zone.UpTo {
+		s.Front = &store.ZoneFront{From: s.Zone.UpTo}
+	}
+	if !s.Front.First.IsZero() {
+		return s.Front, nil
+	}
+	return s.Front, readZoneFront(s.Front, tx, h)
+}
+
+// readZoneFront sets first and erasures.
+func readZoneFront(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
+	it, err := tx.EntryIter(h, z.From, streamid.Max)
+	if err != nil {
+		return err
+	}
+	if !it.First() {
+		return keyspace.FirstError(it.Close(), fmt.Errorf("stream: %q has no entry from %v on", h.Name, z.From))
+	}
+	depth := int(askDepth(tx.State, h, h.Unspared()))
+	z.First = it.ID()
+	z.Erasures = make([]store.Erasure, 0, depth)
+	var e store.Erasure
+	live := 0
+	for ok := true; ok && it.In == &it.Decoded; ok = len(z.Erasures) < depth && it.Next() {
+		if last := it.In.Last(); last != e.Last {
+			e = store.Erasure{Last: last, Holes: it.Holes, IsAlone: it.Alone()}
+			live = liveWithin(it, store.Span{From: h.First, To: streamid.Max})
+		}
+		live--
+		e.ID = it.ID()
+		if e.Empties = live == 0; !e.Empties {
+			e.Holes.Set(it.At)
+		}
+		z.Erasures = append(z.Erasures, e)
+	}
+	return it.Close()
+}
+
+// eraseFirstOfZone is EntryCursor.Erase for z.first.
+func eraseFirstOfZone(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
+	if len(z.Erasures) == 0 {
+		if h.Open != nil && h.Open.Spans(z.First) {
+			if err := tx.Seal(h); err != nil {
+				return err
+			}
+		}
+		if err := readZoneFront(z, tx, h); err != nil {
+			return err
+		}
+	}
+	e := z.Erasures[0]
+	z.Erasures = z.Erasures[1:]
+	z.From = streamid.Following(e.ID)
+	z.First = streamid.ID{}
+	if len(z.Erasures) > 0 {
+		z.First = z.Erasures[0].ID
+	}
+	if h.Tier != nil {
+		h.Tier.Upload.NoteDeleted(e.ID)
+	}
+	switch {
+	case e.IsAlone:
+		return tx.Batch.Delete(tx.IDKey(h, store.KindEntry, e.ID))
+	case e.Empties:
+		return tx.DropBlock(h, e.Last, e.Holes)
+	}
+	return tx.PutHoles(h, e.Last, e.Holes)
+}
+
+// chunkBehindZone returns the chunk of the first entry behind the zone of h.
+func chunkBehindZone(tx *store.Tx, h *store.Head) (store.Chunk, error) {
+	z, err := zoneFront(tx, h)
+	switch {
+	case err != nil:
+		return store.Chunk{}, err
+	case !z.First.Less(h.Tail.First):
+		return h.Tail, nil
+	case z.Chunk.Last.Less(z.First):
+		z.Chunk, err = tx.ChunkOf(h, z.First)
+	}
+	return z.Chunk, err
+}
+
+// firstUnsparedChunk returns the chunk of the first entry of h that is not spared, of which there must be one. It never searches
+// backward from the end of the zone, because it would cross the tombstones of all chunks that trims have deleted there.
+func firstUnsparedChunk(tx *store.Tx, h *store.Head) (store.Chunk, error) {
+	if h.Spared.Count == 0 {
+		return tx.FrontChunk(h)
+	}
+	first := h.Spared.Zone.UpTo
+	if h.IsCold(first) {
+		c, _, err := nextChunk(tx, h, first)
+		return c, err
+	}
+	return chunkBehindZone(tx, h)
 }

@@ -27,71 +27,6 @@ const (
 	referencesAtOnce = 128
 )
 
-// ChunkFrom returns the first chunk of h that ends at id or later, and whether there is one.
-func ChunkFrom(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
-	if h.Length == 0 || h.Tail.Last.Less(id) {
-		return c, false, nil
-	}
-	if _, err := tx.FrontChunk(h); err != nil { // so that chunkOf finds a chunk for an ID before all
-		return c, false, err
-	}
-	if h.Chunks == 1 {
-		return h.Tail, true, nil
-	}
-	if c, err = tx.ChunkOf(h, id); err != nil || !c.Last.Less(id) {
-		return c, err == nil, err
-	}
-	return chunkRecordFrom(tx, h, id)
-}
-
-// nextChunk is ChunkFrom for an id that follows the end of a chunk, which may be deleted. It never searches backward,
-// because a trim would cross the tombstones of all chunks that it has deleted, again for each further one.
-func nextChunk(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
-	if h.Length == 0 || h.Tail.Last.Less(id) {
-		return c, false, nil
-	}
-	if c, err = tx.FrontChunk(h); err != nil || !c.Last.Less(id) {
-		return c, err == nil, err
-	}
-	return chunkRecordFrom(tx, h, id)
-}
-
-// chunkRecordFrom returns the first chunk record of h at id or later, or else the last chunk.
-func chunkRecordFrom(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
-	if c = h.Tail; !id.Less(c.First) {
-		return c, true, nil
-	}
-	lo, hi := h.IDSpan(store.KindChunk, id, h.Tail.First)
-	err = tx.Scan(lo, hi[:len(hi)-1], func(key, value []byte) (_ bool, err error) {
-		c, err = store.DecodeChunk(store.IDOfKey(key), value)
-		return false, err
-	})
-	return c, err == nil, err
-}
-
-// eachColdChunk calls f on the cold chunks of h in order, until f returns false or an error. f may delete its chunk.
-// passed means that f has not ended the walk, and that hot entries follow.
-func eachColdChunk(tx *store.Tx, h *store.Head, f func(c store.Chunk) (bool, error)) (passed bool, err error) {
-	return eachColdChunkFrom(tx, h, h.First, f)
-}
-
-// eachColdChunkFrom is eachColdChunk for the chunks that end at an ID or later.
-func eachColdChunkFrom(tx *store.Tx, h *store.Head, from streamid.ID, f func(c store.Chunk) (bool, error)) (passed bool, err error) {
-	for find := ChunkFrom; ; find = nextChunk {
-		c, ok, err := find(tx, h, from)
-		if !ok || !h.IsCold(c.First) {
-			return ok, err
-		}
-		if more, err := f(c); !more || err != nil || c.Last == streamid.Max {
-			return false, err
-		}
-		if err := tx.Step(1); err != nil {
-			return false, err
-		}
-		from = streamid.Following(c.Last)
-	}
-}
-
 // references returns up to most IDs within the chunk c that are pending in g, or else parked there.
 func references(tx *store.Tx, h *store.Head, g *store.Group, c *store.Chunk, most int) (ids []streamid.ID, err error) {
 	from := streamid.Greater(c.First, h.First)
@@ -206,51 +141,6 @@ func coldEntriesOver(tx *store.Tx, h *store.Head, overBytes uint64) (n uint64, e
 		return blocks < 2*maxHeldBlocks, nil
 	})
 	return n, err
-}
-
-// trimCold is room.trim for the cold entries, and reports whether the trim goes on behind them. Entries beyond MAXLEN count
-// although they stay until their whole block goes. Otherwise a full stream would never get there. So FULL-BYTES can be exceeded by a block.
-func (r *room) trimCold(f *Finder, t *protocol.TrimArgs) (passed bool, err error) {
-	tx, h, blocks := r.tx, r.h, 0
-	coldEntries := h.ColdPart().Entries
-	if h.First.Less(r.from) {
-		coldEntries -= h.Spared.Count
-	}
-	takesAll := t.By == protocol.TrimMaxLen && r.length >= t.MaxLen+coldEntries || t.By == protocol.TrimMinID && !t.MinID.Less(h.HotFrom())
-	if r.onDisk && t.Refs == protocol.KeepRef && takesAll { // the blocks free nothing, so none needs a look, however many they are
-		r.length -= coldEntries
-		return true, nil
-	}
-	return eachColdChunkFrom(tx, h, r.from, func(c store.Chunk) (bool, error) {
-		if blocks++; blocks > maxHeldBlocks || r.enough() || t.By == protocol.TrimMaxLen && r.length <= t.MaxLen {
-			return false, nil
-		}
-		whole, n := takesWholeChunk(t, &c, r.length), c.Live
-		switch {
-		case !whole && t.By == protocol.TrimMinID:
-			return false, nil
-		case !whole:
-			n = r.length - t.MaxLen
-		}
-		if t.Refs == protocol.AckedRef {
-			if err := f.ListHolders(); err != nil || f.Holders.unread.Less(c.Last) {
-				return false, err
-			}
-			if needed, err := f.holdsAny(&c); needed || err != nil {
-				t.MaxLen += c.Live
-				return whole, err
-			}
-		}
-		it := tx.ColdIter(h, c.First, c.Last)
-		if !it.BlockFrom(c.First) {
-			return false, keyspace.FirstError(it.Err, fmt.Errorf("stream: the cold chunk %v of %q has no block", c.First, h.Name))
-		}
-		if !r.onDisk {
-			r.freed += store.ShareOf(uint64(it.Ref().Plain), n, uint64(it.Ref().Count))
-		}
-		r.length -= n
-		return whole, nil
-	})
 }
 
 // DropColdBlock deletes all entries of the cold chunk c of h, without its block. It is a trim: Head.MaxDeleted stays.

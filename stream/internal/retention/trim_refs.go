@@ -72,10 +72,6 @@ const (
 	trimDropWork  = 7 // to remove it from a group
 )
 
-// TrimWork is the bound of XTRIM, and of an XADD that trims. Trims without DELREF and ACKED read
-// records of chunks instead.
-var TrimWork = keyspace.Work{Fixed: 100 + max(3*maxTrimWork/2, 3*protocol.MaxTrimChunks+store.RangeDeleteMin)}
-
 // refTrim is one run of trimRefs.
 type refTrim struct {
 	f       *Finder

@@ -22,15 +22,6 @@ import (
 // take a whole step, and their record would hold up the shard for the whole trim.
 const restWork = 64
 
-// restAfter returns t with the part of its limit that so many deleted entries leave. ok is false if they have used it up.
-func restAfter(t protocol.TrimArgs, deleted, chunkMaxEntries uint64) (rest protocol.TrimArgs, ok bool) {
-	limit := effectiveLimit(&t, chunkMaxEntries)
-	if limit != math.MaxUint64 {
-		t.Limit, t.LimitGiven = limit-min(deleted, limit), true
-	}
-	return t, deleted < limit
-}
-
 // TrimOrLeave is trim for a command that cannot go on in steps. It leaves the rest to _DUE. A mirror repeats its trims by itself.
 func TrimOrLeave(tx *store.Tx, h *store.Head, t protocol.TrimArgs) (uint64, error) {
 	run, end := t, streamid.Following(h.LastEntry)
@@ -95,4 +86,13 @@ func FinishTrims(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64
 		nextMS = tx.NowMS
 	}
 	return 1 + run.Worked/retainWork, nextMS, nil
+}
+
+// restAfter returns t with the part of its limit that so many deleted entries leave. ok is false if they have used it up.
+func restAfter(t protocol.TrimArgs, deleted, chunkMaxEntries uint64) (rest protocol.TrimArgs, ok bool) {
+	limit := effectiveLimit(&t, chunkMaxEntries)
+	if limit != math.MaxUint64 {
+		t.Limit, t.LimitGiven = limit-min(deleted, limit), true
+	}
+	return t, deleted < limit
 }

@@ -34,7 +34,7 @@ import (
 // So a stored entry is live unless it is before Head.First or has a hole. An EntryIter (entry_iter.go) applies that
 // rule. It also joins the three places where an entry can be: the bucket (cold.go), the stored blocks, and the open
 // block of the current Raft record. Other families read through Tx.EachEntry, Tx.GetEntry or a cursor. They delete
-// single entries through a finder (retention/batchlookup.go), which keeps the chunks and the head in step.
+// single entries through a finder (retention/finder.go), which keeps the chunks and the head in step.
 //
 // The code relies on these invariants:
 //

@@ -118,6 +118,37 @@ func sweep(tx *store.Tx, o *store.Orphans, most int) (left int, err error) {
 	return most - 1, keyspace.FirstError(err, tx.Batch.Delete(o.Key()))
 }
 
+// _TIERGARBAGE graceMS cursor: see cold.GarbageCommand.
+var tierGarbage = keyspace.Command{
+	Command: command.Command{
+		Name: "_tiergarbage", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Summary: "Lists the objects that no stream uses any more.",
+	},
+	Run: store.WithTx(runTierGarbage),
+}
+
+func runTierGarbage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	graceMS, ok := command.ParseInt(argv[1])
+	if !ok || graceMS < 0 {
+		return command.ErrSyntax, nil
+	}
+	page := cold.GarbagePage{NowMS: tx.NowMS}
+	old := func(home uint16) (lo, hi []byte) {
+		lo = kv.SystemKey(home, kv.SystemGarbage)
+		return lo, binary.BigEndian.AppendUint64(bytes.Clone(lo), uint64(max(tx.NowMS-graceMS+1, 0)))
+	}
+	err := eachRange(tx, argv[2], old, func(key, value []byte) (bool, error) {
+		if len(page.Objects) == cold.PageItems {
+			page.Next = bytes.Clone(key)
+			return false, nil
+		}
+		g, err := DecodeGarbage(key, value)
+		page.Objects = append(page.Objects, g)
+		return true, err
+	})
+	return page.Reply(), err
+}
+
 // _TIERFORGET key …: takes objects off the garbage list. It ignores keys of other shards, which a split may have caused.
 var tierForget = keyspace.Command{
 	Command: command.Command{

@@ -9,6 +9,21 @@ import (
 	"millrace/stream/streamid"
 )
 
+// Tend is the duty of local limits. It changes no entry, so it also runs for a mirrored stream.
+func Tend(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
+	if h.Policy == nil || !h.Policy.HasLocal() && h.Tier == nil {
+		return 0, 0, nil
+	}
+	tx.Dirty(h) // for the marks of ages
+	if h.Tiered() && !h.Measured() {
+		units, err = retention.MeasureSizes(tx, h, most)
+	}
+	if err = keyspace.FirstError(err, tx.Settle(h)); err == nil {
+		nextMS, err = retention.WatchTier(tx, h, true)
+	}
+	return units + 1, nextMS, err
+}
+
 // excess is what a stream has beyond its local limits: the first hot entries with so many bytes, and those before an ID.
 type excess struct {
 	bytes  uint64
@@ -66,19 +81,4 @@ func lags(tx *store.Tx, h *store.Head, hot uint64) (bool, error) {
 	}
 	dueMS, err := retention.AgedMS(tx, h, int64(ageMS))
 	return dueMS <= tx.NowMS, err
-}
-
-// Tend is the duty of local limits. It changes no entry, so it also runs for a mirrored stream.
-func Tend(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
-	if h.Policy == nil || !h.Policy.HasLocal() && h.Tier == nil {
-		return 0, 0, nil
-	}
-	tx.Dirty(h) // for the marks of ages
-	if h.Tiered() && !h.Measured() {
-		units, err = retention.MeasureSizes(tx, h, most)
-	}
-	if err = keyspace.FirstError(err, tx.Settle(h)); err == nil {
-		nextMS, err = retention.WatchTier(tx, h, true)
-	}
-	return units + 1, nextMS, err
 }

@@ -33,18 +33,6 @@ var tierBegin = keyspace.Command{
 	Run:  store.WithTx(runTierBegin),
 }
 
-// tieredStream returns the stream at name if it belongs to the shard and has a store.TierHead, and otherwise nil.
-func tieredStream(tx *store.Tx, name []byte) (*store.Head, error) {
-	if slot := kv.Slot(name); slot < tx.FirstSlot || slot > tx.LastSlot || len(name) > keyspace.MaxKeyLen {
-		return nil, nil
-	}
-	h, _, err := tx.Stream(name)
-	if err != nil || h == nil || h.Tier == nil {
-		return nil, err
-	}
-	return h, nil
-}
-
 func runTierBegin(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	graceMS, ok := command.ParseInt(argv[3])
 	if !ok || len(argv[2]) == 0 || len(argv[2]) > cold.MaxObjectLen || tx.Level < level.Three {
@@ -212,4 +200,16 @@ func uploadPage(tx *store.Tx, h *store.Head, from, to streamid.ID) (page cold.Pa
 		page.Blocks = append(page.Blocks, b.Finish())
 	}
 	return page, err
+}
+
+// tieredStream returns the stream at name if it belongs to the shard and has a store.TierHead, and otherwise nil.
+func tieredStream(tx *store.Tx, name []byte) (*store.Head, error) {
+	if slot := kv.Slot(name); slot < tx.FirstSlot || slot > tx.LastSlot || len(name) > keyspace.MaxKeyLen {
+		return nil, nil
+	}
+	h, _, err := tx.Stream(name)
+	if err != nil || h == nil || h.Tier == nil {
+		return nil, err
+	}
+	return h, nil
 }

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"bytes"
-	"encoding/binary"
 
 	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
@@ -16,41 +15,6 @@ import (
 
 // maxPageKeys bounds the hints that one _TIERWORK looks at, due or not.
 const maxPageKeys = 16 * cold.PageItems
-
-// eachTagged calls f on the system keys with a tag of all sections, from cursor on, until f returns false or an error.
-func eachTagged(tx *store.Tx, tag byte, cursor []byte, f func(key, value []byte) (bool, error)) error {
-	return eachRange(tx, cursor, func(home uint16) (lo, hi []byte) { return keyspace.TagBounds(home, tag, tag) }, f)
-}
-
-// eachRange is eachTagged for any range of each section.
-func eachRange(tx *store.Tx, cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(key, value []byte) (bool, error)) error {
-	return eachBounds(tx, cursor, bounds, func(lo, hi []byte) (bool, error) {
-		more := true
-		err := tx.Scan(lo, hi, func(key, value []byte) (_ bool, err error) {
-			more, err = f(key, value)
-			return more, err
-		})
-		return more, err
-	})
-}
-
-// eachBounds calls f on the bounds of each section, from cursor on, until f returns false or an error. It does
-// nothing in a shard that has never had tiering.
-func eachBounds(tx *store.Tx, cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(lo, hi []byte) (bool, error)) error {
-	sys, err := tx.System()
-	more := err == nil && sys.Tiered
-	for slot := int(tx.FirstSlot); more && err == nil && slot <= int(tx.LastSlot); slot = kv.NextSection(slot) {
-		lo, hi := bounds(uint16(slot))
-		if bytes.Compare(cursor, hi) >= 0 {
-			continue
-		}
-		if bytes.Compare(cursor, lo) > 0 {
-			lo = cursor
-		}
-		more, err = f(lo, hi)
-	}
-	return err
-}
 
 // _TIERWORK graceMS cursor [LAG]: see cold.WorkCommand and cold.LagCommand.
 var tierWork = keyspace.Command{
@@ -120,37 +84,6 @@ func (p *workPage) addSection(tx *store.Tx, lo, hi []byte) (more bool, err error
 	return true, it.Error()
 }
 
-// _TIERGARBAGE graceMS cursor: see cold.GarbageCommand.
-var tierGarbage = keyspace.Command{
-	Command: command.Command{
-		Name: "_tiergarbage", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Lists the objects that no stream uses any more.",
-	},
-	Run: store.WithTx(runTierGarbage),
-}
-
-func runTierGarbage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	graceMS, ok := command.ParseInt(argv[1])
-	if !ok || graceMS < 0 {
-		return command.ErrSyntax, nil
-	}
-	page := cold.GarbagePage{NowMS: tx.NowMS}
-	old := func(home uint16) (lo, hi []byte) {
-		lo = kv.SystemKey(home, kv.SystemGarbage)
-		return lo, binary.BigEndian.AppendUint64(bytes.Clone(lo), uint64(max(tx.NowMS-graceMS+1, 0)))
-	}
-	err := eachRange(tx, argv[2], old, func(key, value []byte) (bool, error) {
-		if len(page.Objects) == cold.PageItems {
-			page.Next = bytes.Clone(key)
-			return false, nil
-		}
-		g, err := DecodeGarbage(key, value)
-		page.Objects = append(page.Objects, g)
-		return true, err
-	})
-	return page.Reply(), err
-}
-
 // _TIERSEGMENTS cursor: see cold.SegmentsCommand.
 var tierSegments = keyspace.Command{
 	Command: command.Command{
@@ -173,4 +106,39 @@ func runTierSegments(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return true, err
 	})
 	return page.Reply(), err
+}
+
+// eachTagged calls f on the system keys with a tag of all sections, from cursor on, until f returns false or an error.
+func eachTagged(tx *store.Tx, tag byte, cursor []byte, f func(key, value []byte) (bool, error)) error {
+	return eachRange(tx, cursor, func(home uint16) (lo, hi []byte) { return keyspace.TagBounds(home, tag, tag) }, f)
+}
+
+// eachRange is eachTagged for any range of each section.
+func eachRange(tx *store.Tx, cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(key, value []byte) (bool, error)) error {
+	return eachBounds(tx, cursor, bounds, func(lo, hi []byte) (bool, error) {
+		more := true
+		err := tx.Scan(lo, hi, func(key, value []byte) (_ bool, err error) {
+			more, err = f(key, value)
+			return more, err
+		})
+		return more, err
+	})
+}
+
+// eachBounds calls f on the bounds of each section, from cursor on, until f returns false or an error. It does
+// nothing in a shard that has never had tiering.
+func eachBounds(tx *store.Tx, cursor []byte, bounds func(home uint16) (lo, hi []byte), f func(lo, hi []byte) (bool, error)) error {
+	sys, err := tx.System()
+	more := err == nil && sys.Tiered
+	for slot := int(tx.FirstSlot); more && err == nil && slot <= int(tx.LastSlot); slot = kv.NextSection(slot) {
+		lo, hi := bounds(uint16(slot))
+		if bytes.Compare(cursor, hi) >= 0 {
+			continue
+		}
+		if bytes.Compare(cursor, lo) > 0 {
+			lo = cursor
+		}
+		more, err = f(lo, hi)
+	}
+	return err
 }

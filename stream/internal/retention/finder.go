@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/internal/store"
@@ -39,6 +38,10 @@ type Finder struct {
 	Looks   int // look-ups of pending entries so far
 	visits  int // units for looks at all groups so far
 }
+
+// minFinderIDs is the number of IDs from which on a finder opens iterators. An iterator is
+// dearer than a few searches.
+const minFinderIDs = 4
 
 // NewFinder returns a finder for about n IDs of h.
 func NewFinder(tx *store.Tx, h *store.Head, n int) *Finder {
@@ -183,10 +186,6 @@ func (f *Finder) chunkOf(id streamid.ID) (store.Chunk, error) {
 	return c, err
 }
 
-// minFinderIDs is the number of IDs from which on a finder opens iterators. An iterator is
-// dearer than a few searches.
-const minFinderIDs = 4
-
 // EachRising calls f on each index of ids in rising order of the IDs. again means that the
 // call before was for the same ID.
 func EachRising(ids []streamid.ID, f func(i int, again bool) error) error {
@@ -210,9 +209,4 @@ func rising(ids []streamid.ID) []int {
 		return cmp.Or(ids[i].Compare(ids[j]), cmp.Compare(i, j))
 	})
 	return order
-}
-
-// countsRemovals reports whether an entry that leaves h counts in Head.Removed.
-func countsRemovals(tx *store.Tx, h *store.Head) bool {
-	return h.GroupCount > 0 && tx.Level >= level.TrimsAreCounted
 }
