@@ -13,7 +13,7 @@ import (
 // [TRIM-MAXAGE duration] [TRIM-REFS KEEPREF | DELREF | ACKED] [FULL-BYTES bytes] [COMPACT field]
 // [LOCAL-MAXBYTES bytes] [LOCAL-MAXAGE duration]: sets how long a stream remembers
 // idempotent IDs, and how many for each producer. A change forgets all of them. The other options are Millrace's own. They
-// say which entries the stream deletes by itself; see protocol/policy.go and retention/compaction.go. OFF takes one back.
+// say which entries the stream deletes by itself; see protocol/xcfgset.go and retention/compaction.go. OFF takes one back.
 // The last two say which entries move to the bucket; see retention/local.go.
 var XCfgSet = keyspace.Command{
 	Command: command.Command{

@@ -48,7 +48,7 @@ import (
 //   - A stamp includes the value number of the root. So the partitions of a deleted stream are never taken for those of a
 //     new stream with the same name.
 //
-// partitions/page.go, ready.go and survey.go have the reads from which the router merges its replies, and protocol/router_args.go
+// partitions/page.go, ready.go and survey.go have the reads from which the router merges its replies, and package protocol
 // lends it the parsers of the commands.
 
 // PartPhase is the step that a root or a partition has reached in a change.
