@@ -3,13 +3,9 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
-	"math/bits"
 
 	"millrace/internal/base/wire"
-	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
-	"millrace/internal/kv"
-	"millrace/resp"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
@@ -81,19 +77,6 @@ type TierHead struct {
 	Upload   Upload
 }
 
-// Upload is an upload that is under way.
-//
-//	+----------------+-------------------------------------------------------------------------+
-//	| object         | only if n is not 0: from, to, deleted.from, deleted.to: short IDs       |
-//	| n uvarint, n B | rewrite u8                                                              |
-//	+----------------+-------------------------------------------------------------------------+
-type Upload struct {
-	Object   string      // empty: there is none
-	From, To streamid.ID // bound its entries, both included
-	Deleted  Span        // bounds those that were deleted since it began; 0-0: none was
-	Rewrite  bool        // whether it replaces the segment that ends with to
-}
-
 func (t *TierHead) append(b []byte) []byte {
 	for _, n := range [...]uint64{t.Number, t.Entries, t.Bytes, t.Segments, uint64(t.DeletedMS)} {
 		b = binary.AppendUvarint(b, n)
@@ -123,6 +106,19 @@ func readTier(r *keyspace.Reader) *TierHead {
 	return t
 }
 
+// print describes t, which may be nil, as a part of its head.
+func (t *TierHead) print() string {
+	if t == nil {
+		return ""
+	}
+	text := fmt.Sprintf(" tier=[number=%d entries=%d bytes=%d segments=%d from=%v firstEnd=%v last=%v deletedMS=%d rewriteFrom=%v wanted=%t draining=%t]",
+		t.Number, t.Entries, t.Bytes, t.Segments, t.From, t.FirstEnd, t.Last, t.DeletedMS, t.RewriteFrom, t.Wanted, t.Draining)
+	if u := &t.Upload; u.Object != "" {
+		text += fmt.Sprintf(" upload=[%q %v…%v deleted=%v…%v rewrite=%t]", u.Object, u.From, u.To, u.Deleted.From, u.Deleted.To, u.Rewrite)
+	}
+	return text
+}
+
 // HasCold reports whether h has cold entries, or had some when the command began.
 func (h *Head) HasCold() bool { return h.Tier != nil && h.Tier.Number != 0 }
 
@@ -148,123 +144,8 @@ func (h *Head) ColdPart() *TierHead {
 // noTier is never changed.
 var noTier TierHead
 
-// WantUpload asks the leader to begin an upload of h.
-func (tx *Tx) WantUpload(h *Head) error {
-	if h.Tier == nil {
-		h.Tier = new(TierHead)
-	}
-	if h.Tier.Wanted {
-		return nil
-	}
-	h.Tier.Wanted = true
-	tx.State.Sys.Tiered, tx.State.Sys.Dirty = true, true
-	return tx.NoteTier(h)
-}
-
-// NoteTier stores a change of h.tier that may matter to the leader. h.tier is nil afterwards if nothing is left in it.
-func (tx *Tx) NoteTier(h *Head) error {
-	tx.QueueFlush(&h.Key)
-	err := tx.PutHint(h)
-	if *h.Tier == (TierHead{}) {
-		h.Tier = nil
-	}
-	return err
-}
-
 // A hint tells the leader that a stream has work for it. Its key is a system key of the section, with the tag
 // kv.SystemTierHint and the name. The value is a uvarint: TierHead.DeletedMS if only a rewrite is due, and otherwise 0.
 
-func (tx *Tx) hintKey(name []byte) []byte {
-	return append(kv.SystemKey(tx.Home(name), kv.SystemTierHint), name...)
-}
-
-// Hint returns the value of the hint of t, or nil if it needs none.
-func (t *TierHead) Hint() []byte {
-	switch {
-	case t.Wanted || t.Upload.Object != "":
-		return []byte{0}
-	case t.DeletedMS != 0:
-		return binary.AppendUvarint(nil, uint64(t.DeletedMS))
-	}
-	return nil
-}
-
-// PutHint writes or deletes the hint of h.
-func (tx *Tx) PutHint(h *Head) (err error) {
-	if h.Tier == nil {
-		return nil
-	}
-	if value := h.Tier.Hint(); value != nil {
-		err = tx.Batch.Set(tx.hintKey(h.Name), value)
-	} else {
-		err = tx.Batch.Delete(tx.hintKey(h.Name))
-	}
-	if err != nil {
-		return fmt.Errorf("write the hint of %q: %w", h.Name, err)
-	}
-	return nil
-}
-
-// DropHint deletes the hint of h, which loses its name.
-func (tx *Tx) DropHint(h *Head) error {
-	if h.Tier == nil || h.Tier.Hint() == nil {
-		return nil
-	}
-	return tx.Batch.Delete(tx.hintKey(h.Name))
-}
-
-// SpanOf returns the IDs of a row.
-func SpanOf(row *cold.Row) Span { return Span{row.First, row.Last} }
-
 // UsesBucket reports whether h has cold entries, or an upload that is under way.
 func (h *Head) UsesBucket() bool { return h.HasCold() || h.Tier != nil && h.Tier.Upload.Object != "" }
-
-func (u *Upload) Reply() resp.Value {
-	return (&cold.Upload{From: u.From, To: u.To, Rewrite: u.Rewrite}).Reply()
-}
-
-// Measured reports whether the sizes of all chunks of h are counted.
-func (h *Head) Measured() bool { return h.Policy != nil && h.Policy.Sizes.Complete() }
-
-// EndUpload forgets the upload of h, and returns its record. The caller calls NoteTier.
-func (tx *Tx) EndUpload(h *Head) (cold.Segment, error) {
-	key := tx.UploadKey(h)
-	h.Tier.Upload = Upload{}
-	value, _, err := tx.KV.Get(key)
-	if err != nil {
-		return cold.Segment{}, fmt.Errorf("read the upload of %q: %w", h.Name, err)
-	}
-	s, err := DecodeSegment(key, value)
-	return s, keyspace.FirstError(err, tx.Batch.Delete(key))
-}
-
-// AbandonUpload puts the object of the upload of h, if there is one, on the garbage list. The caller calls NoteTier.
-func (tx *Tx) AbandonUpload(h *Head) error {
-	if h.Tier.Upload.Object == "" {
-		return nil
-	}
-	s, err := tx.EndUpload(h)
-	if err != nil {
-		return err
-	}
-	h.Tier.Wanted = true
-	return tx.putGarbageNow(h, &s)
-}
-
-// NoteDeleted widens u.deleted for the hot entry id.
-func (u *Upload) NoteDeleted(id streamid.ID) {
-	switch d := &u.Deleted; {
-	case u.To.Less(id):
-	case d.To.IsZero():
-		*d = Span{id, id}
-	default:
-		*d = Span{streamid.Lesser(d.From, id), streamid.Greater(d.To, id)}
-	}
-}
-
-// ShareOf returns n * part / whole. part is at most whole, which is not zero.
-func ShareOf(n, part, whole uint64) uint64 {
-	hi, lo := bits.Mul64(n, part)
-	q, _ := bits.Div64(hi, lo, whole)
-	return q
-}

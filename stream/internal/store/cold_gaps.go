@@ -43,6 +43,17 @@ func DecodeGaps(value []byte) (Gaps, error) {
 	return g, r.Err("gaps", nil)
 }
 
+func (g *Gaps) Print() string {
+	if g.None() {
+		return "all deleted"
+	}
+	text := fmt.Appendf(nil, "live=%v…%v", g.Live.From, g.Live.To)
+	for _, s := range g.Between {
+		text = fmt.Appendf(text, " (%v %v)", s.From, s.To)
+	}
+	return string(text)
+}
+
 // None reports whether all entries of the block are deleted.
 func (g *Gaps) None() bool { return g.Live.To.IsZero() }
 
@@ -77,6 +88,9 @@ func (g *Gaps) cut(before, after streamid.ID) {
 }
 
 func gapsKey(h *Head, last streamid.ID) []byte { return last.AppendBytes(h.NamedKey(KindGaps, nil)) }
+
+// SpanOf returns the IDs of a row.
+func SpanOf(row *cold.Row) Span { return Span{row.First, row.Last} }
 
 // GapsOf returns the gaps of a block of h. They may share their memory with tx.changedGaps.
 func (tx *Tx) GapsOf(h *Head, row *cold.Row) (Gaps, error) {

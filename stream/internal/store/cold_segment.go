@@ -32,8 +32,6 @@ func (tx *Tx) segmentKey(h *Head, last streamid.ID) []byte {
 	return SegmentKey(tx.Home(h.Name), h.Tier.Number, last)
 }
 
-func (tx *Tx) UploadKey(h *Head) []byte { return SegmentKey(tx.Home(h.Name), h.Number, streamid.ID{}) }
-
 func DecodeSegment(key, value []byte) (cold.Segment, error) {
 	s, err := cold.DecodeSegment(value)
 	if err != nil {

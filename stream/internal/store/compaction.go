@@ -2,6 +2,7 @@ package store
 
 import (
 	"crypto/sha256"
+	"fmt"
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
@@ -31,6 +32,11 @@ func (c *Compaction) append(b []byte) []byte {
 
 func readCompaction(r *keyspace.Reader) Compaction {
 	return Compaction{Field: string(r.Bytes()), Keys: r.Uvarint(), Walking: r.U8() != 0, Sweeping: r.U8() != 0, Walk: protocol.ReadShortID(r), Sweep: protocol.ReadShortID(r)}
+}
+
+func (c *Compaction) print() string {
+	return fmt.Sprintf(" compaction={field:%s keys:%d walking:%t sweeping:%t walk:%s sweep:%s}",
+		c.Field, c.Keys, c.Walking, c.Sweeping, printHalves(c.Walk, " "), printHalves(c.Sweep, " "))
 }
 
 // CompactionWaits reports whether TRIM-REFS ACKED keeps h from being compacted. So do cold entries, which a partition

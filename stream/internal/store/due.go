@@ -5,7 +5,6 @@ import (
 
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -97,11 +96,4 @@ func (tx *Tx) SetDue(h *Head, dutiesMS, reclaimMS int64) error {
 		return nil
 	}
 	return tx.AddTime(kv.SystemAgenda, h.Name, to)
-}
-
-// Count counts an event n times. A read counts nothing.
-func (tx *Tx) Count(e protocol.Event, n uint64) {
-	if tx.State != nil && tx.State.Events != nil && n > 0 {
-		tx.State.Events[e].Add(n)
-	}
 }

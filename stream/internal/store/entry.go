@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 
 	"millrace/internal/keyspace"
 	"millrace/resp"
+	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -54,12 +56,42 @@ import (
 // entry, where no iterator starts.
 const RangeDeleteMin = 1024
 
+// Span is a range of IDs, both included.
+type Span struct{ From, To streamid.ID }
+
+// Meets reports whether s and o have an ID in common, and covers whether s has all of o.
+func (s Span) Meets(o Span) bool {
+	return !streamid.Lesser(s.To, o.To).Less(streamid.Greater(s.From, o.From))
+}
+
+func (s Span) Covers(o Span) bool { return !o.From.Less(s.From) && !s.To.Less(o.To) }
+
 // appendEntryEnd appends the deadline of an entry to its value. Zero means that it has none.
 func appendEntryEnd(dst []byte, endMS int64) []byte {
 	if endMS == 0 {
 		return dst
 	}
 	return binary.AppendUvarint(dst, uint64(endMS))
+}
+
+// EntryFields yields the fields and values in the record of an entry.
+func EntryFields(raw []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(field, value []byte) bool) {
+		r := keyspace.NewReader(raw)
+		for n := r.Uvarint(); n > 0 && !r.Bad && yield(r.Bytes(), r.Bytes()); n-- {
+		}
+	}
+}
+
+// EndOf returns the deadline in the record of an entry, or zero.
+func EndOf(raw []byte) int64 {
+	r := keyspace.NewReader(raw)
+	for range 2 * r.Uvarint() {
+		if r.Bytes(); r.Bad {
+			return 0
+		}
+	}
+	return protocol.ReadEnd(&r)
 }
 
 // idArenaBytes is the size of one buffer of NewID.
@@ -228,20 +260,4 @@ func (tx *Tx) WalkEntries(h *Head, from, to streamid.ID, reverse bool, f func(id
 	}
 	// A value that could not be read is empty, and the iterator's error says why.
 	return keyspace.FirstError(it.Close(), err)
-}
-
-// ReplySize counts the memory of a reply that has a row for each group, consumer or pending entry.
-type ReplySize struct{ Left int }
-
-// Add counts a row. It returns keyspace.ErrReplySize if the reply is too large with it.
-func (s *ReplySize) Add(row *resp.Value) error {
-	return s.Take(keyspace.ValueBytes + keyspace.ReplyMemory(row))
-}
-
-// Take is add for n bytes.
-func (s *ReplySize) Take(n int) error {
-	if s.Left -= n; s.Left < 0 {
-		return keyspace.ErrReplySize
-	}
-	return nil
 }

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"math/bits"
 
-	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -66,54 +64,6 @@ func (tx *Tx) holesOf(h *Head, last streamid.ID) (Holes, error) {
 	return DecodeHoles(value)
 }
 
-// Erase deletes the stored entry id, which is live. The caller updates the counts and the ends of the stream.
-// erase moves Head.First if id is there and the next live entry is in the same block.
-func (c *EntryCursor) Erase(id streamid.ID) error {
-	tx, h := c.Tx, c.H
-	h.Spared.Front = nil
-	if h.IsCold(id) {
-		return c.eraseCold(id)
-	}
-	if h.Tier != nil {
-		h.Tier.Upload.NoteDeleted(id)
-	}
-	if h.Open != nil && h.Open.Spans(id) {
-		if err := tx.Seal(h); err != nil {
-			return err
-		}
-	}
-	if h.Span.None() {
-		return tx.Batch.Delete(tx.IDKey(h, KindEntry, id))
-	}
-	if err := c.findStored(id); err != nil {
-		return err
-	}
-	it := c.it
-	if it.Alone() {
-		return tx.Batch.Delete(tx.IDKey(h, KindEntry, id))
-	}
-	b, last := it.In, it.In.Last()
-	if it.modified != h.Modified {
-		var err error
-		if it.Holes, err = tx.holesOf(h, last); err != nil {
-			return err
-		}
-	}
-	live, _ := b.search(h.First)
-	for live < len(b.IDs) && (live == it.At || it.Holes.Has(live)) {
-		live++
-	}
-	switch {
-	case live == len(b.IDs):
-		return tx.DropBlock(h, last, it.Holes)
-	case id == h.First:
-		h.First = b.IDs[live]
-		return tx.ReclaimLater(h)
-	}
-	it.Holes.Set(it.At)
-	return tx.PutHoles(h, last, it.Holes)
-}
-
 // DropBlock deletes the block that ends with last, and has the holes d.
 func (tx *Tx) DropBlock(h *Head, last streamid.ID, d Holes) error {
 	if d != (Holes{}) {
@@ -129,28 +79,6 @@ func (tx *Tx) PutHoles(h *Head, last streamid.ID, d Holes) error {
 	return keyspace.FirstError(tx.Batch.Set(tx.IDKey(h, KindHoles, last), d.append(value[:0])), tx.ReclaimLater(h))
 }
 
-// findStored moves c.it to the entry id, which is live and in no open block.
-func (c *EntryCursor) findStored(id streamid.ID) error {
-	if c.it != nil && c.it.find(id) && c.it.In == &c.it.Decoded {
-		return nil
-	}
-	if err := c.Close(); err != nil { // it may be older than the block
-		return err
-	}
-	ok, err := c.find(id)
-	if err == nil && !ok {
-		err = fmt.Errorf("stream: the entry %v of %q is not stored", id, c.H.Name)
-	}
-	return err
-}
-
-// Erased tells c that Head.Modified has changed only for its own deletion, so that the holes it knows are current.
-func (c *EntryCursor) Erased() {
-	if c.it != nil {
-		c.it.modified = c.H.Modified
-	}
-}
-
 // dropEmptied deletes the holes of the blocks that the command has deleted. They stay until it ends, because an iterator that
 // was opened before still finds such a block, and must not show entries that earlier commands deleted.
 func (tx *Tx) dropEmptied() error {
@@ -161,174 +89,4 @@ func (tx *Tx) dropEmptied() error {
 	}
 	tx.emptied = nil
 	return nil
-}
-
-// Deleted entries can stay stored: in a block that has live ones, or before Head.First (trim_deferred.go). From
-// level 3 on, the first such entry puts its stream on the agenda, and Tx.Reclaim removes all of them. The delay lets a
-// queue delete whole blocks, which need not be written again.
-
-const (
-	ReclaimDelayMS = 30_000
-	// rewriteUnits are the units of a duty for a block that it writes again: those of a stream allow 1 MiB.
-	rewriteUnits = 16
-)
-
-// garbageHead is the part of a head about deleted entries that are still stored.
-//
-//	+---------------+----------------------+
-//	| DueMS uvarint | from, to: short IDs  |
-//	+---------------+----------------------+
-type garbageHead struct {
-	DueMS int64 // when reclaim begins; zero: there is nothing to do
-	// From and to bound the keys of holes, both included; 0-0: there are none. The holes of a block that a trim has
-	// removed stay until reclaim finds them.
-	From, To streamid.ID
-}
-
-func (g *garbageHead) append(b []byte) []byte {
-	return g.To.AppendShort(g.From.AppendShort(binary.AppendUvarint(b, uint64(g.DueMS))))
-}
-
-func readGarbage(r *keyspace.Reader) garbageHead {
-	return garbageHead{DueMS: int64(r.Uvarint()), From: protocol.ReadShortID(r), To: protocol.ReadShortID(r)}
-}
-
-// MayHaveHoles reports whether the block that ends with last is within the bounds.
-func (g *garbageHead) MayHaveHoles(last streamid.ID) bool {
-	return !last.Less(g.From) && !g.To.Less(last)
-}
-
-// noteHoles widens the bounds for the block that ends with last.
-func (g *garbageHead) noteHoles(last streamid.ID) {
-	if g.To.IsZero() || last.Less(g.From) {
-		g.From = last
-	}
-	g.To = streamid.Greater(g.To, last)
-}
-
-// ReclaimLater makes sure that reclaim will run for h.
-func (tx *Tx) ReclaimLater(h *Head) error {
-	if h.Garbage.DueMS != 0 || tx.Level < level.Three {
-		return nil
-	}
-	return tx.SetReclaim(h, tx.NowMS+ReclaimDelayMS)
-}
-
-// SetReclaim makes reclaim due for h at AtMS. Zero means never.
-func (tx *Tx) SetReclaim(h *Head, atMS int64) error { return tx.SetDue(h, h.AgendaMS, atMS) }
-
-// Reclaim removes the deleted entries of h from the key space. It counts units as a duty does. No
-// command sees a change, so it also runs for a mirrored stream.
-func (tx *Tx) Reclaim(h *Head, most int) (units int, err error) {
-	if err := keyspace.FirstError(tx.EndCommand(), tx.Seal(h)); err != nil {
-		return 0, err
-	}
-	units = int(min(h.Trimmed.Count, tx.RangeMin()))
-	if err := tx.DropTrimmed(h, tx.RangeMin()); err != nil || h.Span.None() {
-		return units, err
-	}
-	if tx.NoSpace { // a block that is written again takes room before it frees any
-		return units, tx.ReclaimLater(h)
-	}
-	n, err := tx.rewriteHoled(h, most-units)
-	switch units += n; {
-	case err != nil:
-		return units, err
-	case !h.Garbage.To.IsZero():
-		return units, tx.SetReclaim(h, tx.NowMS)
-	case h.Length == 0:
-		return units, nil
-	}
-	return units + rewriteUnits, tx.rewriteBlockOf(h, h.First)
-}
-
-// rewriteHoled writes the first blocks with holes again, for about most units, and narrows the bounds of the holes.
-func (tx *Tx) rewriteHoled(h *Head, most int) (units int, err error) {
-	g := &h.Garbage
-	if g.To.IsZero() {
-		return 0, nil
-	}
-	var lasts []streamid.ID
-	lo, hi := h.IDSpan(KindHoles, g.From, g.To)
-	next := streamid.ID{}
-	err = tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
-		last := IDOfKey(key)
-		if units >= max(most, 1) {
-			next = last
-			return false, nil
-		}
-		lasts = append(lasts, last)
-		if units++; h.Length > 0 && !last.Less(h.First) {
-			units += rewriteUnits
-		}
-		return true, nil
-	})
-	for _, last := range lasts {
-		if err == nil && h.Length > 0 && !last.Less(h.First) {
-			err = tx.rewriteBlockOf(h, last)
-		} else if err == nil {
-			err = tx.Batch.Delete(tx.IDKey(h, KindHoles, last))
-		}
-	}
-	if g.From = next; next.IsZero() {
-		g.To = streamid.ID{}
-	}
-	return units, err
-}
-
-// rewriteBlockOf replaces the block that spans id by its live entries, if it has others. They get blocks of at most
-// half as many entries, so that no entry is written more than eight times, however slowly its neighbours are deleted.
-func (tx *Tx) rewriteBlockOf(h *Head, id streamid.ID) (err error) {
-	if h.IsCold(id) {
-		return nil
-	}
-	it, err := tx.EntryIter(h, h.HotFrom(), streamid.Max)
-	if err != nil {
-		return err
-	}
-	defer func() { err = keyspace.FirstError(err, it.Close()) }()
-	it.Place(id)
-	if it.In != &it.Decoded || !it.Decoded.Spans(id) {
-		return keyspace.FirstError(it.Err, fmt.Errorf("stream: no block of %q spans %v", h.Name, id))
-	}
-	old := &it.Decoded
-	if it.Alone() || it.Holes == (Holes{}) && !old.IDs[0].Less(h.First) {
-		return nil
-	}
-	h.Spared.Front = nil
-	var live Block
-	for i, id := range old.IDs {
-		if !id.Less(h.First) && !it.Holes.Has(i) {
-			live.Add(id, old.Values[i])
-		}
-	}
-	err = tx.Batch.Delete(tx.BlockKey(h, old.Last()))
-	if it.Holes != (Holes{}) {
-		err = keyspace.FirstError(err, tx.Batch.Delete(tx.IDKey(h, KindHoles, old.Last())))
-	}
-	for at, half := 0, len(old.IDs)/2; at < len(live.IDs) && err == nil; at += half {
-		end := min(at+half, len(live.IDs))
-		err = tx.State.Open.Write(tx.Batch, h, Block{live.IDs[at:end], live.Values[at:end]})
-	}
-	return err
-}
-
-// ClearAfter removes deleted entries and holes beyond last, which no live entry is beyond, because new entries may get
-// their IDs. For example, after XDEL of 3-0 from the block 1-0, 3-0 and XSETID to 1-0, the entry 2-0 would lie inside that block.
-func (tx *Tx) ClearAfter(h *Head, last streamid.ID) error {
-	g := &h.Garbage
-	if !last.Less(g.To) {
-		return nil
-	}
-	if h.Length > 0 && h.Open == nil {
-		if err := tx.rewriteBlockOf(h, h.LastEntry); err != nil {
-			return err
-		}
-	}
-	_, lo := h.IDSpan(KindHoles, last, last)
-	_, hi := h.IDSpan(KindHoles, g.To, g.To)
-	if g.To = last; last.Less(g.From) {
-		g.From, g.To = streamid.ID{}, streamid.ID{}
-	}
-	return tx.Batch.DeleteRange(lo, hi)
 }

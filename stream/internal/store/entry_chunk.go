@@ -80,6 +80,10 @@ func DecodeChunk(first streamid.ID, b []byte) (Chunk, error) {
 	return c, r.Err("chunk "+first.String(), nil)
 }
 
+func (c *Chunk) Print() string {
+	return fmt.Sprintf("last=%v total=%d live=%d bytes=%d fields=%016x", c.Last, c.Total, c.Live, c.Bytes, c.Fields)
+}
+
 // full reports whether an entry whose fields and values have size bytes needs a new chunk.
 // The rule is Redis's: streamAppendItem in redis src/t_stream.c.
 func (c *Chunk) full(size, maxEntries, maxBytes uint64) bool {

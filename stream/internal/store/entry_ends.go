@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -52,6 +53,14 @@ func readEnds(r *keyspace.Reader) (e EndsHead) {
 	return e
 }
 
+func (e *EndsHead) print() string {
+	return fmt.Sprintf(" ends={count:%d first:%s sweep:%s again:%t}", e.Count, e.First.print(), e.Sweep.print(), e.Again)
+}
+
+func (e EntryEnd) print() string {
+	return fmt.Sprintf("{atMS:%d id:%s}", e.AtMS, printHalves(e.ID, " "))
+}
+
 // Less reports whether the key of e is before that of o.
 func (e EntryEnd) Less(o EntryEnd) bool {
 	return e.AtMS < o.AtMS || e.AtMS == o.AtMS && e.ID.Less(o.ID)
@@ -76,17 +85,6 @@ func (h *Head) EndsFrom(e EntryEnd) (lo, hi []byte) {
 	return e.Key(h), append(slices.Clone(h.Prefix), KindEnd+1)
 }
 
-// EndOf returns the deadline in the record of an entry, or zero.
-func EndOf(raw []byte) int64 {
-	r := keyspace.NewReader(raw)
-	for range 2 * r.Uvarint() {
-		if r.Bytes(); r.Bad {
-			return 0
-		}
-	}
-	return protocol.ReadEnd(&r)
-}
-
 // Over reports whether an entry has a deadline that has passed.
 func (e *EndsHead) Over(raw []byte, nowMS int64) bool {
 	if e.Count == 0 || e.First.AtMS > nowMS {
@@ -94,6 +92,11 @@ func (e *EndsHead) Over(raw []byte, nowMS int64) bool {
 	}
 	atMS := EndOf(raw)
 	return atMS != 0 && atMS <= nowMS
+}
+
+// Ended reports whether the entry with the record raw counts as deleted, because its time is over. _DUE deletes it soon.
+func (tx *Tx) Ended(h *Head, raw []byte) bool {
+	return tx.Level >= level.Three && h.Ends.Over(raw, tx.NowMS)
 }
 
 // addEnd notes that the entry id of h, which is new, ends at AtMS.

@@ -108,38 +108,6 @@ type Group struct {
 	Gone    bool                 // destroyed: flush must not write it again
 }
 
-// Consumer is a member of a group.
-//
-//	+---------+-------------------------------------------------------------------+
-//	| version | cid uvarint | SeenMS varint | ActiveMS varint | pending uvarint     |
-//	| u8 = 1  | MinOwned 16 | loose uvarint | name: length uvarint, bytes            |
-//	+---------+-------------------------------------------------------------------+
-//
-// 16 is added to the version if ReadResults (group_results.go) follow, and 32 if a hand (group_hand.go) ends the record.
-type Consumer struct {
-	Name     []byte
-	CID      uint64
-	SeenMS   int64       // its last attempt to read or claim
-	ActiveMS int64       // its last successful read or claim; -1: never
-	Pending  uint64      // number of pending entries that it owns
-	MinOwned streamid.ID // lower bound of their runs
-	Loose    uint64      // deletions of such runs since MinOwned was last exact; see keyspace.MaxLoose
-	dirty    bool        // whether flush has to write it
-	gone     bool        // deleted: flush must not write it again
-
-	Results ReadResults // of its latest reads
-	Hand    hand
-}
-
-// PendingEntry describes an entry that was delivered and is not yet acknowledged. Entries with
-// the same description can share a run; see pending_run_format.go.
-type PendingEntry struct {
-	CID           uint64 // number of the owner; zero: XNACK released it, and it has none
-	Time          uint64 // last delivery, in ms; of a released entry: its number among the released
-	Deliveries    uint64
-	protocol.Turn // zero unless the group has a retry policy
-}
-
 // The versions of the records. Groups with a retry policy, and their runs, have greater ones.
 const (
 	groupVersion, groupVersionMore = 3, 4
@@ -246,76 +214,4 @@ func DecodeGroup(name, b []byte) (*Group, error) {
 		g.Misses = readMissCount(&r)
 	}
 	return g, keyspace.FirstError(err, r.Err("group", name))
-}
-
-func (c *Consumer) Encode() []byte {
-	b := make([]byte, 0, 64+len(c.Name)+c.Results.size())
-	b = append(b, consumerVersion)
-	b = binary.AppendUvarint(b, c.CID)
-	b = binary.AppendVarint(b, c.SeenMS)
-	b = binary.AppendVarint(b, c.ActiveMS)
-	b = binary.AppendUvarint(b, c.Pending)
-	b = c.MinOwned.AppendBytes(b)
-	b = binary.AppendUvarint(b, c.Loose)
-	b = wire.AppendBytes(b, c.Name)
-	if !c.Results.IsZero() {
-		b[0] |= consumerResults
-		b = c.Results.append(b)
-	}
-	if c.Hand != (hand{}) {
-		b[0] |= consumerHand
-		b = c.Hand.append(b)
-	}
-	return b
-}
-
-func DecodeConsumer(b []byte) (*Consumer, error) {
-	r := keyspace.NewReader(b)
-	v := r.U8()
-	if v&^(consumerResults|consumerHand) != consumerVersion {
-		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
-	}
-	c := &Consumer{CID: r.Uvarint(), SeenMS: r.Varint(), ActiveMS: r.Varint(), Pending: r.Uvarint(), MinOwned: protocol.ReadID(&r), Loose: r.Uvarint()}
-	c.Name = append([]byte(nil), r.Bytes()...)
-	if v&consumerResults != 0 {
-		c.Results = readReadResults(&r)
-	}
-	if v&consumerHand != 0 {
-		c.Hand = readHand(&r)
-	}
-	return c, r.Err("consumer", c.Name)
-}
-
-// flush writes the changed runs and consumers of g, and g itself when it was changed, into b.
-func (g *Group) flush(b kv.Batch, prefix []byte) error {
-	if !g.Gone {
-		if err := keyspace.FirstError(g.flushRuns(b, prefix), g.flushTable(b, prefix)); err != nil {
-			return err
-		}
-	}
-	var key []byte
-	for _, c := range g.changed {
-		c.dirty = false
-		if c.gone || g.Gone {
-			continue
-		}
-		key = AppendConsumerKey(key[:0], prefix, g.GID, c.CID)
-		if err := b.Set(key, c.Encode()); err != nil {
-			return err
-		}
-	}
-	clear(g.changed)
-	g.changed = g.changed[:0]
-	if !g.dirty || g.Gone {
-		return nil
-	}
-	g.dirty = false
-	return b.Set(AppendGroupKey(key[:0], prefix, g.Name), g.Encode())
-}
-
-// CopiedExactly reports whether a mirror copies the pending entries of g. Without retries nothing would take them from the workers
-// that are lost with the source. So the copy of such a group has none, and stands before the oldest one.
-func (g *Group) CopiedExactly() bool {
-	p := g.Retry
-	return p != nil && (p.AckTimeoutMS > 0 || len(p.BackoffMS) > 0 || p.MaxDeliveries > 0)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/internal/keyspace"
+	"millrace/internal/kv"
 	"millrace/resp"
 	"millrace/stream/streamid"
 )
@@ -113,26 +114,6 @@ func (tx *Tx) ListGroups(h *Head) ([]*Group, error) {
 	return all, nil
 }
 
-// ScanHot is Tx.Scan for records that every batch writes again. The key space may keep
-// thousands of old versions of such a key for a while. A step of the iterator would cross
-// them all, so ScanHot searches for the next key instead.
-func (tx *Tx) ScanHot(lo, hi []byte, f func(key, value []byte) (bool, error)) (err error) {
-	it, err := tx.KV.Iter(lo, hi)
-	if err != nil {
-		return err
-	}
-	defer func() { err = keyspace.FirstError(err, it.Close()) }()
-	next := append([]byte(nil), lo...)
-	for it.SeekGE(next) {
-		more, err := f(it.Key(), it.Value())
-		if err != nil || !more {
-			return err
-		}
-		next = append(append(next[:0], it.Key()...), 0)
-	}
-	return it.Error()
-}
-
 // ChangedGroup marks g as changed, so that FlushKeys writes it.
 func (tx *Tx) ChangedGroup(h *Head, g *Group) {
 	tx.Dirty(h)
@@ -143,6 +124,33 @@ func (tx *Tx) ChangedGroup(h *Head, g *Group) {
 		g.dirty = true
 		h.changed = append(h.changed, g)
 	}
+}
+
+// flush writes the changed runs and consumers of g, and g itself when it was changed, into b.
+func (g *Group) flush(b kv.Batch, prefix []byte) error {
+	if !g.Gone {
+		if err := keyspace.FirstError(g.flushRuns(b, prefix), g.flushTable(b, prefix)); err != nil {
+			return err
+		}
+	}
+	var key []byte
+	for _, c := range g.changed {
+		c.dirty = false
+		if c.gone || g.Gone {
+			continue
+		}
+		key = AppendConsumerKey(key[:0], prefix, g.GID, c.CID)
+		if err := b.Set(key, c.Encode()); err != nil {
+			return err
+		}
+	}
+	clear(g.changed)
+	g.changed = g.changed[:0]
+	if !g.dirty || g.Gone {
+		return nil
+	}
+	g.dirty = false
+	return b.Set(AppendGroupKey(key[:0], prefix, g.Name), g.Encode())
 }
 
 // CreateGroup creates a group in h, which must not have one of that name.

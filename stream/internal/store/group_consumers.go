@@ -7,10 +7,73 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
+	"millrace/resp"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
+
+// Consumer is a member of a group.
+//
+//	+---------+-------------------------------------------------------------------+
+//	| version | cid uvarint | SeenMS varint | ActiveMS varint | pending uvarint     |
+//	| u8 = 1  | MinOwned 16 | loose uvarint | name: length uvarint, bytes            |
+//	+---------+-------------------------------------------------------------------+
+//
+// 16 is added to the version if ReadResults (group_results.go) follow, and 32 if a hand (group_hand.go) ends the record.
+type Consumer struct {
+	Name     []byte
+	CID      uint64
+	SeenMS   int64       // its last attempt to read or claim
+	ActiveMS int64       // its last successful read or claim; -1: never
+	Pending  uint64      // number of pending entries that it owns
+	MinOwned streamid.ID // lower bound of their runs
+	Loose    uint64      // deletions of such runs since MinOwned was last exact; see keyspace.MaxLoose
+	dirty    bool        // whether flush has to write it
+	gone     bool        // deleted: flush must not write it again
+
+	Results ReadResults // of its latest reads
+	Hand    hand
+}
+
+func (c *Consumer) Encode() []byte {
+	b := make([]byte, 0, 64+len(c.Name)+c.Results.size())
+	b = append(b, consumerVersion)
+	b = binary.AppendUvarint(b, c.CID)
+	b = binary.AppendVarint(b, c.SeenMS)
+	b = binary.AppendVarint(b, c.ActiveMS)
+	b = binary.AppendUvarint(b, c.Pending)
+	b = c.MinOwned.AppendBytes(b)
+	b = binary.AppendUvarint(b, c.Loose)
+	b = wire.AppendBytes(b, c.Name)
+	if !c.Results.IsZero() {
+		b[0] |= consumerResults
+		b = c.Results.append(b)
+	}
+	if c.Hand != (hand{}) {
+		b[0] |= consumerHand
+		b = c.Hand.append(b)
+	}
+	return b
+}
+
+func DecodeConsumer(b []byte) (*Consumer, error) {
+	r := keyspace.NewReader(b)
+	v := r.U8()
+	if v&^(consumerResults|consumerHand) != consumerVersion {
+		return nil, fmt.Errorf("stream: consumer record has version %d: not known here", v)
+	}
+	c := &Consumer{CID: r.Uvarint(), SeenMS: r.Varint(), ActiveMS: r.Varint(), Pending: r.Uvarint(), MinOwned: protocol.ReadID(&r), Loose: r.Uvarint()}
+	c.Name = append([]byte(nil), r.Bytes()...)
+	if v&consumerResults != 0 {
+		c.Results = readReadResults(&r)
+	}
+	if v&consumerHand != 0 {
+		c.Hand = readHand(&r)
+	}
+	return c, r.Err("consumer", c.Name)
+}
 
 // Consumer returns the consumer of g with this name, or nil. A caller that changes it
 // also calls tx.changedConsumer.
@@ -144,6 +207,22 @@ func (tx *Tx) DeleteConsumer(h *Head, g *Group, c *Consumer) error {
 
 // ConsumerBytes is about the memory of a decoded consumer and of its row in a reply, without its name.
 const ConsumerBytes = 128 + 10*keyspace.ValueBytes
+
+// ReplySize counts the memory of a reply that has a row for each group, consumer or pending entry.
+type ReplySize struct{ Left int }
+
+// Add counts a row. It returns keyspace.ErrReplySize if the reply is too large with it.
+func (s *ReplySize) Add(row *resp.Value) error {
+	return s.Take(keyspace.ValueBytes + keyspace.ReplyMemory(row))
+}
+
+// Take is add for n bytes.
+func (s *ReplySize) Take(n int) error {
+	if s.Left -= n; s.Left < 0 {
+		return keyspace.ErrReplySize
+	}
+	return nil
+}
 
 // ListConsumers returns all consumers of g in the order of their names. The caller must
 // not change them, because those that are decoded here are not kept in g. Each costs a unit. They

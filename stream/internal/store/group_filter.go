@@ -2,21 +2,11 @@ package store
 
 import (
 	"errors"
-	"iter"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/lang/filter"
 	"millrace/stream/streamid"
 )
-
-// EntryFields yields the fields and values in the record of an entry.
-func EntryFields(raw []byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(field, value []byte) bool) {
-		r := keyspace.NewReader(raw)
-		for n := r.Uvarint(); n > 0 && !r.Bad && yield(r.Bytes(), r.Bytes()); n-- {
-		}
-	}
-}
 
 func (g *Group) Filters() bool { return g.Retry != nil && g.Retry.Filter != "" }
 

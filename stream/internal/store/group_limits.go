@@ -2,6 +2,8 @@ package store
 
 import (
 	"encoding/binary"
+	"fmt"
+	"strings"
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
@@ -79,20 +81,42 @@ func readLimitUsage(r *keyspace.Reader) LimitUsage {
 	return u
 }
 
+// print shows the parts of u that are set.
+func (u *LimitUsage) print() string {
+	var parts []string
+	if u.Ownerless != 0 {
+		parts = append(parts, fmt.Sprintf("ownerless:%d", u.Ownerless))
+	}
+	for _, s := range u.Window {
+		parts = append(parts, fmt.Sprintf("window:{atMS:%d,count:%d}", s.AtMS, s.Count))
+	}
+	for kind, l := range u.Loans {
+		if l != (protocol.Loan{}) {
+			parts = append(parts, fmt.Sprintf("loan:{kind:%d,lent:%d,first:%d,excess:%d,wanted:%d,grownMS:%d,askedMS:%d}",
+				kind, l.Lent, l.First, l.Excess, l.Wanted, l.GrownMS, l.AskedMS))
+		}
+	}
+	if u.Timeouts.NextMS != 0 {
+		parts = append(parts, "timeouts:"+u.Timeouts.print())
+	}
+	if u.Allowances != (allowances{}) {
+		parts = append(parts, "allowances:"+u.Allowances.print())
+	}
+	if u.Ledger.Number != 0 {
+		parts = append(parts, "ledger:"+u.Ledger.print())
+	}
+	if u.RecountMS != 0 {
+		parts = append(parts, fmt.Sprintf("recountMS:%d", u.RecountMS))
+	}
+	return strings.Join(parts, ",")
+}
+
 // Limits returns the limits of g.
 func (g *Group) Limits() protocol.GroupLimits {
 	if g.Retry == nil {
 		return protocol.GroupLimits{}
 	}
 	return g.Retry.Limits
-}
-
-// share returns the part of a limit that h may use. For example, four partitions get 3, 3, 2 and 2 of 10.
-func (h *Head) share(limit uint64) int64 {
-	if !h.IsPartition() {
-		return int64(limit)
-	}
-	return (int64(limit) + int64(h.Part.Count-1-h.Part.Index)) / int64(h.Part.Count)
 }
 
 // NoteOwnerless counts n more pending entries of g without an owner. n may be negative.
@@ -173,6 +197,14 @@ func readTimeouts(r *keyspace.Reader) Timeouts {
 		t.Cursors = append(t.Cursors, ClaimPlace{r.Uvarint(), protocol.ReadShortID(r)})
 	}
 	return t
+}
+
+func (t *Timeouts) print() string {
+	text := fmt.Sprintf("nextMS:%d,jumpedMS:%d,lagMS:%d,lagUntilMS:%d", t.NextMS, t.JumpedMS, t.LagMS, t.LagUntilMS)
+	for _, at := range t.Cursors {
+		text += ",cursor:" + at.print()
+	}
+	return "{" + text + "}"
 }
 
 // TimesOut reports whether g takes entries from their owners at the end of ACK-TIMEOUT.

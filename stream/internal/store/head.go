@@ -178,6 +178,16 @@ func NewStreamHead(name []byte, set *keyspace.Settings) *Head {
 // SetPart makes h a root or a partition.
 func (h *Head) SetPart(p *PartHead) { h.Part, h.Partitioned, h.Hidden = p, true, !p.Root }
 
+// IsDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
+// but only _XLOAD sets the mark in its head.
+func (h *Head) IsDraft() bool {
+	if h == nil || !h.Draft || h.Fence == 0 {
+		return false
+	}
+	_, named := protocol.ParseDraftName(h.Name)
+	return named && !h.UsesBucket() && h.Compaction.Field == ""
+}
+
 // AppendMeta implements keyspace.Value.
 func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 	version = h.version()

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"millrace/internal/keyspace"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -76,6 +75,17 @@ func AppendGroupKey(dst, prefix, group []byte) []byte {
 	return append(append(append(dst, prefix...), KindGroup), group...)
 }
 
+// AppendRetryKey appends the key that marks a group with a retry policy. prefix is that of its stream.
+//
+//	 0      2        4        12    13
+//	+------+--------+--------+-----+------------+
+//	| slot | 0xFFFD | number | 'r' | group name |
+//	| u16  | u16    | u64    |     |            |
+//	+------+--------+--------+-----+------------+
+func AppendRetryKey(dst, prefix, group []byte) []byte {
+	return append(append(append(dst, prefix...), KindRetry), group...)
+}
+
 // AppendGIDKey appends the common prefix of all keys of one kind of one group.
 func AppendGIDKey(dst, prefix []byte, kind byte, gid uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(append(dst, prefix...), kind), gid)
@@ -113,6 +123,24 @@ func (h *Head) IDSpan(kind byte, from, to streamid.ID) (lo, hi []byte) {
 	return from.AppendBytes(prefix), append(to.AppendBytes(slices.Clip(prefix)), 0)
 }
 
+// IDKey returns the key of h's record of kind at id. It is valid until the next key is
+// built.
+func (tx *Tx) IDKey(h *Head, kind byte, id streamid.ID) []byte {
+	tx.KeyBuf = id.AppendBytes(append(append(tx.KeyBuf[:0], h.Prefix...), kind))
+	return tx.KeyBuf
+}
+
+// Bounds returns the range [lo, hi) of the keys of h's records of kind from from to to, both
+// included. It is valid until the next key is built.
+func (tx *Tx) Bounds(h *Head, kind byte, from, to streamid.ID) (lo, hi []byte) {
+	b := from.AppendBytes(append(append(tx.KeyBuf[:0], h.Prefix...), kind))
+	n := len(b)
+	b = to.AppendBytes(append(append(b, h.Prefix...), kind))
+	b = append(b, 0) // right after to
+	tx.KeyBuf = b
+	return b[:n:n], b[n:]
+}
+
 // IDOfKey returns the ID at the end of an entry, chunk, pending, owned or due key. In the last three
 // it is the start of a run.
 func IDOfKey(key []byte) streamid.ID { return streamid.FromBytes(key[len(key)-streamid.Size:]) }
@@ -123,13 +151,4 @@ func DueOfKey(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-s
 // IsPending reports whether key is the key of a run of pending entries.
 func IsPending(key []byte) bool {
 	return len(key) > keyspace.ValuePrefixLen && binary.BigEndian.Uint16(key[2:]) == keyspace.ValueLen && key[keyspace.ValuePrefixLen] == KindPending
-}
-
-// GetID returns the ID that is stored under key, and whether there is one.
-func (tx *Tx) GetID(key []byte) (id streamid.ID, ok bool, err error) {
-	v, ok, err := tx.KV.Get(key)
-	if err == nil && ok {
-		id, err = protocol.StoredID(v)
-	}
-	return id, ok && err == nil, err
 }

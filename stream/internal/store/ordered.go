@@ -62,6 +62,13 @@ func (g *Group) Parked() uint64 {
 	return g.Order.Parked
 }
 
+func (g *Group) Keyless() uint64 {
+	if !g.Ordered() {
+		return 0
+	}
+	return g.Order.Keyless
+}
+
 // Stopped reports whether the position must wait until fewer entries are parked. o may be nil.
 func (o *Ordering) Stopped() bool { return o != nil && o.Parked >= MaxParked }
 

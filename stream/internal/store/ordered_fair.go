@@ -2,13 +2,9 @@ package store
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 
-	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
-	"millrace/stream/protocol"
-	"millrace/stream/streamid"
 )
 
 // A fair group is an ordered group whose keys may each have several pending entries. Only a fair group has KEY-PENDING among
@@ -142,31 +138,4 @@ func (tx *Tx) RejoinAll(h *Head, g *Group) error {
 		}
 	}
 	return err
-}
-
-// groupTurns is the bit in the version of a group's record that says that a KeyTurns follows. It needs level 4.
-const groupTurns = 128
-
-// KeyTurns is the part of an ordering by which the line and the position take turns. It is stored unless it is zero.
-//
-//	+------------------+-------------+
-//	| probed: short ID | NewFirst u8 |
-//	+------------------+-------------+
-type KeyTurns struct {
-	Probed   streamid.ID // the entries after the position and up to here are mixed
-	NewFirst bool        // whether the next read begins at the position
-}
-
-func (t KeyTurns) append(b []byte) []byte {
-	return wire.AppendBool(t.Probed.AppendShort(b), t.NewFirst)
-}
-
-func readKeyTurns(r *keyspace.Reader) KeyTurns { return KeyTurns{protocol.ReadShortID(r), r.Bool()} }
-
-// print shows t in words; nothing if it is zero.
-func (t KeyTurns) print() string {
-	if t == (KeyTurns{}) {
-		return ""
-	}
-	return fmt.Sprintf(" probed=%v newFirst=%v", t.Probed, t.NewFirst)
 }

@@ -207,16 +207,6 @@ func (p *PartHead) Fits(s partition.Stamp) bool {
 // IsOrigin reports whether h, which may be nil, is the origin of a converted stream.
 func (h *Head) IsOrigin() bool { return h.IsPartition() && h.Part.Index == partition.OriginNumber }
 
-// IsDraft reports whether h, which may be nil or of another type, is a draft. A client can give a stream the name and the fence of one,
-// but only _XLOAD sets the mark in its head.
-func (h *Head) IsDraft() bool {
-	if h == nil || !h.Draft || h.Fence == 0 {
-		return false
-	}
-	_, named := protocol.ParseDraftName(h.Name)
-	return named && !h.UsesBucket() && h.Compaction.Field == ""
-}
-
 // EmptyOrigin is drained for an origin in any phase.
 func (h *Head) EmptyOrigin() bool {
 	return h.IsOrigin() && h.Length+h.Pending+h.Sched.Count+h.Part.Owes == 0 && h.Part.Family.Handed.IsZero()
@@ -227,11 +217,4 @@ func (h *Head) Keyless() uint64 {
 		return 0
 	}
 	return h.Part.Family.Keyless
-}
-
-func (g *Group) Keyless() uint64 {
-	if !g.Ordered() {
-		return 0
-	}
-	return g.Order.Keyless
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"slices"
 
 	"millrace/internal/base/level"
@@ -82,6 +83,21 @@ func readLedger(r *keyspace.Reader) Ledger {
 	return d
 }
 
+func (l *Ledger) print() string {
+	text := fmt.Sprintf("number:%d,stale:%t", l.Number, l.Stale)
+	for _, t := range l.Turns {
+		text += fmt.Sprintf(",turn:{first:%d,endMS:%d}", t.First, t.EndMS)
+	}
+	for _, a := range l.Accounts {
+		text += fmt.Sprintf(",account:{known:%t,asks:%t,underWay:%t", a.Known, a.Asks, a.UnderWay)
+		for kind, of := range a.Of {
+			text += fmt.Sprintf(",of:%s,held:%d", of.print(), a.Held[kind])
+		}
+		text += "}"
+	}
+	return "{" + text + "}"
+}
+
 // Settled reports whether no allowance is about to change.
 func (d *Ledger) Settled() bool {
 	return !d.Stale && !slices.ContainsFunc(d.Accounts, func(a Account) bool { return a.UnderWay })
@@ -111,6 +127,14 @@ func (g *Group) Share(h *Head, k protocol.LimitKind) int64 {
 	return h.share(l.First+limit-min(limit, l.Lent)) - h.share(l.First)
 }
 
+// share returns the part of a limit that h may use. For example, four partitions get 3, 3, 2 and 2 of 10.
+func (h *Head) share(limit uint64) int64 {
+	if !h.IsPartition() {
+		return int64(limit)
+	}
+	return (int64(limit) + int64(h.Part.Count-1-h.Part.Index)) / int64(h.Part.Count)
+}
+
 // MaxWanted bounds the amounts in a Need.
 const MaxWanted = 2 * protocol.MaxLimit
 
@@ -133,6 +157,10 @@ func readAllowance(r *keyspace.Reader) Allowance {
 	a := Allowance{r.Uvarint(), ReadNeed(r), r.Bool()}
 	r.Require(a.Allowed <= protocol.MaxLimit)
 	return a
+}
+
+func (a Allowance) print() string {
+	return fmt.Sprintf("{allowed:%d,wanted:%d,over:%d,scarce:%t}", a.Allowed, a.Told.Wanted, a.Told.Over, a.Scarce)
 }
 
 func ReadNeed(r *keyspace.Reader) quota.Need {
@@ -165,6 +193,15 @@ func readAllowances(r *keyspace.Reader) allowances {
 		all.Refused[k], all.Of[k] = readRefusedClaims(r), readAllowance(r)
 	}
 	return all
+}
+
+func (a *allowances) print() string {
+	text := fmt.Sprintf("since:%d,askedMS:%d", a.Since, a.AskedMS)
+	for kind, r := range a.Refused {
+		text += fmt.Sprintf(",of:%s,refused:{firstMS:%d,lastMS:%d,gapMS:%d,untilMS:%d,keeps:%t}",
+			a.Of[kind].print(), r.FirstMS, r.LastMS, r.GapMS, r.UntilMS, r.Keeps)
+	}
+	return "{" + text + "}"
 }
 
 // HasAllowances reports whether g gets its limits from a ledger.

@@ -168,16 +168,3 @@ func (tx *Tx) tightenConsumer(h *Head, g *Group, c *Consumer) error {
 	tx.ChangedConsumer(h, g, c)
 	return nil
 }
-
-// FirstKey returns a copy of the first key in [lo, hi). It is an error when there is none.
-func (tx *Tx) FirstKey(lo, hi []byte) ([]byte, error) {
-	var first []byte
-	err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
-		first = append(first, key...)
-		return false, nil
-	})
-	if err == nil && first == nil {
-		err = fmt.Errorf("stream: there is no key from %s on, but a count is not zero", PrintKey(lo))
-	}
-	return first, err
-}

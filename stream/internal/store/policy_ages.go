@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 
 	"millrace/internal/keyspace"
@@ -61,6 +62,14 @@ func readAges(r *keyspace.Reader) (a AgesHead) {
 		a.Marks = append(a.Marks, AgeMark{protocol.ReadShortID(r), protocol.ReadShortID(r), int64(r.Uvarint())})
 	}
 	return a
+}
+
+func (a *AgesHead) print() string {
+	marks := make([]string, len(a.Marks))
+	for i, m := range a.Marks {
+		marks[i] = fmt.Sprintf("{{%d %d} {%d %d} %d}", m.First.MS, m.First.Seq, m.Last.MS, m.Last.Seq, m.AtMS)
+	}
+	return fmt.Sprintf("{%t %v}", a.On, marks)
 }
 
 // start begins to mark the entries of h. Those that it has already count from now, unless all of their IDs may be times.

@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
@@ -33,6 +34,9 @@ func readSizes(r *keyspace.Reader) SizesHead {
 // Complete reports whether bytes is that of the whole stream.
 func (s *SizesHead) Complete() bool { return s.UpTo == streamid.Max }
 
+// Measured reports whether the sizes of all chunks of h are counted.
+func (h *Head) Measured() bool { return h.Policy != nil && h.Policy.Sizes.Complete() }
+
 // Size returns how many bytes the live entries of c take: their share of the listpack in which Redis would store the
 // chunk. For example, a chunk had four entries of 4,000 bytes in all. After an XDEL of one it has 3,000.
 func (c *Chunk) Size() uint64 {
@@ -40,6 +44,13 @@ func (c *Chunk) Size() uint64 {
 		return c.Bytes * min(c.Live, 1)
 	}
 	return c.Bytes * c.Live / c.Total
+}
+
+// ShareOf returns n * part / whole. part is at most whole, which is not zero.
+func ShareOf(n, part, whole uint64) uint64 {
+	hi, lo := bits.Mul64(n, part)
+	q, _ := bits.Div64(hi, lo, whole)
+	return q
 }
 
 // SizeOf returns the size of a chunk of h, or zero if bytes does not include it.

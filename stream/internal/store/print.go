@@ -3,11 +3,9 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
-	"strings"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -74,10 +72,6 @@ func PrintValueKey(kind byte, at string, rest []byte) (text string, ok bool) {
 	return "", false
 }
 
-func (c *Chunk) Print() string {
-	return fmt.Sprintf("last=%v total=%d live=%d bytes=%d fields=%016x", c.Last, c.Total, c.Live, c.Bytes, c.Fields)
-}
-
 // PrintMeta implements keyspace.Value.
 func (h *Head) PrintMeta() string {
 	rest := ""
@@ -122,127 +116,7 @@ func (h *Head) PrintMeta() string {
 		h.Tail.First, h.Tail.Print(), m.Seconds, m.MaxSize, m.PIDs, m.IIDs, m.Added, m.Duplicates, m.NextSeq, m.OldestSeq, m.NewestMS) + rest
 }
 
-func (g *Gaps) Print() string {
-	if g.None() {
-		return "all deleted"
-	}
-	text := fmt.Appendf(nil, "live=%v…%v", g.Live.From, g.Live.To)
-	for _, s := range g.Between {
-		text = fmt.Appendf(text, " (%v %v)", s.From, s.To)
-	}
-	return string(text)
-}
-
-// print describes t, which may be nil, as a part of its head.
-func (t *TierHead) print() string {
-	if t == nil {
-		return ""
-	}
-	text := fmt.Sprintf(" tier=[number=%d entries=%d bytes=%d segments=%d from=%v firstEnd=%v last=%v deletedMS=%d rewriteFrom=%v wanted=%t draining=%t]",
-		t.Number, t.Entries, t.Bytes, t.Segments, t.From, t.FirstEnd, t.Last, t.DeletedMS, t.RewriteFrom, t.Wanted, t.Draining)
-	if u := &t.Upload; u.Object != "" {
-		text += fmt.Sprintf(" upload=[%q %v…%v deleted=%v…%v rewrite=%t]", u.Object, u.From, u.To, u.Deleted.From, u.Deleted.To, u.Rewrite)
-	}
-	return text
-}
-
 // printHalves shows an ID with the names of its halves. A comparison with an earlier release depends on this text.
 func printHalves(id streamid.ID, separator string) string {
 	return fmt.Sprintf("{MS:%d%sSeq:%d}", id.MS, separator, id.Seq)
-}
-
-func (p ClaimPlace) print() string {
-	return fmt.Sprintf("{due:%d,id:%s}", p.Due, printHalves(p.ID, ","))
-}
-
-// print shows the parts of u that are set.
-func (u *LimitUsage) print() string {
-	var parts []string
-	if u.Ownerless != 0 {
-		parts = append(parts, fmt.Sprintf("ownerless:%d", u.Ownerless))
-	}
-	for _, s := range u.Window {
-		parts = append(parts, fmt.Sprintf("window:{atMS:%d,count:%d}", s.AtMS, s.Count))
-	}
-	for kind, l := range u.Loans {
-		if l != (protocol.Loan{}) {
-			parts = append(parts, fmt.Sprintf("loan:{kind:%d,lent:%d,first:%d,excess:%d,wanted:%d,grownMS:%d,askedMS:%d}",
-				kind, l.Lent, l.First, l.Excess, l.Wanted, l.GrownMS, l.AskedMS))
-		}
-	}
-	if u.Timeouts.NextMS != 0 {
-		parts = append(parts, "timeouts:"+u.Timeouts.print())
-	}
-	if u.Allowances != (allowances{}) {
-		parts = append(parts, "allowances:"+u.Allowances.print())
-	}
-	if u.Ledger.Number != 0 {
-		parts = append(parts, "ledger:"+u.Ledger.print())
-	}
-	if u.RecountMS != 0 {
-		parts = append(parts, fmt.Sprintf("recountMS:%d", u.RecountMS))
-	}
-	return strings.Join(parts, ",")
-}
-
-func (t *Timeouts) print() string {
-	text := fmt.Sprintf("nextMS:%d,jumpedMS:%d,lagMS:%d,lagUntilMS:%d", t.NextMS, t.JumpedMS, t.LagMS, t.LagUntilMS)
-	for _, at := range t.Cursors {
-		text += ",cursor:" + at.print()
-	}
-	return "{" + text + "}"
-}
-
-func (a *allowances) print() string {
-	text := fmt.Sprintf("since:%d,askedMS:%d", a.Since, a.AskedMS)
-	for kind, r := range a.Refused {
-		text += fmt.Sprintf(",of:%s,refused:{firstMS:%d,lastMS:%d,gapMS:%d,untilMS:%d,keeps:%t}",
-			a.Of[kind].print(), r.FirstMS, r.LastMS, r.GapMS, r.UntilMS, r.Keeps)
-	}
-	return "{" + text + "}"
-}
-
-func (a Allowance) print() string {
-	return fmt.Sprintf("{allowed:%d,wanted:%d,over:%d,scarce:%t}", a.Allowed, a.Told.Wanted, a.Told.Over, a.Scarce)
-}
-
-func (l *Ledger) print() string {
-	text := fmt.Sprintf("number:%d,stale:%t", l.Number, l.Stale)
-	for _, t := range l.Turns {
-		text += fmt.Sprintf(",turn:{first:%d,endMS:%d}", t.First, t.EndMS)
-	}
-	for _, a := range l.Accounts {
-		text += fmt.Sprintf(",account:{known:%t,asks:%t,underWay:%t", a.Known, a.Asks, a.UnderWay)
-		for kind, of := range a.Of {
-			text += fmt.Sprintf(",of:%s,held:%d", of.print(), a.Held[kind])
-		}
-		text += "}"
-	}
-	return "{" + text + "}"
-}
-
-func (e *EndsHead) print() string {
-	return fmt.Sprintf(" ends={count:%d first:%s sweep:%s again:%t}", e.Count, e.First.print(), e.Sweep.print(), e.Again)
-}
-
-func (e EntryEnd) print() string {
-	return fmt.Sprintf("{atMS:%d id:%s}", e.AtMS, printHalves(e.ID, " "))
-}
-
-func (s *SchedHead) print() string {
-	return fmt.Sprintf(" sched={last:%d count:%d repeating:%d bytes:%d first:%s stuckUntilMS:%d}",
-		s.Last, s.Count, s.Repeating, s.Bytes, printHalves(s.First, " "), s.StuckUntilMS)
-}
-
-func (c *Compaction) print() string {
-	return fmt.Sprintf(" compaction={field:%s keys:%d walking:%t sweeping:%t walk:%s sweep:%s}",
-		c.Field, c.Keys, c.Walking, c.Sweeping, printHalves(c.Walk, " "), printHalves(c.Sweep, " "))
-}
-
-func (a *AgesHead) print() string {
-	marks := make([]string, len(a.Marks))
-	for i, m := range a.Marks {
-		marks[i] = fmt.Sprintf("{{%d %d} {%d %d} %d}", m.First.MS, m.First.Seq, m.Last.MS, m.Last.Seq, m.AtMS)
-	}
-	return fmt.Sprintf("{%t %v}", a.On, marks)
 }

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
@@ -47,26 +46,6 @@ import (
 //
 // The family has two more parts, which need no retry policy. A scheduled entry waits outside its stream until _DUE adds it
 // (entries/scheduled.go). XACKADD acknowledges entries and adds their results in one step (groups/xackadd.go).
-
-// The order of claims has the entries with a turn behind all others, and those to be delivered again first. The place
-// is the sum of TurnPlaces, the group of the state, and Turn.At.
-const (
-	TurnPlaces  = 3 << 62
-	FinalPlaces = TurnPlaces | protocol.TurnGroup
-	KeptPlaces  = TurnPlaces | 3*protocol.TurnGroup
-)
-
-// turnDue returns the place of an entry with a turn in the order of claims.
-func turnDue(t protocol.Turn) uint64 {
-	at := min(t.At, protocol.TurnGroup-1)
-	switch {
-	case t.State == protocol.TurnKept:
-		return KeptPlaces | at
-	case t.Final():
-		return FinalPlaces | at
-	}
-	return TurnPlaces | at
-}
 
 // RetryPolicy is what XGROUP CFGSET has set for a group, and what its rules need to know. A group has one only while
 // something is set, or while its pending entries still have turns.
@@ -338,17 +317,6 @@ func (p *RetryPolicy) Abandoned(e PendingEntry, nowMS int64) protocol.Turn {
 	return t
 }
 
-// AppendRetryKey appends the key that marks a group with a retry policy. prefix is that of its stream.
-//
-//	 0      2        4        12    13
-//	+------+--------+--------+-----+------------+
-//	| slot | 0xFFFD | number | 'r' | group name |
-//	| u16  | u16    | u64    |     |            |
-//	+------+--------+--------+-----+------------+
-func AppendRetryKey(dst, prefix, group []byte) []byte {
-	return append(append(append(dst, prefix...), KindRetry), group...)
-}
-
 // SetRetry gives g the policy p, or none if p is empty.
 func (tx *Tx) SetRetry(h *Head, g *Group, p *RetryPolicy) error {
 	if p.On() != g.Retry.On() {
@@ -412,9 +380,4 @@ func (tx *Tx) WakeGroups(h *Head, atMS int64) error {
 		tx.Dirty(h)
 	}
 	return tx.Wake(h, atMS)
-}
-
-// Ended reports whether the entry with the record raw counts as deleted, because its time is over. _DUE deletes it soon.
-func (tx *Tx) Ended(h *Head, raw []byte) bool {
-	return tx.Level >= level.Three && h.Ends.Over(raw, tx.NowMS)
 }

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"fmt"
+
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -27,6 +29,11 @@ func (s *SchedHead) append(b []byte) []byte {
 
 func readSched(r *keyspace.Reader) SchedHead {
 	return SchedHead{Last: r.Uvarint(), Count: r.Uvarint(), Repeating: r.Uvarint(), Bytes: r.Uvarint(), StuckUntilMS: r.Uvarint(), First: protocol.ReadShortID(r)}
+}
+
+func (s *SchedHead) print() string {
+	return fmt.Sprintf(" sched={last:%d count:%d repeating:%d bytes:%d first:%s stuckUntilMS:%d}",
+		s.Last, s.Count, s.Repeating, s.Bytes, printHalves(s.First, " "), s.StuckUntilMS)
 }
 
 func (h *Head) NewTicket(dueMS int64) streamid.ID {

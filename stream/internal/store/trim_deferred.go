@@ -86,34 +86,3 @@ func (h *Head) entriesBetween(from, end streamid.ID) (lo, hi []byte) {
 	lo = from.AppendBytes(append(append([]byte(nil), h.Prefix...), KindEntry))
 	return lo, end.AppendBytes(append(append([]byte(nil), h.Prefix...), KindEntry))
 }
-
-// refusalsPerRoom is how many streams for each room must ask in vain before all rooms are cleared.
-const refusalsPerRoom = 64
-
-// frontRooms bounds the streams of a State that read far ahead. A stream keeps its room, even when it is deleted, until all are cleared.
-type frontRooms struct{ Taken, Refused int }
-
-// boundFronts clears all rooms once many other streams have needed one.
-func (s *State) boundFronts() {
-	if s.Fronts.Refused <= refusalsPerRoom*s.Fronts.Taken {
-		return
-	}
-	for h := range s.Heads {
-		if h.HasRoom {
-			h.HasRoom = false
-			h.Following = nil
-			h.Ahead = nil
-			h.Spared.Front = nil
-		}
-	}
-	s.Fronts = frontRooms{}
-}
-
-// extendAhead notes the ID of an entry that is about to be added, if h.ahead has all others. So a short stream never reads its IDs.
-func (h *Head) extendAhead(id streamid.ID) {
-	n := len(h.Ahead)
-	hasAll := uint64(n)+1 == h.Length && h.unsettled == 0 && !h.HasCold()
-	if hasAll && n < cap(h.Ahead) {
-		h.Ahead = append(h.Ahead, id)
-	}
-}

@@ -29,16 +29,6 @@ type HeldHead struct {
 	LiveN uint64      // upper bound of the live entries of a chunk before upTo
 }
 
-// Span is a range of IDs, both included.
-type Span struct{ From, To streamid.ID }
-
-// Meets reports whether s and o have an ID in common, and covers whether s has all of o.
-func (s Span) Meets(o Span) bool {
-	return !streamid.Lesser(s.To, o.To).Less(streamid.Greater(s.From, o.From))
-}
-
-func (s Span) Covers(o Span) bool { return !o.From.Less(s.From) && !s.To.Less(o.To) }
-
 // maxFreeSpans bounds HeldHead.Free, because it stands in the head. Beyond it, the two spans with the least
 // time between them become one.
 const maxFreeSpans = 16

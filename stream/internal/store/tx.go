@@ -1,10 +1,13 @@
 package store
 
 import (
+	"fmt"
+
 	"millrace/internal/format/cold"
 	"millrace/internal/format/detail"
 	"millrace/internal/keyspace"
 	"millrace/resp"
+	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
@@ -141,24 +144,6 @@ func (tx *Tx) EndCommand() error {
 	return keyspace.FirstError(tx.dropEmptied(), tx.tightenPending())
 }
 
-// IDKey returns the key of h's record of kind at id. It is valid until the next key is
-// built.
-func (tx *Tx) IDKey(h *Head, kind byte, id streamid.ID) []byte {
-	tx.KeyBuf = id.AppendBytes(append(append(tx.KeyBuf[:0], h.Prefix...), kind))
-	return tx.KeyBuf
-}
-
-// Bounds returns the range [lo, hi) of the keys of h's records of kind from from to to, both
-// included. It is valid until the next key is built.
-func (tx *Tx) Bounds(h *Head, kind byte, from, to streamid.ID) (lo, hi []byte) {
-	b := from.AppendBytes(append(append(tx.KeyBuf[:0], h.Prefix...), kind))
-	n := len(b)
-	b = to.AppendBytes(append(append(b, h.Prefix...), kind))
-	b = append(b, 0) // right after to
-	tx.KeyBuf = b
-	return b[:n:n], b[n:]
-}
-
 // Stream returns the stream at name, or nil when there is none. It returns a refusal when
 // the name holds another type.
 func (tx *Tx) Stream(name []byte) (*Head, *resp.Value, error) {
@@ -232,4 +217,53 @@ func (tx *Tx) NoteChange(h *Head) {
 	if h.Part != nil && (h.Part.Owes > 0 || h.IsOrigin()) {
 		tx.NoteDebtor(h, nil)
 	}
+}
+
+// Count counts an event n times. A read counts nothing.
+func (tx *Tx) Count(e protocol.Event, n uint64) {
+	if tx.State != nil && tx.State.Events != nil && n > 0 {
+		tx.State.Events[e].Add(n)
+	}
+}
+
+// GetID returns the ID that is stored under key, and whether there is one.
+func (tx *Tx) GetID(key []byte) (id streamid.ID, ok bool, err error) {
+	v, ok, err := tx.KV.Get(key)
+	if err == nil && ok {
+		id, err = protocol.StoredID(v)
+	}
+	return id, ok && err == nil, err
+}
+
+// FirstKey returns a copy of the first key in [lo, hi). It is an error when there is none.
+func (tx *Tx) FirstKey(lo, hi []byte) ([]byte, error) {
+	var first []byte
+	err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
+		first = append(first, key...)
+		return false, nil
+	})
+	if err == nil && first == nil {
+		err = fmt.Errorf("stream: there is no key from %s on, but a count is not zero", PrintKey(lo))
+	}
+	return first, err
+}
+
+// ScanHot is Tx.Scan for records that every batch writes again. The key space may keep
+// thousands of old versions of such a key for a while. A step of the iterator would cross
+// them all, so ScanHot searches for the next key instead.
+func (tx *Tx) ScanHot(lo, hi []byte, f func(key, value []byte) (bool, error)) (err error) {
+	it, err := tx.KV.Iter(lo, hi)
+	if err != nil {
+		return err
+	}
+	defer func() { err = keyspace.FirstError(err, it.Close()) }()
+	next := append([]byte(nil), lo...)
+	for it.SeekGE(next) {
+		more, err := f(it.Key(), it.Value())
+		if err != nil || !more {
+			return err
+		}
+		next = append(append(next[:0], it.Key()...), 0)
+	}
+	return it.Error()
 }
