@@ -37,7 +37,7 @@ type FamilyHead struct {
 	Telling uint64    // steps for its children that are under way
 	Freeing bool      // a group may have held keys to free; see partitions.FreeReleased
 	Capped  Capping   // see partitions/cap.go
-	Keyless uint64    // entries without the field that the partition has added; see entries/xadd.go
+	Keyless uint64    // entries without the field that the partition has added; see entries/append.go
 }
 
 const familyHasStray, familyHasHanded, familyHasClear, familyIsTelling, familyIsFreeing = 16, 32, 64, 128, 256

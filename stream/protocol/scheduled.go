@@ -40,7 +40,7 @@ type Scheduled struct {
 	Name    []byte // of a repeating entry; empty: it is promoted once
 	EveryMS uint64 // its period; zero: see Times
 	Times   []byte // a cron.Times
-	UntilMS uint64 // no run is later (entries/scheduled.go); zero: it repeats for ever
+	UntilMS uint64 // no run is later (entries/promote.go); zero: it repeats for ever
 }
 
 const scheduledVersion = 1

@@ -13,7 +13,11 @@ import (
 	"millrace/stream/streamid"
 )
 
-// PlaceEntry returns the ID under which the entry is added to a stream with this last ID, or the refusal. into is as in nextID.
+// A new entry comes from an XADD, from a command that moves entries, or from a duty. It is added in two steps. PlaceEntry chooses its ID
+// or refuses it, and changes nothing. Add stores it, and cannot refuse. So a command can check all of its entries before it adds one.
+
+// PlaceEntry returns the ID under which the entry of a is added to a stream with this last ID, or the refusal. It sets a.EndMS. into is the
+// partition that gets the entry, and nil for an ordinary stream.
 func PlaceEntry(a *protocol.AddArgs, tx *store.Tx, into *store.Head, last streamid.ID) (streamid.ID, *resp.Value) {
 	id, refusal := nextID(a, into, last, tx.PeakMS())
 	if refusal == nil && a.Size() > store.ListpackMaxBytes {
@@ -50,8 +54,8 @@ func nextID(a *protocol.AddArgs, into *store.Head, last streamid.ID, nowMS int64
 	return id, nil
 }
 
-// Add adds the entry to the stream h under the ID that place has returned. A nil h is a missing stream,
-// which add creates at name.
+// Add adds the entry of a to the stream h under the ID that PlaceEntry has returned, and returns the stream. A nil h is a missing stream,
+// which is created at name.
 func Add(tx *store.Tx, h *store.Head, name []byte, a *protocol.AddArgs, id streamid.ID) (*store.Head, error) {
 	if h == nil {
 		var err error
@@ -94,7 +98,7 @@ func AppendOwn(tx *store.Tx, h *store.Head, name []byte, words [][]byte, endMS i
 	return keyspace.FirstError(err, tx.Step(2+len(words)/64+int(a.Size()>>10)))
 }
 
-// noteStray notes a new entry of h, which may be nil, if h is a partition that no longer has its key; see FamilyHead.Stray.
+// noteStray notes a new entry of h, which may be nil, if h is a partition that no longer has its key; see protocol.FamilyHead.Stray.
 func noteStray(tx *store.Tx, h *store.Head, id streamid.ID, entry [][]byte) {
 	if h.IsPartition() && tx.Level >= level.Four && !h.Part.Holds(entry) {
 		h.Part.Family.Stray = id

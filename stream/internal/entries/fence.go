@@ -24,9 +24,9 @@ import (
 //	a: XADD s * f v                is refused when a goes on, whatever it knows
 //
 // The number of the fence is in the head of the stream. Everything that replaces or removes the value
-// does the same to its fence. A floor keeps the numbers rising when another cluster takes over.
+// does the same to its fence. A floor keeps the numbers rising when another cluster takes over (fence_floor.go).
 
-// CheckCondition returns the refusal of an append to a stream with this fence and this last ID, or nil.
+// CheckCondition returns the refusal of an append with the condition c to a stream with this fence and this last ID, or nil.
 func CheckCondition(c *protocol.AppendIf, fence uint64, last streamid.ID) *resp.Value {
 	switch {
 	case c.Fence < fence:

@@ -21,10 +21,8 @@ import (
 // A shard stores its floors as a JSON object under kv.SystemFloors. Its keys are prefixes of names: those of a promoted mirror, or
 // the empty one after a restore.
 
-const (
-	// maxFloors bounds the prefixes. With more, the newest floor counts for all names.
-	maxFloors = 4 * protocol.MaxMirrors
-)
+// maxFloors bounds the prefixes. With more, the newest floor counts for all names.
+const maxFloors = 4 * protocol.MaxMirrors
 
 func loadFloors(r kv.Reader, firstSlot uint16) (map[string]uint64, error) {
 	floors := make(map[string]uint64)
@@ -35,9 +33,9 @@ func loadFloors(r kv.Reader, firstSlot uint16) (map[string]uint64, error) {
 	return floors, err
 }
 
-// FenceAbove returns a fence above all that a lost cluster can have given to a stream whose copy has this fence. A fence that is not
+// fenceAbove returns a fence above all that a lost cluster can have given to a stream whose copy has this fence. A fence that is not
 // below the floor was chosen by a writer, or given by a faster clock, and the lost cluster has counted on from there.
-func FenceAbove(fence, floor uint64) uint64 {
+func fenceAbove(fence, floor uint64) uint64 {
 	if fence < floor {
 		return floor + 1
 	}
@@ -82,7 +80,7 @@ func nextFence(tx *store.Tx, name []byte, h *store.Head) (int64, error) {
 		floor = max(floor, protocol.FenceFloor(int64(h.Origin.Epoch))) // it may have been renamed, or promoted at level 2
 		h.SetOrigin(protocol.Origin{})
 		tx.NoteGaps(h) // the origin was the reason to count its lags
-		return int64(FenceAbove(fence, floor)), err
+		return int64(fenceAbove(fence, floor)), err
 	}
 	return int64(max(fence, floor)) + 1, err
 }
@@ -102,7 +100,7 @@ func TakeOver(tx *store.Tx, b kv.Batch, active uint8) error {
 		if h.Fence == 0 || h.Fence < floor && active >= level.Three {
 			return true, nil
 		}
-		h.Fence = FenceAbove(h.Fence, floor)
+		h.Fence = fenceAbove(h.Fence, floor)
 		return true, b.Set(keyspace.MetaKey(name), k.Append(nil))
 	})
 	if err != nil || active < level.Three {

@@ -17,6 +17,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// After a SCALE or a CONVERT, a delayed entry may wait in a partition that no longer has its key. Promote then begins two kinds of
+// intents: a handover takes due entries to the partitions of their keys, and a question to the ancestors of a partition keeps the
+// entries of each key in order. partitions/handover.go and partitions/handover_order.go explain both, and have the commands that answer.
+
 // The bounds of one handover. It has at least one entry.
 const (
 	MaxHandedEntries = 256
@@ -125,7 +129,8 @@ func awaitAncestors(tx *store.Tx, h *store.Head, ticket streamid.ID) (untilMS in
 	return untilMS, nil
 }
 
-// AskAncestors begins a question, unless one is under way or h has no ancestors. The shard does not refuse it, because a partition has one at most.
+// AskAncestors asks the ancestors of the partition h for their earliest delayed entry, unless a question is under way or h has no
+// ancestors. The shard does not refuse the intent, because a partition has one at most.
 func AskAncestors(tx *store.Tx, h *store.Head) error {
 	c := &h.Part.Family.Cleared
 	if c.Asking {

@@ -58,7 +58,7 @@ func findIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec store.IIDRecord,
 	return rec, true, nil
 }
 
-// PeekIID is findIID without any change.
+// PeekIID returns the record of an idempotent ID, and whether it is known. It changes nothing, even if the ID has expired.
 func PeekIID(tx *store.Tx, h *store.Head, pid, iid []byte) (rec store.IIDRecord, ok bool, err error) {
 	if h.IDMP.IIDs == 0 {
 		return rec, false, nil

@@ -10,6 +10,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A stream forgets an idempotent ID when its producer has more than IDMP-MAXSIZE, or when it is older than IDMP-DURATION. No duty
+// does that. Each command that remembers an ID also forgets a few expired ones, and a look-up ignores the others.
+
 // ForgetIID forgets one idempotent ID. All IDs of the producer with numbers below oldest are forgotten
 // already, so that the next eviction does not pass their tombstones. Zero means that this is not known.
 func ForgetIID(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey, seq, oldest uint64) error {
@@ -120,13 +123,13 @@ func ForgetAllIIDs(tx *store.Tx, h *store.Head) error {
 	return nil
 }
 
-// countMax is the largest number of expired idempotent IDs that LiveIIDs counts. If a stream
+// countMax is the largest number of expired idempotent IDs that liveIIDs counts. If a stream
 // has more of them, and others that have not expired, the rest counts as live.
 const countMax = 10_000
 
-// LiveIIDs returns the number of producers and of idempotent IDs that have not expired. A
+// liveIIDs returns the number of producers and of idempotent IDs that have not expired. A
 // stream that no XADD reaches keeps the records of expired ones, but nobody sees them.
-func LiveIIDs(tx *store.Tx, h *store.Head) (pids, iids uint64, err error) {
+func liveIIDs(tx *store.Tx, h *store.Head) (pids, iids uint64, err error) {
 	m := &h.IDMP
 	if m.IIDs == 0 || m.Expired(int64(m.NewestMS), tx.NowMS) {
 		return 0, 0, nil

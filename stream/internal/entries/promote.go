@@ -11,6 +11,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// _DUE promotes the scheduled entries of a stream in the order of their tickets. It stops at the first one that is not due, that the
+// stream cannot take, or that must wait for the ancestors of a partition. It passes over an entry whose key is in another partition
+// by now, and hands that entry over (handover.go).
+
 const (
 	// PromotePauseMS is the time after which a promotion to a full stream or onto full disks is tried again.
 	PromotePauseMS = 1000
@@ -124,7 +128,8 @@ func AppendScheduled(tx *store.Tx, h *store.Head, s *protocol.Scheduled, words [
 	return AppendOwn(tx, h, h.Name, words, int64(endMS))
 }
 
-// promotionWaits reports whether h must promote nothing for now: it has a handover under way, or it is an origin whose partitions are not open yet.
+// promotionWaits reports whether h must promote nothing for now: it has a handover under way, or it is an origin whose partitions are not
+// open yet.
 func promotionWaits(h *store.Head) bool {
 	return h.IsPartition() && (!h.Part.Family.Handed.IsZero() || h.Part.Phase == store.PhaseClosed)
 }

@@ -53,9 +53,9 @@ func replyElems(raw []byte, head int) ([]resp.Value, error) {
 	return elems, nil
 }
 
-// EntryList is a reply [[id, [field, value, …]], …] that is encoded while it grows. As Values, an
+// entryList is a reply [[id, [field, value, …]], …] that is encoded while it grows. As Values, an
 // entry of one field would take two allocations and three times the memory.
-type EntryList struct {
+type entryList struct {
 	N        int // entries
 	B        []byte
 	expected uint64 // most entries that may come; zero: unknown
@@ -72,25 +72,25 @@ const (
 // MaxListBuf bounds the memory that reads on a view leave to later ones.
 const MaxListBuf = 64 << 10
 
-// NewList returns one of so many lists of a reply. At most expected entries will be added to it; zero: it is not known.
-func NewList(tx *store.Tx, expected uint64, lists int) EntryList {
-	l := EntryList{B: tx.ListBuf[:0], expected: expected, ahead: uint64(min(listAhead, replyAhead/lists))}
+// newList returns one of so many lists of a reply. At most expected entries will be added to it; zero: it is not known.
+func newList(tx *store.Tx, expected uint64, lists int) entryList {
+	l := entryList{B: tx.ListBuf[:0], expected: expected, ahead: uint64(min(listAhead, replyAhead/lists))}
 	tx.ListBuf = nil
 	return l
 }
 
-// KeepList leaves the memory of l to the next command on the view. By then the reply was encoded.
-func KeepList(tx *store.Tx, l *EntryList) {
+// keepList leaves the memory of l to the next command on the view. By then the reply was encoded.
+func keepList(tx *store.Tx, l *entryList) {
 	if tx.Notes != nil && cap(l.B) <= MaxListBuf {
 		tx.Notes.ListBuf = l.B
 	}
 }
 
-// Reply returns the list.
-func (l *EntryList) Reply() resp.Value { return resp.Encoded(l.N, l.B) }
+// Reply returns the list as a reply, which shares its memory.
+func (l *entryList) Reply() resp.Value { return resp.Encoded(l.N, l.B) }
 
 // Add appends the entry id with the value raw, which it copies.
-func (l *EntryList) Add(id streamid.ID, raw []byte) error {
+func (l *entryList) Add(id streamid.ID, raw []byte) error {
 	b, err := AppendEntryReply(resp.AppendArrayLen(l.B, 2), id, raw)
 	if err != nil {
 		return err
@@ -122,6 +122,7 @@ func AppendEntryReply(b []byte, id streamid.ID, raw []byte) ([]byte, error) {
 	return b, nil
 }
 
+// ReplySize returns a counter of the memory that the reply of the present command may still take.
 func ReplySize(tx *store.Tx) *store.ReplySize {
 	return &store.ReplySize{Left: tx.Room(keyspace.MaxReplyMemory)}
 }

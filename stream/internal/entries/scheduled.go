@@ -12,7 +12,7 @@ import (
 )
 
 // A scheduled entry waits outside of its stream, where no reader, group or trim sees it. When its time has come, _DUE
-// promotes it: it adds the entry under the next ID, as an XADD would.
+// promotes it (promote.go): it adds the entry under the next ID, as an XADD would.
 //
 //	XADD s DELAY 60000 * f v                  once, in a minute
 //	XSCHED SET s beat EVERY 10s * f v         again and again

@@ -14,13 +14,12 @@ import (
 	"millrace/stream/streamid"
 )
 
-// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid]
-// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] [IFLAST id] [FENCE n] [EX s | PX ms | EXAT unix-s | PXAT unix-ms]
-// [DELAY ms | AT unix-ms] * | id field value [field value …]: adds an entry, trims the stream, and answers the entry's ID. It answers null when the
-// stream is missing and NOMKSTREAM is given. When the idempotent ID is known already, XADD
-// adds nothing and answers the ID of the entry that was added with it. Only then it looks at IFLAST
-// and FENCE (fence.go), so that a writer may repeat an XADD whose outcome it does not know. With DELAY or AT it
-// answers a ticket, and the entry is added later (scheduled.go).
+// XAdd is XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO pid | IDMP pid iid] [MAXLEN | MINID [= | ~] threshold [LIMIT count]]
+// [IFLAST id] [FENCE n] [EX s | PX ms | EXAT unix-s | PXAT unix-ms] [DELAY ms | AT unix-ms] * | id field value [field value …]: adds an
+// entry, trims the stream, and answers the entry's ID. It answers null when the stream is missing and NOMKSTREAM is given. When the
+// idempotent ID is known already, XADD adds nothing and answers the ID of the entry that was added with it. Only then it looks at IFLAST
+// and FENCE (fence.go), so that a writer may repeat an XADD whose outcome it does not know. With DELAY or AT it answers a ticket, and the
+// entry is added later (scheduled.go).
 var XAdd = keyspace.Command{
 	Command: command.Command{
 		Name: "xadd", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast,
@@ -142,7 +141,7 @@ func runXAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // refuseEntry returns the refusal of a new entry by the stream h, which may be missing, or nil.
 func refuseEntry(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, error) {
 	if h.IsPartition() && !tx.Mirroring {
-		if refusal := refuseAdd(h.Part, a, tx.NowMS, tx.Level); refusal != nil {
+		if refusal := refuseInPartition(h.Part, a, tx.NowMS, tx.Level); refusal != nil {
 			return refusal, nil
 		}
 	}
@@ -166,8 +165,8 @@ var (
 	errScalingDelay = resp.Err("TRYAGAIN The partitioned stream is being scaled, and takes no delayed entries meanwhile. The command was not done.")
 )
 
-// refuseAdd returns the refusal of a new entry by this partition at a feature level, or nil.
-func refuseAdd(p *store.PartHead, a *protocol.AddArgs, nowMS int64, at uint8) *resp.Value {
+// refuseInPartition returns the refusal of a new entry by the partition p at a feature level, or nil.
+func refuseInPartition(p *store.PartHead, a *protocol.AddArgs, nowMS int64, at uint8) *resp.Value {
 	switch {
 	case !p.Holds(a.Words):
 		return &errForeignKey

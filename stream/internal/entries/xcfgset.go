@@ -9,7 +9,7 @@ import (
 	"millrace/stream/protocol"
 )
 
-// XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE n] [TRIM-MAXLEN n] [TRIM-MAXBYTES bytes]
+// XCfgSet is XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE n] [TRIM-MAXLEN n] [TRIM-MAXBYTES bytes]
 // [TRIM-MAXAGE duration] [TRIM-REFS KEEPREF | DELREF | ACKED] [FULL-BYTES bytes] [COMPACT field]
 // [LOCAL-MAXBYTES bytes] [LOCAL-MAXAGE duration]: sets how long a stream remembers
 // idempotent IDs, and how many for each producer. A change forgets all of them. The other options are Millrace's own. They

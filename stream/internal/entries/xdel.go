@@ -26,7 +26,7 @@ var xdel = keyspace.Command{
 	Run:  store.WithTx(runXDel),
 }
 
-// XDEL has no Check, because Redis does not look at the IDs when the key is missing.
+// runXDel runs XDEL. The command has no Check, because Redis does not look at the IDs when the key is missing.
 func runXDel(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	h, refusal, err := tx.Stream(argv[1])
 	switch {

@@ -13,7 +13,7 @@ func InfoFields(tx *store.Tx, h *store.Head, chunks uint64) ([]resp.Value, error
 	if err != nil {
 		return nil, err
 	}
-	pids, iids, err := LiveIIDs(tx, h)
+	pids, iids, err := liveIIDs(tx, h)
 	if err != nil {
 		return nil, err
 	}

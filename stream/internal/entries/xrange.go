@@ -70,7 +70,7 @@ func runRange(tx *store.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
 // ReadEntries returns at most count entries of h from start to end, or all of them when count
 // is below one. It returns a refusal when they exceed keyspace.MaxReplyMemory.
 func ReadEntries(tx *store.Tx, h *store.Head, start, end streamid.ID, count int64, reverse bool) (resp.Value, error) {
-	list := NewList(tx, min(uint64(max(count, 0)), h.Length), 1)
+	list := newList(tx, min(uint64(max(count, 0)), h.Length), 1)
 	most := tx.Room(keyspace.MaxReplyMemory)
 	err := tx.EachEntry(h, start, end, reverse, func(id streamid.ID, raw []byte) (bool, error) {
 		if err := list.Add(id, raw); err != nil {
@@ -81,6 +81,6 @@ func ReadEntries(tx *store.Tx, h *store.Head, start, end streamid.ID, count int6
 		}
 		return count < 1 || int64(list.N) < count, nil
 	})
-	KeepList(tx, &list)
+	keepList(tx, &list)
 	return SizedReply(tx, list.Reply(), err)
 }

@@ -86,7 +86,7 @@ func ServeXRead(tx *store.Tx, a *command.Read) (resp.Value, error) {
 		r := &reads[i]
 		if !r.begun {
 			r.begun = true
-			r.list = NewList(tx, min(uint64(a.Count), r.H.Length), len(order.Positions))
+			r.list = newList(tx, min(uint64(a.Count), r.H.Length), len(order.Positions))
 			limit.Stream(a.Keys[i])
 		}
 		return listEntries(tx, r, a.Count, &limit)
@@ -97,7 +97,7 @@ func ServeXRead(tx *store.Tx, a *command.Read) (resp.Value, error) {
 	var reply []resp.Value
 	for i := range reads {
 		if r := &reads[i]; r.begun {
-			KeepList(tx, &r.list)
+			keepList(tx, &r.list)
 			tx.Served(a.Keys[i], len(a.Keys))
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), r.list.Reply())
 		}
@@ -115,7 +115,7 @@ type StreamRead struct {
 	none bool        // whether the given ID is the greatest, so that no entry can follow
 
 	begun bool      // whether the reply has come to this stream
-	list  EntryList // its entries so far, unless the read has FILTER or FIELDS
+	list  entryList // its entries so far, unless the read has FILTER or FIELDS
 }
 
 // Ready reports whether the stream has an entry from r.from on.

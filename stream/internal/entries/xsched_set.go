@@ -17,7 +17,7 @@ import (
 	"millrace/stream/protocol"
 )
 
-// XSCHED SET key name EVERY duration | CRON expression [TZ zone] [EX s | PX ms] [UNTIL unix-ms] * field value …: adds an entry
+// XSchedSet is XSCHED SET key name EVERY duration | CRON expression [TZ zone] [EX s | PX ms] [UNTIL unix-ms] * field value …: adds an entry
 // again and again, and answers the first time in ms since the Unix epoch. It replaces the entry with this name. If that has the same
 // times, its next one stays, so that a program may send the command at each start.
 var XSchedSet = keyspace.Command{

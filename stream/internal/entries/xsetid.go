@@ -166,7 +166,7 @@ func mayReturn(tx *store.Tx, h *store.Head) error {
 	return err
 }
 
-// RefuseWithCold returns the refusal of a command, which word names in capitals.
+// RefuseWithCold returns the refusal of a command on a stream with cold entries. word is the name of the command in capitals.
 func RefuseWithCold(word string) *resp.Value {
 	return new(resp.Err("ERR " + word + " is not supported with cold entries"))
 }

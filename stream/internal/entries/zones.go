@@ -19,7 +19,7 @@ import (
 // A schedule stores the offsets of its zone, because replicas may have different zone files. When a country changes its rules, these
 // offsets become wrong. So the schedule also names the zone and the version of the rules, and a leader with newer ones corrects it:
 //
-//	_OUTDATED 2026b "" ""         a read     finds "report" in jobs, with America/Vancouver of 2025c (zones.go)
+//	_OUTDATED 2026b "" ""         a read     finds "report" in jobs, with America/Vancouver of 2025c
 //	_REZONE jobs report <times>   a record   stores the leader's offsets, and moves the next run
 //
 // A schedule from below level.SchedulesNameZones names no zone, and its offsets do not tell it: until 2026b, Vancouver had those of
@@ -85,7 +85,7 @@ const (
 	outdatedBytes = 4 << 20
 )
 
-// _OUTDATED rules position name: finds schedules whose zone has older rules than these; see zones.go. It answers
+// _OUTDATED rules position name: finds schedules whose zone has older rules than these. It answers
 // [position, name, [[key, name, zone], …]]. The first two elements are the arguments of the next page. They are empty for the
 // first page, and after the last one.
 //

@@ -27,7 +27,7 @@
 //   - A copy has all the state of its source (state_page.go), but it outlives its deadline; see stream.Tx.KeyRests.
 //   - Head.Origin names the value that a stream was copied from. So a stream that the source has deleted and created
 //     again is not taken for the old one.
-//   - After a promotion, XFENCE gives numbers above all that the source can have given (entries/fence.go).
+//   - After a promotion, XFENCE gives numbers above all that the source can have given (entries/fence_floor.go).
 //
 // docs/design/moving-data.md gives the reasons for the design.
 package feed

@@ -6,12 +6,15 @@ import (
 	"millrace/stream/streamid"
 )
 
+// Chunks answer where entries are, how many, and how large, without a read of the entries. That also holds for cold entries, because
+// each cold block is one chunk.
+
 // ChunkFrom returns the first chunk of h that ends at id or later, and whether there is one.
 func ChunkFrom(tx *store.Tx, h *store.Head, id streamid.ID) (c store.Chunk, ok bool, err error) {
 	if h.Length == 0 || h.Tail.Last.Less(id) {
 		return c, false, nil
 	}
-	if _, err := tx.FrontChunk(h); err != nil { // so that chunkOf finds a chunk for an ID before all
+	if _, err := tx.FrontChunk(h); err != nil { // so that Tx.ChunkOf finds a chunk for an ID before all
 		return c, false, err
 	}
 	if h.Chunks == 1 {
@@ -71,7 +74,7 @@ func eachColdChunkFrom(tx *store.Tx, h *store.Head, from streamid.ID, f func(c s
 	}
 }
 
-// MaxCountWork bounds the records that one call reads.
+// MaxCountWork bounds the records that CountRange reads for one call.
 const MaxCountWork = 1 << 14
 
 // CountRange returns the number of entries of h behind one ID and up to another. It adds the records that it reads to

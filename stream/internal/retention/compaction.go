@@ -23,6 +23,7 @@ import (
 // spareNewest is the number of keys without an entry that a compacted stream may have in any case.
 const spareNewest = 1024
 
+// ErrCompactAcked refuses a change that would let a stream compact entries that it has to keep.
 var ErrCompactAcked = resp.Err("ERR COMPACT cannot be combined with TRIM-REFS ACKED")
 
 // CompactsUnacked reports whether the change would let h compact entries that it has to keep until they are acknowledged.

@@ -23,7 +23,7 @@ import (
 //	| u16  | u16    | u64    |     | u64    | u64  | u64  |
 //	+------+--------+--------+-----+--------+------+------+
 
-// readEnds returns up to most deadlines of h from one on, as far as they are not after UntilMS, and the one after them.
+// readEnds returns up to most deadlines of h from one on, as far as they are not after untilMS, and the one after them.
 func readEnds(tx *store.Tx, h *store.Head, from store.EntryEnd, most int, untilMS int64) (ends []store.EntryEnd, next store.EntryEnd, err error) {
 	lo, hi := h.EndsFrom(from)
 	err = tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {

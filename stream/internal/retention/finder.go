@@ -27,20 +27,20 @@ type Finder struct {
 	Tx      *store.Tx
 	H       *store.Head
 	entries store.EntryCursor
-	chunks  kv.Iterator // over the chunk records before the last chunk; nil until needed
-	Cause   deletionCause
+	chunks  kv.Iterator   // over the chunk records before the last chunk; nil until needed
+	Cause   deletionCause // decides whether groups miss the deleted entries; zero: a client has named them
 
 	chunk   store.Chunk // in hand: of the latest entries
 	held    bool        // whether there is one
 	changed bool        // whether UpdateChunk has to store it
 
-	Holders holders
-	Looks   int // look-ups of pending entries so far
-	visits  int // units for looks at all groups so far
+	Holders holders // empty until ListHolders
+	Looks   int     // look-ups of pending entries so far
+	visits  int     // units for looks at all groups so far
 }
 
-// minFinderIDs is the number of IDs from which on a finder opens iterators. An iterator is
-// dearer than a few searches.
+// minFinderIDs is the number of IDs from which on a finder opens iterators. An iterator costs
+// more than a few searches.
 const minFinderIDs = 4
 
 // NewFinder returns a finder for about n IDs of h.
@@ -85,7 +85,7 @@ func (f *Finder) PendingIn(g *store.Group, id streamid.ID) (store.PendingEntry, 
 // DeleteEntry deletes the entry id, and reports whether there was one. tombstone says
 // whether the deletion counts for max-deleted-entry-id: it does for XDEL, not for trims.
 // Afterwards First and LastEntry may be bounds only. A command that reads them again calls
-// settle before; otherwise Tx.EndCommand settles.
+// Tx.Settle before; otherwise Tx.EndCommand settles.
 func (f *Finder) DeleteEntry(id streamid.ID, tombstone bool) (bool, error) {
 	_, ok, err := f.Entry(id)
 	if err != nil || !ok {

@@ -55,7 +55,7 @@ func RefuseAppend(tx *store.Tx, h *store.Head) (*resp.Value, error) {
 	return RefuseFull(tx, h)
 }
 
-// RefuseFullAdd is full for the XADD a, which may make its own room.
+// RefuseFullAdd is RefuseFull for the XADD a, which may make its own room.
 func RefuseFullAdd(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Value, error) {
 	refusal, err := RefuseFull(tx, h)
 	if err != nil || refusal == nil || a.Delay.DueMS(tx.NowMS) > tx.NowMS {
@@ -67,7 +67,7 @@ func RefuseFullAdd(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (*resp.Valu
 	return refusal, nil
 }
 
-// TakesOwnEntry is MayAppend for the entry of a duty, which may make its own room. words is called only if h is full.
+// TakesOwnEntry is Tx.MayAppend for the entry of a duty, which may make its own room. words is called only if h is full.
 func TakesOwnEntry(tx *store.Tx, h *store.Head, words func() ([][]byte, error)) (bool, error) {
 	if ok := tx.MayAppend(h); ok || tx.NoSpace || h.Last == streamid.Max || h.Expired(tx.NowMS) || !h.FullWith(0) {
 		return ok, nil
@@ -83,7 +83,7 @@ func TakesOwnEntry(tx *store.Tx, h *store.Head, words func() ([][]byte, error)) 
 type Writes struct {
 	Entries [][][]byte        // the words of each new entry
 	Trim    protocol.TrimArgs // runs after them
-	Group   *store.Group      // acknowledges acked; nil: none
+	Group   *store.Group      // acknowledges Acked; nil: none
 	Acked   []streamid.ID
 	OnDisk  bool // whether the disks are full instead of the stream: cold entries free nothing, and FULL-BYTES does not count
 }
@@ -122,7 +122,7 @@ type room struct {
 	length       uint64 // of the stream after the write
 	added, freed uint64 // bytes of the records of entries
 	gone         map[streamid.ID]bool
-	onDisk       bool        // see write
+	onDisk       bool        // see Writes.OnDisk
 	from         streamid.ID // where the present trim begins
 }
 
@@ -196,7 +196,7 @@ func (r *room) acknowledge(g *store.Group, ids []streamid.ID) error {
 	}))
 }
 
-// trim counts the entries that t deletes, as far as the write needs them. It follows trim and trimRefs.
+// trim counts the entries that t deletes, as far as the write needs them. It follows dropStart and trimRefs.
 func (r *room) trim(t *protocol.TrimArgs) error {
 	tx, h := r.tx, r.h
 	if t.By == protocol.TrimNone || r.enough() {

@@ -12,8 +12,8 @@ import (
 	"millrace/stream/streamid"
 )
 
-// LOCAL-MAXBYTES and LOCAL-MAXAGE are the local limits of a stream: entries beyond either become cold. local.go
-// decides when.
+// LOCAL-MAXBYTES and LOCAL-MAXAGE are the local limits of a stream: entries beyond either become cold. WatchTier
+// decides when, and package tier does the upload.
 //
 // Compaction and deadlines delete entries anywhere, which would mean constant rewrites of segments. So a tiered stream refuses
 // both, and a stream with either refuses a local limit. A rule of stream-policies cannot be refused for one stream, so it
@@ -21,7 +21,8 @@ import (
 
 var (
 	errLocalLevel = resp.Err("ERR LOCAL-MAXBYTES and LOCAL-MAXAGE need feature level 3; finalize the upgrade of the cluster first")
-	ErrTierMixed  = resp.Err("ERR tiering cannot be combined with COMPACT or expiring entries")
+	// ErrTierMixed refuses a command after which a stream would have a local limit, and also COMPACT or entries with deadlines.
+	ErrTierMixed = resp.Err("ERR tiering cannot be combined with COMPACT or expiring entries")
 )
 
 // PassesOnExpiring reports whether the partitions that take over keys of h must take entries with deadlines as h does.
@@ -29,7 +30,7 @@ func PassesOnExpiring(tx *store.Tx, h *store.Head) bool {
 	return tx.Level >= level.Four && h.Policy != nil && h.Policy.Local.Expiring
 }
 
-// ForgetExpiring clears store.localHead.Expiring of the partition h if the options of an XCFGSET name a local limit.
+// ForgetExpiring clears Policy.Local.Expiring of the partition h if the options of an XCFGSET name a local limit.
 func ForgetExpiring(tx *store.Tx, h *store.Head, options [][]byte) error {
 	for pair := range slices.Chunk(options, 2) {
 		if protocol.IsLocalOption(pair[0]) && PassesOnExpiring(tx, h) {
@@ -94,7 +95,8 @@ func MayUpload(h *store.Head) bool {
 	return h.Measured() && h.Length > h.ColdPart().Entries && h.Ends.Count == 0 && h.Compaction.Field == "" && h.Compaction.Keys == 0
 }
 
-// ExcessBytes is excess.bytes for a stream that may upload.
+// ExcessBytes returns how many hot bytes h should upload because of LOCAL-MAXBYTES. MayUpload must be true for h. draining says that the
+// upload before has ended short of its aim.
 func ExcessBytes(h *store.Head, draining bool) uint64 {
 	most, ok := h.Policy.LocalRules(h).LocalBytes.Get()
 	if hot := h.Policy.Sizes.Bytes - h.ColdPart().Bytes; ok && (hot > most || draining && hot > most/2) {

@@ -7,6 +7,8 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A group misses the unread entries that leave its stream, and Group.MissesNow derives their number (store/group_missed.go).
+//
 // A group also misses a pending or parked entry that a limit takes: a trim, or the entry's deadline. MissesNow cannot derive that,
 // so the command that deletes the entry counts it at once, from level.LossesAreCounted on. An XACK that comes later does not
 // take that back.
@@ -17,6 +19,7 @@ import (
 // deletionCause says why a finder deletes entries.
 type deletionCause uint8
 
+// The causes of a deletion.
 const (
 	byClient     deletionCause = iota // it has named them, so no group misses them
 	ByLimit                           // a trim or a deadline

@@ -8,21 +8,12 @@ import (
 	"millrace/stream/streamid"
 )
 
-// A trim deletes the oldest entries of a stream. XTRIM and XADD ask for one trim. A retention policy, which XCFGSET
-// sets, asks for trims whenever the stream is too long, too large or too old. Nothing else runs in a shard during a trim,
-// so even a trim of millions of entries must be a short step.
-//
-// There are two ways to trim. trim (trim.go) deletes whole chunks by their counts and moves Head.First. The
-// entries themselves go later, many with one range tombstone (store/trim_deferred.go). trimRefs
-// (trim_refs.go) looks each entry up in the groups, because with DELREF the entry must leave them too, and with
-// ACKED it must stay while a group needs it. That is far more work, so it stops sooner. Both have a bound, and trim_rest.go
-// says what becomes of the entries beyond it. Both end before an entry whose job is under way, and trim_spare.go goes on behind it.
-//
-// A policy turns each of its limits into a MAXLEN or a MINID, and uses the cheap way as far as it can:
+// A retention policy, which XCFGSET sets, asks for trims whenever the stream is too long, too large or too old. It turns each of its
+// limits into a MAXLEN or a MINID, and hands that to TrimStart. It drops whole chunks as far as it can, because that is cheap:
 //
 //  1. After each call that has changed the stream, ApplyPolicies drops up to retainChunks whole chunks, if it need
 //     not look at any group. If the stream is still above a limit, it goes on the due queue.
-//  2. Within a second, _DUE runs the task retain. That drops whole chunks up to the first entry that a group holds, and
+//  2. Within a second, _DUE runs the duty Retain. That drops whole chunks up to the first entry that a group holds, and
 //     then single entries down to the exact limit. It also runs when nobody writes, because entries grow old.
 //
 // For example, a stream with TRIM-MAXLEN 1000 has 1,000 entries in chunks of 100, and one call adds 250. The table shows
@@ -41,9 +32,6 @@ import (
 //     the IDs (store/policy_ages.go).
 //   - The trims of a policy and of XADD never need a cold block (trim_cold.go).
 //   - A policy deletes nothing from a stream that a mirror writes, because the copy must follow its source.
-//
-// Two more features delete entries anywhere in a stream, each through an index of its own: deadlines of entries
-// (entry_ttl.go) and compaction (compaction.go). protocol/policy.go has the stored form of a policy.
 
 const (
 	// RetainPauseMS is the shortest time between two exact trims of a stream.
@@ -70,7 +58,7 @@ func ApplyPolicies(tx *store.Tx) error {
 		if h.Policy == nil {
 			continue
 		}
-		r := retention{tx: tx, h: h, left: retainChunks}
+		r := policyRun{tx: tx, h: h, left: retainChunks}
 		if tx.MirrorOf(h.Name) != nil {
 			r.nextMS = tx.NowMS + store.MirroredPauseMS
 		} else if err := r.run(); err != nil {
@@ -95,12 +83,12 @@ func ForgetRuled(tx *store.Tx) {
 	tx.Ruled = tx.Ruled[:0]
 }
 
-// Retain is the duty of policies.
+// Retain is the duty that trims h down to the exact limits of its policy.
 func Retain(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
 	if h.Policy == nil {
 		return 0, 0, nil
 	}
-	r := retention{tx: tx, h: h, exact: true, left: most * retainWork}
+	r := policyRun{tx: tx, h: h, exact: true, left: most * retainWork}
 	if p := h.Policy; p.Sized(h) && !p.Sizes.Complete() {
 		n, err := MeasureSizes(tx, h, most)
 		if err != nil || !p.Sizes.Complete() {
@@ -112,8 +100,8 @@ func Retain(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err
 	return most - max(r.left, 0)/retainWork, r.nextMS, err
 }
 
-// retention is one look at the policy of a stream.
-type retention struct {
+// policyRun is one application of the policy of a stream: after a call, or in _DUE.
+type policyRun struct {
 	tx    *store.Tx
 	h     *store.Head
 	exact bool // whether single entries may go
@@ -123,15 +111,15 @@ type retention struct {
 	nextMS int64       // when to look again; zero: after the next change
 }
 
-// at makes sure that the next look is at AtMS or before.
-func (r *retention) at(atMS int64) {
+// at makes sure that the next look is at atMS or before.
+func (r *policyRun) at(atMS int64) {
 	if r.nextMS == 0 || atMS < r.nextMS {
 		r.nextMS = atMS
 	}
 }
 
 // run deletes the entries that the policy does not keep.
-func (r *retention) run() error {
+func (r *policyRun) run() error {
 	h, p := r.h, r.h.Policy
 	if p.Sized(h) && !p.Sizes.Complete() {
 		r.at(r.tx.NowMS) // to add them up
@@ -163,109 +151,8 @@ func (r *retention) run() error {
 	return nil
 }
 
-// trimAge deletes the entries that are older than maxAgeMS, and notes when the next one will be.
-func (r *retention) trimAge(maxAgeMS int64) error {
-	tx, h, ages := r.tx, r.h, &r.h.Policy.Ages
-	maxAgeMS, changesMS, err := ApparentAge(tx, maxAgeMS)
-	if err != nil {
-		return err
-	}
-	if changesMS != 0 {
-		r.at(changesMS)
-	}
-	from := ages.Keep(tx.NowMS - maxAgeMS)
-	if h.First.Less(from) {
-		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMinID, MinID: from}); err != nil || h.Length == 0 {
-			return err
-		}
-	}
-	if err := tx.Settle(h); err != nil {
-		return err
-	}
-	first := h.First
-	if r.exact && first.Less(from) && h.IsCold(from) { // the next block goes with its last entry
-		c, ok, err := ChunkFrom(tx, h, from)
-		if err != nil || !ok {
-			return err
-		}
-		if from = streamid.Following(h.Tier.Last); h.IsCold(c.First) {
-			r.at(max(ages.EndsMS(c.Last, maxAgeMS), tx.NowMS+RetainPauseMS))
-			return nil
-		}
-	}
-	if r.exact && first.Less(from) && r.left > 0 { // a group holds it
-		err := tx.WalkEntries(h, from, streamid.Max, false, func(id streamid.ID, _ []byte) (bool, error) {
-			first = id
-			return false, nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if !first.Less(from) {
-		r.at(max(ages.EndsMS(first, maxAgeMS), tx.NowMS+RetainPauseMS))
-	}
-	return nil
-}
-
-// trimBytes deletes entries until the stream has at most so many bytes.
-func (r *retention) trimBytes(most uint64) error {
-	h, sizes := r.h, &r.h.Policy.Sizes
-	for h.Length > 0 && sizes.Bytes > most {
-		if h.Spared.Count > 0 && !h.Policy.KeepsUnacked() {
-			return r.trimUnsparedBytes(most)
-		}
-		front, err := r.tx.FrontChunk(h)
-		if err != nil {
-			return err
-		}
-		size, n := front.Size(), front.Live
-		if over := sizes.Bytes - most; over < size {
-			n = (over*front.Live + size - 1) / size
-		}
-		if n == front.Live && r.exact && h.IsCold(front.First) && h.Policy.KeepsUnacked() {
-			more, err := coldEntriesOver(r.tx, h, sizes.Bytes-most)
-			if n = max(n, more); err != nil {
-				return err
-			}
-		}
-		length, spared := h.Length, h.Spared.Count
-		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: h.Length - n}); err != nil {
-			return err
-		}
-		if stuck := h.Length == length && h.Spared.Count == spared; stuck || !sizes.Complete() {
-			break
-		}
-	}
-	return nil
-}
-
-// trimUnsparedBytes is trimBytes for a stream with spared entries, whose bytes come on top of the limit.
-func (r *retention) trimUnsparedBytes(most uint64) error {
-	h, sizes := r.h, &r.h.Policy.Sizes
-	for h.Spared.Count > 0 {
-		length, n := h.Unspared(), uint64(0)
-		if allowed := most + h.Spared.Bytes; length > 0 && sizes.Bytes > allowed {
-			front, err := firstUnsparedChunk(r.tx, h)
-			if err != nil {
-				return err
-			}
-			over := min(sizes.Bytes-allowed, front.Size())
-			n = min((over*front.Live+front.Size()-1)/front.Size(), length)
-		}
-		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: length - n}); err != nil {
-			return err
-		}
-		if h.Spared.Count > 0 && h.Unspared() == length {
-			return nil
-		}
-	}
-	r.at(r.tx.NowMS) // trimBytes goes on
-	return nil
-}
-
 // trim deletes entries as t says: first whole chunks that no group holds, and then, in an exact look, single ones.
-func (r *retention) trim(t protocol.TrimArgs) error {
+func (r *policyRun) trim(t protocol.TrimArgs) error {
 	tx, h, refs := r.tx, r.h, r.h.Policy.Refs.Policy()
 	switch {
 	case r.left <= 0:
@@ -326,8 +213,109 @@ func (r *retention) trim(t protocol.TrimArgs) error {
 	return nil
 }
 
+// trimAge deletes the entries that are older than maxAgeMS, and notes when the next one will be.
+func (r *policyRun) trimAge(maxAgeMS int64) error {
+	tx, h, ages := r.tx, r.h, &r.h.Policy.Ages
+	maxAgeMS, changesMS, err := ApparentAge(tx, maxAgeMS)
+	if err != nil {
+		return err
+	}
+	if changesMS != 0 {
+		r.at(changesMS)
+	}
+	from := ages.Keep(tx.NowMS - maxAgeMS)
+	if h.First.Less(from) {
+		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMinID, MinID: from}); err != nil || h.Length == 0 {
+			return err
+		}
+	}
+	if err := tx.Settle(h); err != nil {
+		return err
+	}
+	first := h.First
+	if r.exact && first.Less(from) && h.IsCold(from) { // the next block goes with its last entry
+		c, ok, err := ChunkFrom(tx, h, from)
+		if err != nil || !ok {
+			return err
+		}
+		if from = streamid.Following(h.Tier.Last); h.IsCold(c.First) {
+			r.at(max(ages.EndsMS(c.Last, maxAgeMS), tx.NowMS+RetainPauseMS))
+			return nil
+		}
+	}
+	if r.exact && first.Less(from) && r.left > 0 { // a group holds it
+		err := tx.WalkEntries(h, from, streamid.Max, false, func(id streamid.ID, _ []byte) (bool, error) {
+			first = id
+			return false, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !first.Less(from) {
+		r.at(max(ages.EndsMS(first, maxAgeMS), tx.NowMS+RetainPauseMS))
+	}
+	return nil
+}
+
+// trimBytes deletes entries until the stream has at most so many bytes.
+func (r *policyRun) trimBytes(most uint64) error {
+	h, sizes := r.h, &r.h.Policy.Sizes
+	for h.Length > 0 && sizes.Bytes > most {
+		if h.Spared.Count > 0 && !h.Policy.KeepsUnacked() {
+			return r.trimUnsparedBytes(most)
+		}
+		front, err := r.tx.FrontChunk(h)
+		if err != nil {
+			return err
+		}
+		size, n := front.Size(), front.Live
+		if over := sizes.Bytes - most; over < size {
+			n = (over*front.Live + size - 1) / size
+		}
+		if n == front.Live && r.exact && h.IsCold(front.First) && h.Policy.KeepsUnacked() {
+			more, err := coldEntriesOver(r.tx, h, sizes.Bytes-most)
+			if n = max(n, more); err != nil {
+				return err
+			}
+		}
+		length, spared := h.Length, h.Spared.Count
+		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: h.Length - n}); err != nil {
+			return err
+		}
+		if stuck := h.Length == length && h.Spared.Count == spared; stuck || !sizes.Complete() {
+			break
+		}
+	}
+	return nil
+}
+
+// trimUnsparedBytes is trimBytes for a stream with spared entries, whose bytes come on top of the limit.
+func (r *policyRun) trimUnsparedBytes(most uint64) error {
+	h, sizes := r.h, &r.h.Policy.Sizes
+	for h.Spared.Count > 0 {
+		length, n := h.Unspared(), uint64(0)
+		if allowed := most + h.Spared.Bytes; length > 0 && sizes.Bytes > allowed {
+			front, err := firstUnsparedChunk(r.tx, h)
+			if err != nil {
+				return err
+			}
+			over := min(sizes.Bytes-allowed, front.Size())
+			n = min((over*front.Live+front.Size()-1)/front.Size(), length)
+		}
+		if err := r.trim(protocol.TrimArgs{By: protocol.TrimMaxLen, MaxLen: length - n}); err != nil {
+			return err
+		}
+		if h.Spared.Count > 0 && h.Unspared() == length {
+			return nil
+		}
+	}
+	r.at(r.tx.NowMS) // trimBytes goes on
+	return nil
+}
+
 // trimUnheld is trim after a call, for a stream with spared entries.
-func (r *retention) trimUnheld(t protocol.TrimArgs, refs protocol.RefPolicy) error {
+func (r *policyRun) trimUnheld(t protocol.TrimArgs, refs protocol.RefPolicy) error {
 	if refs == protocol.AckedRef {
 		return nil
 	}

@@ -11,6 +11,9 @@ import (
 	"millrace/stream/protocol"
 )
 
+// The policy of a stream has two sources: its own rules, which XCFGSET sets, and the first rule of the setting stream-policies
+// that fits its name. When the setting changes, _DUE walks the keys of the shard, and each stream inherits its rules anew.
+
 // ChangePolicy changes the stream's own rules.
 func ChangePolicy(tx *store.Tx, h *store.Head, c *protocol.PolicyChange) error {
 	if c.Compact != nil {
@@ -32,7 +35,7 @@ func ChangePolicy(tx *store.Tx, h *store.Head, c *protocol.PolicyChange) error {
 	return tx.SetPolicy(h, p)
 }
 
-// The bounds of stream-policies. A pattern that takes more work than protocol.maxRuleWork on a name does not fit it.
+// PolicyWalkNames is the number of keys after which one call of WalkPolicies ends.
 const PolicyWalkNames = 200
 
 // SetPolicies runs _SETTING stream-policies.

@@ -163,7 +163,7 @@ func eachParkedWithin(tx *store.Tx, h *store.Head, g *store.Group, ids store.Spa
 	return tx.Scan(lo, hi, func(key, _ []byte) (bool, error) { return f(store.IDOfKey(key)), nil })
 }
 
-// discardUnits are the units of discard, beside those for the groups that may hold the entry.
+// discardUnits are the units of Discard, beside those for the groups that may hold the entry.
 const discardUnits = 4
 
 // Discard deletes the existing entry id of h, as XDELEX with DELREF does.
@@ -171,7 +171,7 @@ func Discard(tx *store.Tx, h *store.Head, id streamid.ID) error {
 	return discardFor(tx, h, id, byClient)
 }
 
-// discardFor is discard for any cause.
+// discardFor is Discard for any cause.
 func discardFor(tx *store.Tx, h *store.Head, id streamid.ID, cause deletionCause) error {
 	f := NewFinder(tx, h, 1)
 	if err := f.Close(f.dropWithReferences(id, cause)); err != nil {

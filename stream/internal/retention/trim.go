@@ -12,16 +12,24 @@ import (
 	"millrace/stream/protocol"
 )
 
-// trim deletes entries from the start of h and returns their number.
-func trim(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error) {
-	n, err := TrimStart(tx, h, t)
-	if n > 0 && err == nil {
-		err = noteCapped(tx, h, t, t.Refs)
-	}
-	return n, err
-}
+// A trim deletes the oldest entries of a stream. Nothing else runs in a shard during a trim, so even a trim of millions of entries
+// must be a short step. Whoever asks for a trim states a MAXLEN or a MINID, and TrimStart and dropStart choose the way:
+//
+//	the stream has   the trim has      way
+//	no groups        any option        dropStart deletes whole chunks by their counts (trim_chunks.go), and then the first
+//	                                   entries of the next chunk (trim_entries.go)
+//	groups           ACKED             trimRefs looks each entry up in the groups, and keeps those that one needs (trim_refs.go)
+//	groups           KEEPREF, DELREF   trimAround spares the entries whose jobs are under way (trim_spare.go). Up to the first
+//	                                   of these it uses dropStart for KEEPREF, and trimRefs for DELREF
+//
+// A mirror's trim spares no jobs, and neither does a trim below level.TrimsSpareJobs.
+//
+// dropStart mostly just moves Head.First. The entries themselves go later, many with one range tombstone (store/trim_deferred.go).
+// trimRefs has far more work for each entry, so it stops sooner. Each way has a bound, and trim_rest.go says what becomes of the
+// entries beyond it.
 
-// TrimStart is trim for h alone.
+// TrimStart deletes the entries at the start of h that t names, as far as its bound of work allows, and returns their number. It notes its
+// work in t.Worked, and sets t.Stopped if it has reached the bound. It affects no other stream.
 func TrimStart(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error) {
 	if trimsNothing(t, h) {
 		return dropStart(tx, h, t)
@@ -36,6 +44,15 @@ func TrimStart(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error
 		}
 	}
 	return dropCounted(tx, h, t)
+}
+
+// trim is TrimStart for a trim that a client or a policy has asked for. If h is a partition, its origin learns of the cap.
+func trim(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (uint64, error) {
+	n, err := TrimStart(tx, h, t)
+	if n > 0 && err == nil {
+		err = noteCapped(tx, h, t, t.Refs)
+	}
+	return n, err
 }
 
 // dropCounted is dropStart, and counts the entries for the groups. Spared ones were counted before.
@@ -168,6 +185,7 @@ func countsRemovals(tx *store.Tx, h *store.Head) bool {
 }
 
 // noteCapped follows a trim t that has removed entries of h, which may be any stream. refs is the rule of the command or policy behind t.
+// The first MAXLEN that takes effect in a partition is reported to its origin; see partitions/cap.go.
 func noteCapped(tx *store.Tx, h *store.Head, t *protocol.TrimArgs, refs protocol.RefPolicy) error {
 	isCap := t.By == protocol.TrimMaxLen && refs != protocol.AckedRef && !t.LimitGiven
 	if !isCap || !h.IsPartition() || h.IsOrigin() || tx.Level < level.CapsReachTheOrigin || h.Part.Family.Capped != 0 || tx.MirrorOf(h.Name) != nil {

@@ -13,7 +13,7 @@ import (
 // spared ones, and they must keep up with the writers. Most of these entries are held by no group, so a trim need not look them up:
 //
 //   - It deletes whole chunks by their counts, and the entries of these by the range of their keys.
-//   - It deletes the other entries by a list that it has read ahead (zoneFront), because an exact cap takes one for each XADD.
+//   - It deletes the other entries by a list that it has read ahead (store.ZoneFront), because an exact cap takes one for each XADD.
 //
 // For example, the chunks have 100 entries, 1-0 is spared, and 550-0 is pending in a group with retries. XTRIM MINID 820 takes:
 //
@@ -218,7 +218,7 @@ func punchEnds(it *store.EntryIter, ids store.Span) (from, end streamid.ID, err 
 		return from, end, fmt.Errorf("stream: no entry from %v on", ids.From)
 	}
 	from = ids.From
-	if liveWithin(it, store.Span{it.H.First, ids.To}) > liveWithin(it, ids) {
+	if liveWithin(it, store.Span{From: it.H.First, To: ids.To}) > liveWithin(it, ids) {
 		from = streamid.Following(it.In.Last())
 		if err := punchBlock(it, ids); err != nil {
 			return from, end, err
@@ -234,7 +234,7 @@ func punchEnds(it *store.EntryIter, ids store.Span) (from, end streamid.ID, err 
 func punchBlock(it *store.EntryIter, ids store.Span) error {
 	before := it.Holes
 	for i, id := range it.In.IDs {
-		if ids.Covers(store.Span{id, id}) {
+		if ids.Covers(store.Span{From: id, To: id}) {
 			it.Holes.Set(i)
 		}
 	}
@@ -247,7 +247,7 @@ func punchBlock(it *store.EntryIter, ids store.Span) error {
 // liveWithin returns how many entries within ids the block at it has, without its holes.
 func liveWithin(it *store.EntryIter, ids store.Span) (n int) {
 	for i, id := range it.In.IDs {
-		if ids.Covers(store.Span{id, id}) && !it.Holes.Has(i) {
+		if ids.Covers(store.Span{From: id, To: id}) && !it.Holes.Has(i) {
 			n++
 		}
 	}
@@ -266,7 +266,7 @@ func zoneFront(tx *store.Tx, h *store.Head) (*store.ZoneFront, error) {
 	return s.Front, readZoneFront(s.Front, tx, h)
 }
 
-// readZoneFront sets first and erasures.
+// readZoneFront sets z.First and z.Erasures.
 func readZoneFront(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
 	it, err := tx.EntryIter(h, z.From, streamid.Max)
 	if err != nil {
@@ -295,7 +295,7 @@ func readZoneFront(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
 	return it.Close()
 }
 
-// eraseFirstOfZone is EntryCursor.Erase for z.first.
+// eraseFirstOfZone is store.EntryCursor.Erase for z.First.
 func eraseFirstOfZone(z *store.ZoneFront, tx *store.Tx, h *store.Head) error {
 	if len(z.Erasures) == 0 {
 		if h.Open != nil && h.Open.Spans(z.First) {

@@ -10,6 +10,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A chunk has the count and the size of a range of entries, so a trim can subtract it without reading an entry. A trim finds its cut
+// by reading chunks from the start. If it must delete more chunks than it may read, it tries from the end: XTRIM MAXLEN 100 on a
+// stream of a billion entries keeps only a few chunks.
+
 // dropChunks deletes the first chunks of h that may go as a whole, with their entries.
 // front is the first chunk, which may go. It returns the first chunk that stays and the
 // number of deleted entries.

@@ -11,6 +11,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// An exact trim ends inside a chunk, so it has to find the first entry that stays. Like a trim by whole chunks, it then mostly moves
+// Head.First to that entry, and leaves the earlier ones stored for a while; store/trim_deferred.go says why.
+
 // trimWithin deletes entries from the start of c, the first chunk of h, which does not go
 // as a whole, and returns their number. With MINID it may still delete all live entries
 // of c, when the last ID of c was deleted before and is not below the minimal ID.

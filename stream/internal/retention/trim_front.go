@@ -50,7 +50,7 @@ func askDepth(s *store.State, h *store.Head, n uint64) uint64 {
 }
 
 // chunkAfter returns the chunk after c, which is neither the last chunk of h nor the one before that. It takes the
-// chunk out of h.following. If there is none, it reads at least n ahead.
+// chunk out of h.Following. If there is none, it reads at least n ahead.
 func chunkAfter(tx *store.Tx, h *store.Head, c *store.Chunk, n uint64) (next store.Chunk, err error) {
 	if len(h.Following) == 0 {
 		n = max(n, askDepth(tx.State, h, h.Chunks-2))

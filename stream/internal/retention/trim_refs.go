@@ -9,7 +9,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// trimRefs is trim with DELREF or ACKED on a stream that has groups. It works entry by entry
+// trimRefs trims a stream that has groups with DELREF or ACKED. It works entry by entry
 // up to the threshold, approximate or not, through the chunks that may go as a whole and the
 // chunk after them. With DELREF it also removes the pending entries of each deleted entry.
 // With ACKED it skips entries that a group still needs. The rule is that of streamTrim in

@@ -22,7 +22,8 @@ import (
 // take a whole step, and their record would hold up the shard for the whole trim.
 const restWork = 64
 
-// TrimOrLeave is trim for a command that cannot go on in steps. It leaves the rest to _DUE. A mirror repeats its trims by itself.
+// TrimOrLeave trims h for a command that cannot go on in steps, and returns the number of deleted entries. It leaves the rest to _DUE. A
+// mirror repeats its trims by itself.
 func TrimOrLeave(tx *store.Tx, h *store.Head, t protocol.TrimArgs) (uint64, error) {
 	run, end := t, streamid.Following(h.LastEntry)
 	if t.ByAdd && len(h.Rests) > 0 {

@@ -9,6 +9,12 @@ import (
 	"millrace/stream/streamid"
 )
 
+// The spared entries of a stream lie at its start, in the zone (store.SparedHead). A trim that has come to such an entry (trim_spare.go)
+// works in two steps:
+//
+//  1. It returns to the entries in the zone that groups have let go, and deletes those that no group needs any more.
+//  2. It goes on behind the zone. There it deletes each entry that it names, or spares it, which makes the zone longer.
+
 // A sparingTrim is one run of a trim that goes entry by entry, because it has come to a spared one.
 type sparingTrim struct {
 	refTrim

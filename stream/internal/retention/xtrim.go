@@ -9,8 +9,8 @@ import (
 	"millrace/stream/protocol"
 )
 
-// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]: deletes
-// entries from the start of a stream and answers their number.
+// XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]: deletes entries from the start of a stream and
+// answers their number. trim.go decides how.
 var xtrim = keyspace.Command{
 	Command: command.Command{
 		Name: "xtrim", Arity: -4, Flags: command.Write,

@@ -113,7 +113,7 @@ type Ordering struct {
 	Pages                    uint64 // a bit for each page of the table that has a key
 	SpiltPending, SpiltReady uint64 // busy keys outside the table
 
-	Keyless uint64 // entries without the field that the position has passed; see entries/xadd.go
+	Keyless uint64 // entries without the field that the position has passed; see entries/append.go
 
 	Turns KeyTurns // stored at the end of the group's record
 

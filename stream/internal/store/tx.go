@@ -73,7 +73,7 @@ type Tx struct {
 
 	changedGaps map[string]Gaps // by key, until Tx.storeGaps; nil: none
 
-	ListBuf    []byte     // for the next entries.EntryList of a read; nil: it is taken, or there is none
+	ListBuf    []byte     // for the next entries.entryList of a read; nil: it is taken, or there is none
 	closedIter *EntryIter // for the next Tx.EntryIter; nil: it is taken, or there is none
 	unsettled  []*Head    // heads to settle when the command ends; see Tx.Unsettle
 	emptied    [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
@@ -87,7 +87,7 @@ type Tx struct {
 type Notes struct {
 	// Decoded counts the groups and consumers that the reads have decoded, as State.decoded does.
 	Decoded int
-	ListBuf []byte // memory of a list of entries, which the next command may use; see entries.KeepList
+	ListBuf []byte // memory of a list of entries, which the next command may use; see entries.keepList
 }
 
 // Reset prepares tx for a new call, and keeps only its buffers. A write has a State. A read may have the notes of its view.

@@ -11,6 +11,10 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A commit replaces local entries by a segment in one step: it deletes their records, puts one chunk for each block in place of their
+// chunks, and adds the segment to the manifest. Commands may have deleted some of the entries since the leader read them. The commit
+// notes these as gaps of their blocks, so that they do not come back.
+
 // _TIERCOMMIT name segment: ends an upload; see cold.CommitCommand. It reads the entries of a block again only if some
 // of them may have gone since the upload began.
 var tierCommit = keyspace.Command{

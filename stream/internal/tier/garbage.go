@@ -27,11 +27,13 @@ import (
 // last one under number belong to no stream. _TIERSWEEP moves them to the garbage list.
 
 const (
+	// SystemKeyLen is the length of a system key up to its tag: the slot, 0xFFFF and the tag.
 	SystemKeyLen = 5
 	// sweepStep is the number of records that one _TIERSWEEP moves.
 	sweepStep = 128
 )
 
+// DecodeGarbage reads a record of the garbage list. The result does not share memory with key.
 func DecodeGarbage(key, value []byte) (cold.Garbage, error) {
 	k, r := keyspace.NewReader(key[SystemKeyLen:]), keyspace.NewReader(value)
 	g := cold.Garbage{Key: bytes.Clone(key), DiedMS: int64(k.U64()), BornMS: int64(r.Uvarint()), Size: int64(r.Uvarint())}
@@ -40,6 +42,7 @@ func DecodeGarbage(key, value []byte) (cold.Garbage, error) {
 	return g, r.Err("garbage record", k.Rest)
 }
 
+// DecodeOrphans reads a record of orphans.
 func DecodeOrphans(key, value []byte) (store.Orphans, error) {
 	k, r := keyspace.NewReader(key[SystemKeyLen:]), keyspace.NewReader(value)
 	o := store.Orphans{Home: binary.BigEndian.Uint16(key), Number: k.U64(), DiedMS: int64(r.Uvarint())}

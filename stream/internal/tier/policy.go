@@ -9,6 +9,9 @@ import (
 	"millrace/stream/streamid"
 )
 
+// A stream with hot entries beyond a local limit asks for an upload; retention/local.go has the limits and their margins. The leader
+// begins the upload later, so the amount is computed only then.
+
 // Tend is the duty of local limits. It changes no entry, so it also runs for a mirrored stream.
 func Tend(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, err error) {
 	if h.Policy == nil || !h.Policy.HasLocal() && h.Tier == nil {
@@ -41,7 +44,7 @@ func excessOf(tx *store.Tx, h *store.Head, draining bool) (e excess, err error) 
 		return e, nil
 	}
 	dueMS, err := retention.AgedMS(tx, h, int64(ageMS))
-	if ages := h.Policy.Local.Ages; draining || dueMS <= tx.NowMS { // a copy, because keep drops marks
+	if ages := h.Policy.Local.Ages; draining || dueMS <= tx.NowMS { // a copy, because Keep drops marks
 		e.before = ages.Keep(tx.NowMS - int64(ageMS))
 	}
 	return e, err
