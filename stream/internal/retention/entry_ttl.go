@@ -17,11 +17,7 @@ import (
 // when there are far more keys than entries. It does no harm if another entry has got the same ID since, because that has another
 // deadline in its record, or none.
 //
-//	 0      2        4        12    13       21     29
-//	+------+--------+--------+-----+--------+------+------+
-//	| slot | 0xFFFD | number | 'l' | AtMS   | ms   | seq  |
-//	| u16  | u16    | u64    |     | u64    | u64  | u64  |
-//	+------+--------+--------+-----+--------+------+------+
+// store/entry_ends.go draws the key.
 
 // readEnds returns up to most deadlines of h from one on, as far as they are not after untilMS, and the one after them.
 func readEnds(tx *store.Tx, h *store.Head, from store.EntryEnd, most int, untilMS int64) (ends []store.EntryEnd, next store.EntryEnd, err error) {

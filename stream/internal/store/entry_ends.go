@@ -67,6 +67,12 @@ func (e EntryEnd) Less(o EntryEnd) bool {
 }
 
 // Key returns the key of e in the stream h.
+//
+//	 0      2        4        12    13       21     29
+//	+------+--------+--------+-----+--------+------+------+
+//	| slot | 0xFFFD | number | 'l' | AtMS   | ms   | seq  |
+//	| u16  | u16    | u64    |     | u64    | u64  | u64  |
+//	+------+--------+--------+-----+--------+------+------+
 func (e EntryEnd) Key(h *Head) []byte {
 	k := append(append(make([]byte, 0, len(h.Prefix)+9+streamid.Size), h.Prefix...), KindEnd)
 	return e.ID.AppendBytes(binary.BigEndian.AppendUint64(k, uint64(e.AtMS)))
