@@ -204,8 +204,8 @@ func (w *resetWalk) head(h *store.Head) (bool, error) {
 		changed = notAfter(nowMS, &h.Part.Family.Cleared.SinceMS) || changed
 	}
 	if p := h.Policy; p != nil {
-		p.Ages.Reset(h.Last, nowMS)
-		p.Local.Ages.Reset(h.Last, nowMS)
+		resetAges(&p.Ages, h.Last, nowMS)
+		resetAges(&p.Local.Ages, h.Last, nowMS)
 		changed = true
 	}
 	if changed {
@@ -401,4 +401,29 @@ func walkAgainAfterReset(tx *store.Tx) {
 	if sys := tx.State.Sys; sys.Reset.Walks() {
 		sys.Reset.Again, sys.Dirty = true, true
 	}
+}
+
+// resetAges lets the entries count from nowMS whose marks or IDs say that they were added later. last is the greatest ID of the stream.
+func resetAges(a *store.AgesHead, last streamid.ID, nowMS int64) {
+	if !a.On {
+		return
+	}
+	future := streamid.ID{MS: uint64(nowMS) + 1} // the first ID that is no time of the past and has no mark
+	var marks []store.AgeMark
+	cover := func(m store.AgeMark) {
+		if n := len(marks); n > 0 && marks[n-1].AtMS == nowMS {
+			marks[n-1].Last = m.Last
+		} else {
+			marks = append(marks, store.AgeMark{First: streamid.Lesser(m.First, future), Last: m.Last, AtMS: min(m.AtMS, nowMS)})
+		}
+		after, _ := m.Last.Succ() // no error that matters: the greatest ID stays
+		future = streamid.Greater(future, after)
+	}
+	for _, m := range a.Marks {
+		cover(m)
+	}
+	if !last.Less(future) {
+		cover(store.AgeMark{First: future, Last: last, AtMS: nowMS})
+	}
+	a.Marks = marks
 }

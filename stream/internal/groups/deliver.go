@@ -25,7 +25,7 @@ import (
 // deliver returns new entries and makes them pending for the consumer. If the call claims, entries that
 // have been pending for a.MinIdleMS come first. If the group has a retry policy, it says which entries come again.
 func deliver(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
-	c, err := tx.Attend(r.H, r.G, a.Consumer)
+	c, err := Attend(tx, r.H, r.G, a.Consumer)
 	if err == nil {
 		err = prepareLimits(tx, r, a)
 	}

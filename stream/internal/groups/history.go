@@ -18,7 +18,7 @@ import (
 // counted.
 func readHistory(tx *store.Tx, r *StreamRead, a *command.Read, limit *protocol.ReadLimit) ([]resp.Value, error) {
 	defer Uncounted(tx, r.G)()
-	c, err := tx.Attend(r.H, r.G, a.Consumer)
+	c, err := Attend(tx, r.H, r.G, a.Consumer)
 	if err != nil {
 		return nil, err
 	}

@@ -197,7 +197,7 @@ func fenceAttempt(tx *store.Tx, a *command.Read) error {
 	if g == nil || h.IsRoot() || err != nil { // it would be refused anyway
 		return err
 	}
-	c, err := tx.Attend(h, g, a.Consumer)
+	c, err := Attend(tx, h, g, a.Consumer)
 	if err != nil || c.Results.Has(a.Attempt) {
 		return err
 	}

@@ -216,7 +216,7 @@ func keepWatch(tx *store.Tx, a *command.Read, reads []StreamRead, iso protocol.I
 func setWatched(tx *store.Tx, a *command.Read, reads []StreamRead, watched bool) error {
 	for i := range reads {
 		r := &reads[i]
-		c, err := tx.Attend(r.H, r.G, a.Consumer)
+		c, err := Attend(tx, r.H, r.G, a.Consumer)
 		if err != nil {
 			return err
 		}

@@ -52,7 +52,7 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	case a.Count >= protocol.AutoClaimMemory:
 		return protocol.ErrAutoMemory, nil
 	}
-	c, err := tx.Attend(h, g, argv[3])
+	c, err := Attend(tx, h, g, argv[3])
 	if err != nil {
 		return resp.Value{}, err
 	}

@@ -108,7 +108,7 @@ func runXClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		SkipTo(tx, h, g, a.lastID)
 		tx.ChangedGroup(h, g)
 	}
-	c, err := tx.Attend(h, g, argv[3])
+	c, err := Attend(tx, h, g, argv[3])
 	if err != nil {
 		return resp.Value{}, err
 	}

@@ -237,3 +237,18 @@ var XGroupHelp = keyspace.Command{
 		})...), nil
 	}),
 }
+
+// Attend returns the consumer of g with this name, which it creates if necessary, and
+// records that the consumer tried to read at tx.NowMS.
+func Attend(tx *store.Tx, h *store.Head, g *store.Group, name []byte) (*store.Consumer, error) {
+	c, err := tx.Consumer(h, g, name)
+	if err != nil {
+		return nil, err
+	}
+	if c == nil {
+		return tx.CreateConsumer(h, g, name)
+	}
+	c.SeenMS = tx.NowMS
+	tx.ChangedConsumer(h, g, c)
+	return c, nil
+}

@@ -132,7 +132,7 @@ func runXReviewed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), err
 	}
 	defer Uncounted(tx, r.G)()
-	c, err := tx.Attend(r.H, r.G, a.Consumer)
+	c, err := Attend(tx, r.H, r.G, a.Consumer)
 	if err != nil {
 		return resp.Value{}, err
 	}

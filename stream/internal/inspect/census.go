@@ -230,7 +230,7 @@ func endRow(c *store.Walk, h *store.Head, g *store.Group, row []resp.Value) ([]r
 		return row, nil
 	}
 	facts, err := groupFacts(c, h, g, row[censusLagAt].Int, row[censusIdleAt].Int, string(row[censusHeldByAt].Str))
-	row = append(row, protocol.CountValue(g.FilterFailures()), facts.Value())
+	row = append(row, protocol.CountValue(filterFailures(g)), facts.Value())
 	hasAge := c.Tx.State == nil || c.Tx.Level >= level.LagHasAge
 	if err != nil || !hasAge {
 		return row, err
@@ -314,4 +314,12 @@ func consumerHashes(c *store.Walk, h *store.Head, g *store.Group) (hashes []byte
 		return c.Work < end, nil
 	})
 	return hashes, err
+}
+
+// filterFailures returns the number of entries on which the present filter of g has failed.
+func filterFailures(g *store.Group) uint64 {
+	if g.Retry == nil {
+		return 0
+	}
+	return g.Retry.Filtered.Failures
 }

@@ -93,7 +93,7 @@ func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		handsOver = r.Bool()
 		takeSpent(tx, g, &r)
 	}
-	uncovered := groups.RecentDeliveries(tx, g).Uncovered(all.Of[protocol.OfRate].Allowed, given[protocol.OfRate].Allowed)
+	uncovered := uncoveredDeliveries(groups.RecentDeliveries(tx, g), all.Of[protocol.OfRate].Allowed, given[protocol.OfRate].Allowed)
 	all.Of = given
 	for k := range all.Of {
 		if all.Of[k].Scarce && !all.Refused[k].Keeps { // others want the unit
@@ -115,4 +115,12 @@ func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	tx.ChangedGroup(h, g)
 	tx.TouchKey(&h.Key)
 	return resp.Bulk(answer), keyspace.FirstError(err, groups.AwaitRate(tx, h, g))
+}
+
+// uncoveredDeliveries returns the deliveries of w that lie within the allowance before, but not within the one after. Those above an
+// allowance are the oldest, because the partition delivers again only when they have come back.
+func uncoveredDeliveries(w store.RateWindow, before, after uint64) store.RateWindow {
+	above, _ := w.Split(w.Count() - int64(after))
+	_, lost := above.Split(w.Count() - int64(before))
+	return lost
 }

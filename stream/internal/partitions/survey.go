@@ -176,7 +176,7 @@ func runXRetake(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if s.history {
 		defer groups.Uncounted(tx, s.G)()
 	}
-	c, err := tx.Attend(s.H, s.G, argv[3])
+	c, err := groups.Attend(tx, s.H, s.G, argv[3])
 	if err != nil {
 		return resp.Value{}, err
 	}

@@ -7,7 +7,6 @@ import (
 	"millrace/internal/format/cold"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/resp"
 	"millrace/stream/streamid"
 )
 
@@ -22,10 +21,6 @@ type Upload struct {
 	From, To streamid.ID // bound its entries, both included
 	Deleted  Span        // bounds those that were deleted since it began; 0-0: none was
 	Rewrite  bool        // whether it replaces the segment that ends with to
-}
-
-func (u *Upload) Reply() resp.Value {
-	return (&cold.Upload{From: u.From, To: u.To, Rewrite: u.Rewrite}).Reply()
 }
 
 // NoteDeleted widens u.deleted for the hot entry id.

@@ -47,7 +47,7 @@ func (c *Consumer) Encode() []byte {
 	b = c.MinOwned.AppendBytes(b)
 	b = binary.AppendUvarint(b, c.Loose)
 	b = wire.AppendBytes(b, c.Name)
-	if !c.Results.IsZero() {
+	if !c.Results.isZero() {
 		b[0] |= consumerResults
 		b = c.Results.append(b)
 	}
@@ -155,21 +155,6 @@ func (tx *Tx) CreateConsumer(h *Head, g *Group, name []byte) (*Consumer, error) 
 	g.Consumers++
 	tx.NoteGroup(h, g, protocol.SectionConsumers, streamid.ID{}, streamid.ID{})
 	tx.keepConsumer(h, g, c)
-	tx.ChangedConsumer(h, g, c)
-	return c, nil
-}
-
-// Attend returns the consumer of g with this name, which it creates if necessary, and
-// records that the consumer tried to read at tx.NowMS.
-func (tx *Tx) Attend(h *Head, g *Group, name []byte) (*Consumer, error) {
-	c, err := tx.Consumer(h, g, name)
-	if err != nil {
-		return nil, err
-	}
-	if c == nil {
-		return tx.CreateConsumer(h, g, name)
-	}
-	c.SeenMS = tx.NowMS
 	tx.ChangedConsumer(h, g, c)
 	return c, nil
 }

@@ -45,14 +45,6 @@ func readFilterHistory(r *keyspace.Reader) FilterHistory {
 	return FilterHistory{Failures: r.Uvarint(), FailedMS: r.Uvarint(), WorkedMS: r.Uvarint(), Streak: r.Uvarint()}
 }
 
-// FilterFailures returns the number of entries on which the present filter of g has failed.
-func (g *Group) FilterFailures() uint64 {
-	if g.Retry == nil {
-		return 0
-	}
-	return g.Retry.Filtered.Failures
-}
-
 // RefilterWalk is the part of a retry policy for the walk after a change of the filter. While it is on, from is stored as 16 bytes.
 type RefilterWalk struct {
 	On   bool

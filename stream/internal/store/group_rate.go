@@ -91,11 +91,3 @@ func (w RateWindow) Split(n int64) (oldest, rest RateWindow) {
 	}
 	return oldest, rest
 }
-
-// Uncovered returns the deliveries of w that lie within the allowance before, but not within the one after. Those above an
-// allowance are the oldest, because the partition delivers again only when they have come back.
-func (w RateWindow) Uncovered(before, after uint64) RateWindow {
-	above, _ := w.Split(w.Count() - int64(after))
-	_, lost := above.Split(w.Count() - int64(before))
-	return lost
-}

@@ -30,15 +30,15 @@ const consumerResults = 16
 // replaces its result, so a consumer with one connection mostly has one.
 //
 //	+-------------------+------------------+----------------+---------+
-//	| forgotten uvarint | ExpiredMS varint | number uvarint | results |
+//	| forgotten uvarint | expiredMS varint | number uvarint | results |
 //	+-------------------+------------------+----------------+---------+
 //
 //	a result:  session u64 | serial u64 | AtMS varint | count uvarint | spans: length uvarint, bytes
 type ReadResults struct {
-	List       []ReadResult // by session; a session has several only if its attempt has named the stream several times
-	Forgotten  uint64       // the greatest serial of a result with entries that was dropped before its session went on
-	ExpiredMS  int64        // when Expire has last gone through the list
-	LargeBytes int          // the sum over the list; not stored
+	list       []ReadResult // by session; a session has several only if its attempt has named the stream several times
+	forgotten  uint64       // the greatest serial of a result with entries that was dropped before its session went on
+	expiredMS  int64        // when Expire has last gone through the list
+	largeBytes int          // the sum over the list; not stored
 }
 
 // ReadResult is the entries that one attempt has delivered.
@@ -49,20 +49,20 @@ type ReadResult struct {
 	Spans   []byte // see SpanList; empty if they were dropped
 }
 
-func (r *ReadResult) LargeBytes() int {
+func (r *ReadResult) largeBytes() int {
 	if len(r.Spans) <= maxSmallSpans {
 		return 0
 	}
 	return len(r.Spans)
 }
 
-func (l *ReadResults) IsZero() bool { return len(l.List) == 0 && l.Forgotten == 0 }
+func (l *ReadResults) isZero() bool { return len(l.list) == 0 && l.forgotten == 0 }
 
 // ofSession returns the indexes [from, to) of a session's results.
 func (l *ReadResults) ofSession(session uint64) (from, to int) {
-	from, _ = slices.BinarySearchFunc(l.List, session, func(r ReadResult, s uint64) int { return cmp.Compare(r.Attempt.Session, s) })
+	from, _ = slices.BinarySearchFunc(l.list, session, func(r ReadResult, s uint64) int { return cmp.Compare(r.Attempt.Session, s) })
 	to = from
-	for to < len(l.List) && l.List[to].Attempt.Session == session {
+	for to < len(l.list) && l.list[to].Attempt.Session == session {
 		to++
 	}
 	return from, to
@@ -78,11 +78,11 @@ func (l *ReadResults) Has(a command.Attempt) bool {
 func (l *ReadResults) Of(a command.Attempt) (results []ReadResult, known bool) {
 	from, to := l.ofSession(a.Session)
 	if from == to {
-		return nil, a.Serial > l.Forgotten
+		return nil, a.Serial > l.forgotten
 	}
-	serial := l.List[from].Attempt.Serial
+	serial := l.list[from].Attempt.Serial
 	if serial == a.Serial {
-		return l.List[from:to], true
+		return l.list[from:to], true
 	}
 	return nil, serial < a.Serial // a result of a would have replaced that one
 }
@@ -90,42 +90,42 @@ func (l *ReadResults) Of(a command.Attempt) (results []ReadResult, known bool) {
 // Supersede replaces the results of the earlier attempts in the session of a.
 func (l *ReadResults) Supersede(a command.Attempt, with ...ReadResult) {
 	from, to := l.ofSession(a.Session)
-	if from < to && l.List[from].Attempt == a {
+	if from < to && l.list[from].Attempt == a {
 		from = to
 	}
 	for i := from; i < to; i++ {
-		l.LargeBytes -= l.List[i].LargeBytes()
+		l.largeBytes -= l.list[i].largeBytes()
 	}
-	l.List = slices.Replace(l.List, from, to, with...)
+	l.list = slices.Replace(l.list, from, to, with...)
 }
 
-// Forget drops the results for which f is true.
-func (l *ReadResults) Forget(f func(*ReadResult) bool) {
-	kept := l.List[:0]
-	for i := range l.List {
-		r := &l.List[i]
+// forget drops the results for which f is true.
+func (l *ReadResults) forget(f func(*ReadResult) bool) {
+	kept := l.list[:0]
+	for i := range l.list {
+		r := &l.list[i]
 		if !f(r) {
 			kept = append(kept, *r)
 			continue
 		}
-		l.LargeBytes -= r.LargeBytes()
+		l.largeBytes -= r.largeBytes()
 		if r.Count > 0 {
-			l.Forgotten = max(l.Forgotten, r.Attempt.Serial)
+			l.forgotten = max(l.forgotten, r.Attempt.Serial)
 		}
 	}
-	clear(l.List[len(kept):])
-	l.List = kept
+	clear(l.list[len(kept):])
+	l.list = kept
 }
 
 // size returns about the bytes that append adds.
-func (l *ReadResults) size() int { return 56*len(l.List) + l.LargeBytes }
+func (l *ReadResults) size() int { return 56*len(l.list) + l.largeBytes }
 
 func (l *ReadResults) append(b []byte) []byte {
-	b = binary.AppendUvarint(b, l.Forgotten)
-	b = binary.AppendVarint(b, l.ExpiredMS)
-	b = binary.AppendUvarint(b, uint64(len(l.List)))
-	for i := range l.List {
-		r := &l.List[i]
+	b = binary.AppendUvarint(b, l.forgotten)
+	b = binary.AppendVarint(b, l.expiredMS)
+	b = binary.AppendUvarint(b, uint64(len(l.list)))
+	for i := range l.list {
+		r := &l.list[i]
 		b = r.Attempt.Append(b)
 		b = binary.AppendVarint(b, r.AtMS)
 		b = binary.AppendUvarint(b, r.Count)
@@ -135,12 +135,12 @@ func (l *ReadResults) append(b []byte) []byte {
 }
 
 func readReadResults(r *keyspace.Reader) ReadResults {
-	l := ReadResults{Forgotten: r.Uvarint(), ExpiredMS: r.Varint()}
+	l := ReadResults{forgotten: r.Uvarint(), expiredMS: r.Varint()}
 	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
 		result := ReadResult{Attempt: command.Attempt{Session: r.U64(), Serial: r.U64()}, AtMS: r.Varint(), Count: r.Uvarint()}
 		result.Spans = append([]byte(nil), r.Bytes()...)
-		l.List = append(l.List, result)
-		l.LargeBytes += result.LargeBytes()
+		l.list = append(l.list, result)
+		l.largeBytes += result.largeBytes()
 	}
 	return l
 }
@@ -152,13 +152,13 @@ func (tx *Tx) dropLargeResult(h *Head, g *Group, p PendingEntry) error {
 		return nil
 	}
 	c, err := tx.ConsumerByCID(h, g, p.CID)
-	if err != nil || c.Results.LargeBytes == 0 {
+	if err != nil || c.Results.largeBytes == 0 {
 		return err
 	}
-	belongs := func(r ReadResult) bool { return r.LargeBytes() > 0 && r.AtMS == int64(p.Time) }
-	if i := slices.IndexFunc(c.Results.List, belongs); i >= 0 {
-		c.Results.LargeBytes -= c.Results.List[i].LargeBytes()
-		c.Results.List[i].Spans = nil
+	belongs := func(r ReadResult) bool { return r.largeBytes() > 0 && r.AtMS == int64(p.Time) }
+	if i := slices.IndexFunc(c.Results.list, belongs); i >= 0 {
+		c.Results.largeBytes -= c.Results.list[i].largeBytes()
+		c.Results.list[i].Spans = nil
 		tx.ChangedConsumer(h, g, c)
 	}
 	return nil
@@ -167,32 +167,32 @@ func (tx *Tx) dropLargeResult(h *Head, g *Group, p PendingEntry) error {
 // Put adds a result.
 func (l *ReadResults) Put(r ReadResult) {
 	l.Supersede(r.Attempt, r)
-	l.LargeBytes += r.LargeBytes()
-	for len(l.List) > maxResults || l.LargeBytes > maxLargeSpans {
-		oldest := slices.MinFunc(l.List, func(a, b ReadResult) int { return cmp.Compare(a.AtMS, b.AtMS) }).Attempt
-		l.Forget(func(r *ReadResult) bool { return r.Attempt == oldest })
+	l.largeBytes += r.largeBytes()
+	for len(l.list) > maxResults || l.largeBytes > maxLargeSpans {
+		oldest := slices.MinFunc(l.list, func(a, b ReadResult) int { return cmp.Compare(a.AtMS, b.AtMS) }).Attempt
+		l.forget(func(r *ReadResult) bool { return r.Attempt == oldest })
 	}
 }
 
 // Expire forgets the old results, at most once in a second. The clock may have been set back.
 func (l *ReadResults) Expire(nowMS int64) {
-	if l.IsZero() { // it has no stored time
-		l.ExpiredMS = 0
+	if l.isZero() { // it has no stored time
+		l.expiredMS = 0
 	}
-	if max(nowMS-l.ExpiredMS, l.ExpiredMS-nowMS) < 1000 {
+	if max(nowMS-l.expiredMS, l.expiredMS-nowMS) < 1000 {
 		return
 	}
-	l.ExpiredMS = nowMS
-	l.Forget(func(r *ReadResult) bool { return max(nowMS-r.AtMS, r.AtMS-nowMS) > resultLifeMS })
+	l.expiredMS = nowMS
+	l.forget(func(r *ReadResult) bool { return max(nowMS-r.AtMS, r.AtMS-nowMS) > resultLifeMS })
 }
 
 // Print shows l in words; nothing if it is zero.
 func (l *ReadResults) Print() string {
-	if l.IsZero() {
+	if l.isZero() {
 		return ""
 	}
-	b := fmt.Appendf(nil, " forgotten=%d expiredMS=%d", l.Forgotten, l.ExpiredMS)
-	for _, r := range l.List {
+	b := fmt.Appendf(nil, " forgotten=%d expiredMS=%d", l.forgotten, l.expiredMS)
+	for _, r := range l.list {
 		b = fmt.Appendf(b, " result=[%016x/%d atMS=%d count=%d", r.Attempt.Session, r.Attempt.Serial, r.AtMS, r.Count)
 		err := EachSpan(r.Spans, func(s IDSpan) error {
 			b = fmt.Appendf(b, " %v..%v", s.First, s.Last)

@@ -101,31 +101,6 @@ func (a *AgesHead) added(id streamid.ID, nowMS, maxAgeMS int64) {
 	a.Marks = append(a.Marks, AgeMark{first, id, atMS})
 }
 
-// Reset lets the entries count from nowMS whose marks or IDs say that they were added later. last is the greatest ID of the stream.
-func (a *AgesHead) Reset(last streamid.ID, nowMS int64) {
-	if !a.On {
-		return
-	}
-	future := streamid.ID{MS: uint64(nowMS) + 1} // the first ID that is no time of the past and has no mark
-	var marks []AgeMark
-	cover := func(m AgeMark) {
-		if n := len(marks); n > 0 && marks[n-1].AtMS == nowMS {
-			marks[n-1].Last = m.Last
-		} else {
-			marks = append(marks, AgeMark{streamid.Lesser(m.First, future), m.Last, min(m.AtMS, nowMS)})
-		}
-		after, _ := m.Last.Succ() // no error that matters: the greatest ID stays
-		future = streamid.Greater(future, after)
-	}
-	for _, m := range a.Marks {
-		cover(m)
-	}
-	if !last.Less(future) {
-		cover(AgeMark{future, last, nowMS})
-	}
-	a.Marks = marks
-}
-
 // Keep returns the first ID that may stay when all entries from before BeforeMS go. It drops marks
 // that are not needed any more.
 func (a *AgesHead) Keep(beforeMS int64) (from streamid.ID) {

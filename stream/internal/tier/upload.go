@@ -44,7 +44,7 @@ func runTierBegin(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	t, object := h.Tier, string(argv[2])
 	if u := &t.Upload; u.Object == object { // the command is repeated
-		return u.Reply(), nil
+		return uploadReply(u), nil
 	}
 	err = tx.AbandonUpload(h)
 	if t.Wanted = false; err == nil && h.HasCold() {
@@ -67,7 +67,7 @@ func runTierBegin(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 	}
 	pending := cold.Segment{Object: object, BornMS: tx.NowMS}
-	return t.Upload.Reply(), keyspace.FirstError(tx.Batch.Set(tx.UploadKey(h), pending.Append(nil)), tx.NoteTier(h))
+	return uploadReply(&t.Upload), keyspace.FirstError(tx.Batch.Set(tx.UploadKey(h), pending.Append(nil)), tx.NoteTier(h))
 }
 
 // nextUpload returns the range of the next upload of h, without an object. It is zero if there is nothing to do.
@@ -212,4 +212,9 @@ func tieredStream(tx *store.Tx, name []byte) (*store.Head, error) {
 		return nil, err
 	}
 	return h, nil
+}
+
+// uploadReply describes an upload for the leader.
+func uploadReply(u *store.Upload) resp.Value {
+	return (&cold.Upload{From: u.From, To: u.To, Rewrite: u.Rewrite}).Reply()
 }
