@@ -11,7 +11,7 @@ import (
 )
 
 // A stream with a local limit moves its oldest entries to a bucket. But commands must give the same result on all
-// replicas, and must never wait for the bucket. So this package never uses the bucket itself. It keeps the index, and the
+// replicas, and must never wait for the bucket. So the state machine never uses the bucket itself. It keeps the index, and the
 // shard's leader moves the bytes and reports back through internal commands. Package cold has the terms and the formats,
 // and docs/design/tiering.md the whole design.
 //
@@ -45,12 +45,12 @@ import (
 //
 // The files follow the life of a segment:
 //
-//	retention/local.go   when to upload              cold_iter.go     reading cold entries
-//	tier/work.go     what the leader asks for    cold_miss.go     calls that need an absent block
-//	tier/upload.go   _TIERBEGIN and _TIERREAD    cold_load.go     loaded blocks
-//	tier/commit.go   _TIERCOMMIT                 cold_gaps.go     deleted cold entries
-//	cold_segment.go  the manifest                tier/rewrite.go  segments without those entries
-//	tier/lost.go     checks, and lost blocks     tier/garbage.go  objects to delete
+//	retention/local.go  when to upload               cold_iter.go     reading cold entries
+//	cold_upload.go      an upload under way          cold_miss.go     calls that need an absent block
+//	tier/upload.go      _TIERBEGIN and _TIERREAD     cold_load.go     loaded blocks
+//	tier/commit.go      _TIERCOMMIT                  cold_gaps.go     deleted cold entries
+//	cold_segment.go     the manifest                 tier/rewrite.go  segments without those entries
+//	tier/lost.go        checks, and lost blocks      tier/garbage.go  objects to delete
 
 // TierHead is the part of a head about cold entries.
 //

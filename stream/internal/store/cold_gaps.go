@@ -34,6 +34,7 @@ func (g *Gaps) append(b []byte) []byte {
 	return b
 }
 
+// DecodeGaps reads the value of a record of KindGaps.
 func DecodeGaps(value []byte) (Gaps, error) {
 	r := keyspace.NewReader(value)
 	g := Gaps{Live: Span{protocol.ReadShortID(&r), protocol.ReadShortID(&r)}}
@@ -43,6 +44,7 @@ func DecodeGaps(value []byte) (Gaps, error) {
 	return g, r.Err("gaps", nil)
 }
 
+// Print shows g in words.
 func (g *Gaps) Print() string {
 	if g.None() {
 		return "all deleted"

@@ -9,7 +9,7 @@ import (
 )
 
 // coldIter walks the live cold entries of a stream for an EntryIter. It needs a block only if that has a live entry
-// within its bounds, as far as the manifest and the gaps tell. When a move returns false, err tells whether the entries ended.
+// within its bounds, as far as the manifest and the gaps tell. When a move returns false, Err tells whether the entries ended.
 type coldIter struct {
 	tx       *Tx
 	h        *Head
@@ -30,10 +30,13 @@ func (tx *Tx) ColdIter(h *Head, from, to streamid.ID) *coldIter {
 	return &coldIter{tx: tx, h: h, number: h.Tier.Number, From: from, to: streamid.Lesser(to, h.Tier.Last)}
 }
 
+// Ref returns the block in hand.
 func (c *coldIter) Ref() *cold.Ref { return &c.refs[c.Row] }
 
+// ID returns the ID of the entry at which c stands.
 func (c *coldIter) ID() streamid.ID { return c.block.IDs[c.At] }
 
+// Value returns the record of that entry.
 func (c *coldIter) Value() []byte { return c.block.Values[c.At] }
 
 // least returns the lower bound, which a trim may have raised since the iterator was opened.

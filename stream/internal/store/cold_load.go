@@ -27,12 +27,14 @@ const (
 	maxDecodedBytes = 4 << 20
 )
 
+// LoadedList is the decoded list of a shard's loaded blocks. Only Add and Tx.Unload change it, so that Has and Blocks agree.
 type LoadedList struct {
 	Blocks []LoadedBlock
 	Has    map[cold.Ref]bool
 	bytes  int
 }
 
+// LoadedBlock is a block in that list, with the time at which it was loaded.
 type LoadedBlock struct {
 	Ref  cold.Ref
 	AtMS int64
@@ -44,6 +46,7 @@ type decodedBlocks struct {
 	bytes  int
 }
 
+// Add keeps b. It first drops all other blocks if they would take too much memory.
 func (d *decodedBlocks) Add(ref cold.Ref, b *cold.Block) {
 	if d.bytes += b.Memory(); d.blocks == nil || d.bytes > maxDecodedBytes {
 		*d = decodedBlocks{make(map[cold.Ref]*cold.Block), b.Memory()}
@@ -51,6 +54,7 @@ func (d *decodedBlocks) Add(ref cold.Ref, b *cold.Block) {
 	d.blocks[ref] = b
 }
 
+// Add appends a block that l does not have.
 func (l *LoadedList) Add(b LoadedBlock) {
 	l.Blocks, l.Has[b.Ref] = append(l.Blocks, b), true
 	l.bytes += int(b.Ref.Size)
@@ -61,6 +65,7 @@ func (l *LoadedList) Stale(nowMS int64) bool {
 	return len(l.Blocks) > 0 && l.Blocks[0].AtMS+loadedForMS <= nowMS
 }
 
+// DecodeLoaded reads the record that lists the loaded blocks.
 func DecodeLoaded(value []byte) (*LoadedList, error) {
 	l, r := &LoadedList{Has: make(map[cold.Ref]bool)}, keyspace.NewReader(value)
 	for len(r.Rest) > 0 && !r.Bad {
@@ -69,6 +74,7 @@ func DecodeLoaded(value []byte) (*LoadedList, error) {
 	return l, r.Err("list of loaded blocks", nil)
 }
 
+// LoadedKey returns the key of the loaded copy of a block.
 func (tx *Tx) LoadedKey(ref cold.Ref) []byte {
 	return ref.Append(kv.SystemKey(tx.FirstSlot, kv.SystemBlock))
 }

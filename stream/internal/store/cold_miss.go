@@ -110,6 +110,7 @@ func (tx *Tx) wishAhead(h *Head, id streamid.ID) error {
 // Miss returns the blocks without which the call must not succeed, or nil.
 func (tx *Tx) Miss() *cold.Miss { return tx.Missing }
 
+// MissNamed adds the blocks of the cold IDs among a command's arguments to the miss of the call, which must have one.
 func (tx *Tx) MissNamed(argv [][]byte) error {
 	h, m := tx.missHead, tx.Missing
 	var ids []streamid.ID

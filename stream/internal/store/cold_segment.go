@@ -24,6 +24,7 @@ import (
 // MaxPassedSegments bounds the segments that one command puts on the garbage list. _TIERBEGIN goes on with the rest.
 const MaxPassedSegments = 16
 
+// SegmentKey returns the key of the segment that ends with last, in the manifest with this number.
 func SegmentKey(home uint16, number uint64, last streamid.ID) []byte {
 	return last.AppendBytes(binary.BigEndian.AppendUint64(kv.SystemKey(home, kv.SystemSegment), number))
 }
@@ -32,6 +33,7 @@ func (tx *Tx) segmentKey(h *Head, last streamid.ID) []byte {
 	return SegmentKey(tx.Home(h.Name), h.Tier.Number, last)
 }
 
+// DecodeSegment reads a record of a manifest. key serves only for the text of an error.
 func DecodeSegment(key, value []byte) (cold.Segment, error) {
 	s, err := cold.DecodeSegment(value)
 	if err != nil {
@@ -149,7 +151,7 @@ func (tx *Tx) PutGarbage(home uint16, s *cold.Segment, diedMS int64) error {
 	return tx.Batch.Set(key, binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.BornMS)), uint64(s.Size())))
 }
 
-// Orphans is a decoded record of orphans.
+// Orphans names manifests that belong to no stream any more. tier/garbage.go draws its record, and those of the garbage list.
 type Orphans struct {
 	Home   uint16
 	Number uint64
@@ -157,10 +159,12 @@ type Orphans struct {
 	From   []byte
 }
 
+// Key returns the key of the record of o.
 func (o *Orphans) Key() []byte {
 	return binary.BigEndian.AppendUint64(kv.SystemKey(o.Home, kv.SystemOrphans), o.Number)
 }
 
+// Value returns the value of that record.
 func (o *Orphans) Value() []byte {
 	return append(binary.AppendUvarint(nil, uint64(o.DiedMS)), o.From...)
 }

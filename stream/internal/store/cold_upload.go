@@ -20,10 +20,10 @@ type Upload struct {
 	Object   string      // empty: there is none
 	From, To streamid.ID // bound its entries, both included
 	Deleted  Span        // bounds those that were deleted since it began; 0-0: none was
-	Rewrite  bool        // whether it replaces the segment that ends with to
+	Rewrite  bool        // whether it replaces the segment that ends with To
 }
 
-// NoteDeleted widens u.deleted for the hot entry id.
+// NoteDeleted widens u.Deleted for the hot entry id.
 func (u *Upload) NoteDeleted(id streamid.ID) {
 	switch d := &u.Deleted; {
 	case u.To.Less(id):
@@ -47,6 +47,7 @@ func (tx *Tx) WantUpload(h *Head) error {
 	return tx.NoteTier(h)
 }
 
+// UploadKey returns the key of the record of the upload that is under way for h.
 func (tx *Tx) UploadKey(h *Head) []byte { return SegmentKey(tx.Home(h.Name), h.Number, streamid.ID{}) }
 
 // EndUpload forgets the upload of h, and returns its record. The caller calls NoteTier.
@@ -74,7 +75,7 @@ func (tx *Tx) AbandonUpload(h *Head) error {
 	return tx.putGarbageNow(h, &s)
 }
 
-// NoteTier stores a change of h.tier that may matter to the leader. h.tier is nil afterwards if nothing is left in it.
+// NoteTier stores a change of h.Tier that may matter to the leader. h.Tier is nil afterwards if nothing is left in it.
 func (tx *Tx) NoteTier(h *Head) error {
 	tx.QueueFlush(&h.Key)
 	err := tx.PutHint(h)

@@ -11,7 +11,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// Compaction is the part of a head about this.
+// Compaction is the part of a head about COMPACT, which keeps only the newest entry of each key; see retention/compaction.go.
 //
 //	+------------------------------+--------------+------------------------+------------------------+
 //	| field: length uvarint, bytes | keys uvarint | walking, sweeping: u8s | walk, sweep: short IDs |

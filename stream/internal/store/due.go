@@ -56,7 +56,7 @@ func (tx *Tx) MayAppend(h *Head) bool {
 	return !tx.NoSpace && (h == nil || h.Type == keyspace.TypeStream && !h.IsRoot() && !h.Expired(tx.NowMS) && h.Last != streamid.Max && !h.FullWith(0))
 }
 
-// Wake puts h on the agenda at AtMS, unless it is there at an earlier time.
+// Wake puts h on the agenda at atMS, unless it is there at an earlier time.
 func (tx *Tx) Wake(h *Head, atMS int64) error {
 	if h.AgendaMS != 0 && h.AgendaMS <= atMS {
 		return nil
@@ -64,7 +64,7 @@ func (tx *Tx) Wake(h *Head, atMS int64) error {
 	return tx.SetAgenda(h, atMS)
 }
 
-// Resume is wake, except that zero means never.
+// Resume is Wake, except that zero means never.
 func (tx *Tx) Resume(h *Head, atMS int64) error {
 	if atMS == 0 {
 		return nil
@@ -72,7 +72,7 @@ func (tx *Tx) Resume(h *Head, atMS int64) error {
 	return tx.Wake(h, atMS)
 }
 
-// SetAgenda makes the duties of h due at AtMS. Zero means never.
+// SetAgenda makes the duties of h due at atMS. Zero means never.
 func (tx *Tx) SetAgenda(h *Head, atMS int64) error { return tx.SetDue(h, atMS, h.Garbage.DueMS) }
 
 // DueMS returns the time of h on the agenda; zero: it is not there. Tx.Reclaim has a time of its own, so that

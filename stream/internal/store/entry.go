@@ -35,7 +35,7 @@ import (
 //
 // So a stored entry is live unless it is before Head.First or has a hole. An EntryIter (entry_iter.go) applies that
 // rule. It also joins the three places where an entry can be: the bucket (cold.go), the stored blocks, and the open
-// block of the current Raft record. Other families read through Tx.EachEntry, Tx.GetEntry or a cursor. They delete
+// block of the current Raft record. Other packages read through Tx.EachEntry, Tx.GetEntry or a cursor. They delete
 // single entries through a finder (retention/finder.go), which keeps the chunks and the head in step.
 //
 // The code relies on these invariants:
@@ -59,11 +59,12 @@ const RangeDeleteMin = 1024
 // Span is a range of IDs, both included.
 type Span struct{ From, To streamid.ID }
 
-// Meets reports whether s and o have an ID in common, and covers whether s has all of o.
+// Meets reports whether s and o have an ID in common.
 func (s Span) Meets(o Span) bool {
 	return !streamid.Lesser(s.To, o.To).Less(streamid.Greater(s.From, o.From))
 }
 
+// Covers reports whether s has all IDs of o.
 func (s Span) Covers(o Span) bool { return !o.From.Less(s.From) && !s.To.Less(o.To) }
 
 // appendEntryEnd appends the deadline of an entry to its value. Zero means that it has none.
@@ -135,7 +136,7 @@ func (tx *Tx) GetEntry(h *Head, id streamid.ID) (raw []byte, ok bool, err error)
 }
 
 // PutEntry adds an entry to the end of h, whose greatest ID is below id. size is the
-// number of bytes of all words. The entry ends at EndMS; zero means never.
+// number of bytes of all words. The entry ends at endMS; zero means never.
 func (tx *Tx) PutEntry(h *Head, id streamid.ID, words [][]byte, size uint64, endMS int64) error {
 	raw, err := tx.StoreEntry(h, id, words, endMS)
 	if err != nil {
@@ -170,6 +171,7 @@ func (tx *Tx) PutEntry(h *Head, id streamid.ID, words [][]byte, size uint64, end
 // StreamEnds is a set of the ends of a stream.
 type StreamEnds uint8
 
+// The two ends, which Head.First and Head.LastEntry mark.
 const (
 	FirstEnd StreamEnds = 1 << iota
 	LastEnd
@@ -177,7 +179,7 @@ const (
 
 // Unsettle marks First or LastEntry of h as a bound only, because the entry there
 // was deleted. For example, after 1-0 of 1-0, 2-0 and 3-0 was deleted, First may stay
-// 1-0 until settle makes it 2-0.
+// 1-0 until Settle makes it 2-0.
 //
 // Both are exact between commands and in a stored head. Within a command, a bound can reach stored bytes: the start of
 // the trimmed entries, or a time on the agenda. So the places that settle are part of the rules of a level, and from

@@ -33,7 +33,8 @@ import (
 // a shared list of them would make each reader build the entry again. Pebble's compression removes them where that pays.
 // The format has no version of its own: the version of the stream's head covers it.
 //
-// The other parts: entry_block_open.go appends, entry_iter.go reads, and entry_block_holes.go deletes and frees the space.
+// The other parts: entry_block_open.go appends, entry_iter.go reads, entry_block_holes.go deletes,
+// and entry_reclaim.go frees the space.
 
 const (
 	blockSuffix = 'b'
@@ -50,6 +51,7 @@ type Block struct {
 	Values [][]byte
 }
 
+// Add appends an entry, whose ID is above all others of b. It does not copy value.
 func (b *Block) Add(id streamid.ID, value []byte) {
 	b.IDs, b.Values = append(b.IDs, id), append(b.Values, value)
 }

@@ -23,14 +23,17 @@ import (
 //	+---------------+-----------------+
 type Holes [MaxBlockEntries / 64]uint64
 
+// Has reports whether the entry with index i is deleted.
 func (d *Holes) Has(i int) bool { return d[i/64]>>(i%64)&1 != 0 }
 
+// Set marks the entry with index i as deleted.
 func (d *Holes) Set(i int) { d[i/64] |= 1 << (i % 64) }
 
 func (d *Holes) append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, d[0]), d[1])
 }
 
+// DecodeHoles reads the value of a record of KindHoles, which has at least one bit set.
 func DecodeHoles(value []byte) (Holes, error) {
 	r := keyspace.NewReader(value)
 	d := Holes{r.U64(), r.U64()}

@@ -53,7 +53,7 @@ func (s *State) EndRecord(b kv.Batch) error {
 }
 
 // StoreEntry stores an entry behind all others of h, and returns its value, which is valid until the next one is built.
-// The entry ends at EndMS; zero means never.
+// The entry ends at endMS; zero means never.
 func (tx *Tx) StoreEntry(h *Head, id streamid.ID, words [][]byte, endMS int64) ([]byte, error) {
 	if endMS != 0 {
 		if err := tx.addEnd(h, id, endMS); err != nil {

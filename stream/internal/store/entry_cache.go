@@ -22,10 +22,11 @@ type recent struct {
 // copies are the records of some entries in the order of their IDs.
 type copies struct {
 	IDs  []streamid.ID
-	ends []int // ends[i] is the end of the record of ids[i] in buf
+	ends []int // ends[i] is the end of the record of IDs[i] in Buf
 	Buf  []byte
 }
 
+// Add appends a copy of an entry, whose ID is above all others of c.
 func (c *copies) Add(id streamid.ID, raw []byte) {
 	c.IDs = append(c.IDs, id)
 	c.Buf = append(c.Buf, raw...)
@@ -56,7 +57,7 @@ func (s *State) boundRecent() {
 	s.withRecent = 0
 }
 
-// remember adds the record of an entry to h.recent. modified and last are the values of h.Modified and
+// remember adds the record of an entry to h.Recent. modified and last are the values of h.Modified and
 // h.LastEntry before the entry was added to h.
 func (h *Head) remember(id streamid.ID, raw []byte, modified uint64, last streamid.ID) {
 	if h.GroupCount == 0 {
@@ -94,7 +95,7 @@ func (r *recent) makeRoom(size int) {
 	}
 }
 
-// HasRecent reports whether h.recent has all entries from from on.
+// HasRecent reports whether h.Recent has all entries from from on.
 func (h *Head) HasRecent(from streamid.ID) bool {
 	return len(h.Recent.IDs) > 0 && h.Recent.modified == h.Modified && h.Recent.After.Less(from)
 }
@@ -110,7 +111,7 @@ func (c *copies) Each(from, to streamid.ID, f func(id streamid.ID, raw []byte) (
 	return nil
 }
 
-// record returns the record of ids[i].
+// record returns the record of IDs[i].
 func (c *copies) record(i int) []byte {
 	start := 0
 	if i > 0 {
@@ -131,7 +132,7 @@ func (c *copies) find(id streamid.ID) (raw []byte, ok bool) {
 // readAhead holds copies of the entries that come after those that an XREADGROUP has delivered, because the
 // next XREADGROUP of the group reads them. So only one of several such reads needs an iterator.
 //
-// The copies are all live entries after the ID after and up to the last copy, and maybe some that were trimmed
+// The copies are all live entries after the ID After and up to the last copy, and maybe some that were trimmed
 // since then, which are before Head.First. Copies and stored entries are equal, and reading them costs equally
 // many units, so replicas may differ in what they hold here.
 type readAhead struct {
@@ -194,7 +195,7 @@ func (s *State) boundFronts() {
 	s.Fronts = frontRooms{}
 }
 
-// extendAhead notes the ID of an entry that is about to be added, if h.ahead has all others. So a short stream never reads its IDs.
+// extendAhead notes the ID of an entry that is about to be added, if h.Ahead has all others. So a short stream never reads its IDs.
 func (h *Head) extendAhead(id streamid.ID) {
 	n := len(h.Ahead)
 	hasAll := uint64(n)+1 == h.Length && h.unsettled == 0 && !h.HasCold()

@@ -29,7 +29,7 @@ import (
 //	| u8 = 2  | short ID |               |              |               | u64    |
 //	+---------+----------+---------------+--------------+---------------+--------+
 //
-// The version is 3 if counted is set.
+// The version is 3 if Counted is set.
 type Chunk struct {
 	First  streamid.ID // ID of the first entry ever put into it; the chunk's key
 	Last   streamid.ID // ID of the last entry ever put into it
@@ -54,6 +54,7 @@ func (c *Chunk) BeginsLive() bool { return c.Counted && c.Live == c.Total }
 // ListpackMaxBytes is the size above which Redis begins a new listpack, whatever the settings.
 const ListpackMaxBytes = 1 << 30
 
+// Append appends the record of c to dst.
 func (c *Chunk) Append(dst []byte) []byte {
 	version := byte(chunkVersion)
 	if c.Counted {
@@ -66,7 +67,7 @@ func (c *Chunk) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint64(dst, c.Fields)
 }
 
-// readChunk reads what append wrote.
+// readChunk reads what Append wrote.
 func readChunk(first streamid.ID, r *keyspace.Reader) Chunk {
 	version := r.U8()
 	counted := version == CountedChunkVersion
@@ -74,12 +75,14 @@ func readChunk(first streamid.ID, r *keyspace.Reader) Chunk {
 	return Chunk{First: first, Last: protocol.ReadShortID(r), Total: r.Uvarint(), Live: r.Uvarint(), Bytes: r.Uvarint(), Fields: r.U64(), Counted: counted}
 }
 
+// DecodeChunk reads the record of the chunk that begins at first.
 func DecodeChunk(first streamid.ID, b []byte) (Chunk, error) {
 	r := keyspace.NewReader(b)
 	c := readChunk(first, &r)
 	return c, r.Err("chunk "+first.String(), nil)
 }
 
+// Print shows c in words.
 func (c *Chunk) Print() string {
 	return fmt.Sprintf("last=%v total=%d live=%d bytes=%d fields=%016x", c.Last, c.Total, c.Live, c.Bytes, c.Fields)
 }

@@ -66,7 +66,7 @@ func (c *EntryCursor) ExistsWithoutBlock(id streamid.ID) (bool, error) {
 	return exists, blocks.Err
 }
 
-// maxWalkBlockBytes bounds the blocks that a call reads for pending entries that its words do not name. Each of them may
+// maxWalkBlockBytes bounds the blocks that a call reads for pending entries that its arguments do not name. Each of them may
 // lie in another block: otherwise one XAUTOCLAIM that looks at 100,000 would read 3 GiB.
 const maxWalkBlockBytes = 32 << 20
 
@@ -75,7 +75,7 @@ const maxWalkBlockBytes = 32 << 20
 func (c *EntryCursor) Exhausted() bool { return c.it != nil && c.Tx.blockBytes >= maxWalkBlockBytes }
 
 // Erase deletes the stored entry id, which is live. The caller updates the counts and the ends of the stream.
-// erase moves Head.First if id is there and the next live entry is in the same block.
+// Erase moves Head.First if id is there and the next live entry is in the same block.
 func (c *EntryCursor) Erase(id streamid.ID) error {
 	tx, h := c.Tx, c.H
 	h.Spared.Front = nil

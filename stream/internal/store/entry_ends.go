@@ -11,7 +11,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// EndsHead is the part of a head about these keys.
+// EndsHead is the part of a head about the keys of KindEnd, which list the entries with a deadline by time; see retention/entry_ttl.go.
 //
 //	+---------------+--------------------------------------------+
 //	| count uvarint | only if that is not 0: first, sweep: each  |
@@ -86,7 +86,7 @@ func EndOfKey(rest []byte) (e EntryEnd, ok bool) {
 	return EntryEnd{int64(binary.BigEndian.Uint64(rest)), IDOfKey(rest)}, true
 }
 
-// EndsFrom returns the range [lo, hi) of these keys of h from e on.
+// EndsFrom returns the range [lo, hi) of the keys of KindEnd of h from e on.
 func (h *Head) EndsFrom(e EntryEnd) (lo, hi []byte) {
 	return e.Key(h), append(slices.Clone(h.Prefix), KindEnd+1)
 }
@@ -105,7 +105,7 @@ func (tx *Tx) Ended(h *Head, raw []byte) bool {
 	return tx.Level >= level.Three && h.Ends.Over(raw, tx.NowMS)
 }
 
-// addEnd notes that the entry id of h, which is new, ends at AtMS.
+// addEnd notes that the entry id of h, which is new, ends at atMS.
 func (tx *Tx) addEnd(h *Head, id streamid.ID, atMS int64) error {
 	h.NoteExpiring()
 	e := EntryEnd{atMS, id}

@@ -11,7 +11,7 @@ import (
 
 // EntryIter walks the live entries of a stream, whether they are stored alone, in blocks, in the open block, or cold.
 // It shows the entries that there were when it was opened, but may leave out those that were deleted since.
-// When a move returns false, close tells whether the entries ended or a read failed.
+// When a move returns false, Close tells whether the entries ended or a read failed.
 type EntryIter struct {
 	Tx       *Tx
 	H        *Head
@@ -23,13 +23,13 @@ type EntryIter struct {
 	stored kv.Iterator // nil if all entries are cold or in the open block
 	open   Block       // the open block, which follows the stored ones
 
-	In       *Block      // &decoded or &open; nil if the iterator is in no block
-	At       int         // index in it
+	In       *Block      // &Decoded or &open; nil if the iterator is in no block
+	At       int         // index in In
 	Valid    bool        // whether that is a live entry within the bounds
 	Decoded  Block       // where stored stands; an entry that is stored alone has no value here
-	floor    streamid.ID // no other stored block ends between here and the end of decoded
-	Holes    Holes       // of in
-	modified uint64      // Head.Modified when holes was read
+	floor    streamid.ID // no other stored block ends between here and the end of Decoded
+	Holes    Holes       // of In
+	modified uint64      // Head.Modified when Holes was read
 
 	metered bool   // whether the blocks that it reads count for Tx.blockBytes
 	key     []byte // of the latest search

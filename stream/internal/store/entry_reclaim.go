@@ -15,6 +15,7 @@ import (
 // queue delete whole blocks, which need not be written again.
 
 const (
+	// ReclaimDelayMS is the time from the first such entry until Tx.Reclaim is due.
 	ReclaimDelayMS = 30_000
 	// rewriteUnits are the units of a duty for a block that it writes again: those of a stream allow 1 MiB.
 	rewriteUnits = 16
@@ -26,9 +27,9 @@ const (
 //	| DueMS uvarint | from, to: short IDs  |
 //	+---------------+----------------------+
 type garbageHead struct {
-	DueMS int64 // when reclaim begins; zero: there is nothing to do
-	// From and to bound the keys of holes, both included; 0-0: there are none. The holes of a block that a trim has
-	// removed stay until reclaim finds them.
+	DueMS int64 // when Tx.Reclaim begins; zero: there is nothing to do. Tx.SetDue keeps the agenda in step.
+	// From and To bound the keys of holes, both included; 0-0: there are none. The holes of a block that a trim has
+	// removed stay until Tx.Reclaim finds them.
 	From, To streamid.ID
 }
 
@@ -53,7 +54,7 @@ func (g *garbageHead) noteHoles(last streamid.ID) {
 	g.To = streamid.Greater(g.To, last)
 }
 
-// ReclaimLater makes sure that reclaim will run for h.
+// ReclaimLater makes sure that Tx.Reclaim will run for h.
 func (tx *Tx) ReclaimLater(h *Head) error {
 	if h.Garbage.DueMS != 0 || tx.Level < level.Three {
 		return nil
@@ -61,7 +62,7 @@ func (tx *Tx) ReclaimLater(h *Head) error {
 	return tx.SetReclaim(h, tx.NowMS+ReclaimDelayMS)
 }
 
-// SetReclaim makes reclaim due for h at AtMS. Zero means never.
+// SetReclaim makes Tx.Reclaim due for h at atMS. Zero means never.
 func (tx *Tx) SetReclaim(h *Head, atMS int64) error { return tx.SetDue(h, h.AgendaMS, atMS) }
 
 // Reclaim removes the deleted entries of h from the key space. It counts units as a duty does. No

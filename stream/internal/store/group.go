@@ -27,7 +27,7 @@ import (
 //	XACK s g 1-0                      3-0        2-0             3-0             1
 //	XCLAIM s g b 0 2-0                3-0                        2-0 3-0         1
 //
-// groups.deliver (groups/deliver.go) is the centre of the family. It answers ">" from up to three sources, in this order:
+// groups.deliver (groups/deliver.go) is the centre of all this. It answers ">" from up to three sources, in this order:
 //
 //  1. Pending entries that are due again, by a retry policy (retry.go) or by the option CLAIM.
 //  2. In an ordered group, parked entries whose keys have become free (ordered.go).
@@ -35,7 +35,7 @@ import (
 //
 // The limits of a group may end the reply early (groups/limits.go), and the last two sources take turns (groups/ordered_turns.go).
 //
-// No command waits. A blocked XREADGROUP is kept by the shard, which asks Blocked.Ready when a command has touched the
+// No command waits. A blocked XREADGROUP is kept by the shard, which asks stream.Blocked.Ready when a command has touched the
 // stream (stream/blocked.go). So a change that may give a blocked consumer an entry calls Tx.TouchKey.
 //
 // The code relies on these invariants:
@@ -50,26 +50,26 @@ import (
 
 // Group is a consumer group. Its name is in the key.
 //
-//	+---------+-----------------------------------------------------------------------+
-//	| version | gid uvarint | delivered 16 | entriesRead varint | pending uvarint        |
-//	| u8 = 3  | consumers uvarint | NextCID uvarint | released uvarint                   |
-//	|         | MinPending 16 | MaxPending 16 | MinDue uvarint | MinDueID 16             |
-//	|         | loose uvarint | ClaimFrom: due uvarint, and ID 16 if due is not 0        |
-//	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint,       |
-//	|         | from 16                                                               |
-//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (retry.go)           |
-//	| + 16    | the same, and then: ordering (ordered_format.go)                      |
-//	+---------+-----------------------------------------------------------------------+
+//	+---------+--------------------------------------------------------------------+
+//	| version | gid uvarint | delivered 16 | entriesRead varint | pending uvarint  |
+//	| u8 = 3  | consumers uvarint | NextCID uvarint | released uvarint             |
+//	|         | MinPending 16 | MaxPending 16 | MinDue uvarint | MinDueID 16       |
+//	|         | loose uvarint | ClaimFrom: due uvarint, and ID 16 if due is not 0  |
+//	|         | leftovers: number uvarint, and of each cid uvarint, count uvarint, |
+//	|         | from 16                                                            |
+//	| u8 = 4  | the same, and then: retry: length uvarint, bytes (retry.go)        |
+//	| + 16    | the same, and then: ordering (ordered_format.go)                   |
+//	+---------+--------------------------------------------------------------------+
 //
-// 32 is added to the version if a GroupWait (partitions/wait.go) follows, 64 if localBounds (groups/cold_pass.go) follow that, 128 if
-// KeyTurns (groups/ordered_turns.go) follow those, and 8 if a MissCount (group_missed.go) follows at the end.
+// 32 is added to the version if a GroupWait (partition_wait.go) follows, 64 if localBounds (pending_order.go) follow that, 128 if
+// KeyTurns (ordered_format.go) follow those, and 8 if a MissCount (group_missed.go) follows at the end.
 type Group struct {
 	Name        []byte
 	GID         uint64
 	Delivered   streamid.ID // last-delivered-id
 	EntriesRead int64       // -1: not known
-	Pending     uint64      // number of pending entries
-	Consumers   uint64      // number of consumers
+	Pending     uint64      // number of pending entries, without leftovers; Tx.AddPending and Tx.DropPending keep it
+	Consumers   uint64      // number of consumers; only Tx.CreateConsumer and Tx.DeleteConsumer change it
 	NextCID     uint64      // number of the next new consumer
 	Released    uint64      // entries ever released by XNACK
 
@@ -77,7 +77,7 @@ type Group struct {
 	// one by order of claims. It needs the ID, because entries that were delivered in the same
 	// millisecond have the same due. Scans start there, because before the bounds lie only
 	// tombstones of acknowledged entries. MaxPending is an upper bound: no greater ID is
-	// pending. loose counts the deletions since the lower bounds were last exact; see
+	// pending. Loose counts the deletions since the lower bounds were last exact; see
 	// keyspace.MaxLoose.
 	MinPending streamid.ID
 	MaxPending streamid.ID
@@ -89,7 +89,7 @@ type Group struct {
 
 	Leftovers []Leftover // of deleted consumers, by number; see groups/consumers_deleted.go
 
-	Retry *RetryPolicy // nil: as in Redis, only claims deliver entries again; see retry.go
+	Retry *RetryPolicy // nil: as in Redis, only claims deliver entries again. Tx.SetRetry keeps its key in step; see retry.go.
 	Order *Ordering    // nil: entries with the same key do not wait for each other; see ordered.go
 
 	Wait  GroupWait   // zero unless the stream is a partition that has seen a SCALE; see partitions/wait.go
@@ -97,7 +97,7 @@ type Group struct {
 
 	Misses MissCount // see group_missed.go
 
-	Runs        []*Run      // the runs in memory, by start; see pending_run_cache.go
+	Runs        []*Run      // the runs in memory, by start; Tx.BoundRuns may drop them; see pending_run_cache.go
 	changedRuns []*Run      // runs that flush has to write
 	search      kv.Iterator // over the stored runs; nil: not open
 
@@ -118,6 +118,7 @@ const (
 // more reports whether g has something that only groupVersionMore can store.
 func (g *Group) more() bool { return g.Retry != nil }
 
+// Encode returns the record of g.
 func (g *Group) Encode() []byte {
 	b := make([]byte, 0, 128)
 	if g.more() {
@@ -171,6 +172,7 @@ func (g *Group) Encode() []byte {
 	return b
 }
 
+// DecodeGroup reads the record of the group with this name. The result shares no memory with name.
 func DecodeGroup(name, b []byte) (*Group, error) {
 	r := keyspace.NewReader(b)
 	v := r.U8()

@@ -28,10 +28,11 @@ const cachedNameUnit = 256
 // nothing else runs in the shard.
 const MaxGroups = 10_000
 
+// ErrManyGroups refuses a group beyond MaxGroups.
 var ErrManyGroups = resp.Err(fmt.Sprintf("ERR a stream has at most %d consumer groups", MaxGroups))
 
 // Group returns the group of h with this name, or nil. A caller that changes it also calls
-// tx.changedGroup.
+// Tx.ChangedGroup.
 func (tx *Tx) Group(h *Head, name []byte) (*Group, error) {
 	if g, ok := h.Groups[string(name)]; ok {
 		return g, nil

@@ -16,10 +16,10 @@ import (
 
 // Consumer is a member of a group.
 //
-//	+---------+-------------------------------------------------------------------+
-//	| version | cid uvarint | SeenMS varint | ActiveMS varint | pending uvarint     |
-//	| u8 = 1  | MinOwned 16 | loose uvarint | name: length uvarint, bytes            |
-//	+---------+-------------------------------------------------------------------+
+//	+---------+-----------------------------------------------------------------+
+//	| version | cid uvarint | SeenMS varint | ActiveMS varint | pending uvarint |
+//	| u8 = 1  | MinOwned 16 | loose uvarint | name: length uvarint, bytes       |
+//	+---------+-----------------------------------------------------------------+
 //
 // 16 is added to the version if ReadResults (group_results.go) follow, and 32 if a hand (group_hand.go) ends the record.
 type Consumer struct {
@@ -27,7 +27,7 @@ type Consumer struct {
 	CID      uint64
 	SeenMS   int64       // its last attempt to read or claim
 	ActiveMS int64       // its last successful read or claim; -1: never
-	Pending  uint64      // number of pending entries that it owns
+	Pending  uint64      // number of pending entries that it owns; code that lowers it to zero calls NoPending
 	MinOwned streamid.ID // lower bound of their runs
 	Loose    uint64      // deletions of such runs since MinOwned was last exact; see keyspace.MaxLoose
 	dirty    bool        // whether flush has to write it
@@ -37,6 +37,7 @@ type Consumer struct {
 	Hand    hand
 }
 
+// Encode returns the record of c.
 func (c *Consumer) Encode() []byte {
 	b := make([]byte, 0, 64+len(c.Name)+c.Results.size())
 	b = append(b, consumerVersion)
@@ -58,6 +59,7 @@ func (c *Consumer) Encode() []byte {
 	return b
 }
 
+// DecodeConsumer reads the record of a consumer.
 func DecodeConsumer(b []byte) (*Consumer, error) {
 	r := keyspace.NewReader(b)
 	v := r.U8()
@@ -76,7 +78,7 @@ func DecodeConsumer(b []byte) (*Consumer, error) {
 }
 
 // Consumer returns the consumer of g with this name, or nil. A caller that changes it
-// also calls tx.changedConsumer.
+// also calls Tx.ChangedConsumer.
 func (tx *Tx) Consumer(h *Head, g *Group, name []byte) (*Consumer, error) {
 	if c, ok := g.Members[string(name)]; ok {
 		return c, nil
@@ -201,7 +203,7 @@ func (s *ReplySize) Add(row *resp.Value) error {
 	return s.Take(keyspace.ValueBytes + keyspace.ReplyMemory(row))
 }
 
-// Take is add for n bytes.
+// Take is Add for n bytes.
 func (s *ReplySize) Take(n int) error {
 	if s.Left -= n; s.Left < 0 {
 		return keyspace.ErrReplySize

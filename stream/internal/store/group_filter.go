@@ -8,6 +8,7 @@ import (
 	"millrace/stream/streamid"
 )
 
+// Filters reports whether g has a filter.
 func (g *Group) Filters() bool { return g.Retry != nil && g.Retry.Filter != "" }
 
 // FilterHistory says how the present filter of a group has fared, from level.GroupsHaveStates on. A zero time means never.

@@ -159,7 +159,7 @@ func (tx *Tx) dropFromHand(h *Head, g *Group, id streamid.ID, p PendingEntry, he
 	return nil
 }
 
-// IsolatesConsumers reports whether the rules above hold for g.
+// IsolatesConsumers reports whether the rules of groups/retry_isolation.go hold for g.
 func (tx *Tx) IsolatesConsumers(g *Group) bool {
 	return tx.Isolates(g) && tx.Level >= level.LastDeliveriesAreAlone
 }

@@ -49,7 +49,7 @@ func (g *Group) Lag(h *Head) (int64, bool) {
 	return g.WithParked(h, n), ok
 }
 
-// Unread is lag without the parked entries.
+// Unread is Lag without the parked entries.
 func (g *Group) Unread(h *Head) (int64, bool) {
 	switch {
 	case h.Length == 0:

@@ -13,11 +13,10 @@ import (
 
 // LimitUsage says how much of its limits a group has used. It is stored only if the group has limits.
 //
-//	+-------------------+------------------------+---------------------------+------------+
-//	| ownerless uvarint | window (groups/rate.go) | loans (partitions/loan.go) | present u8 |
-//	+----------+--------+---+--------+-----------+-------+-------------------+------------+
-//	| timeouts | allowances | ledger | RecountMS uvarint |
-//	+----------+------------+--------+-------------------+
+//	+----------------------------------------------------------------------------------+
+//	| ownerless uvarint | window (group_rate.go) | loans: protocol.Loans | present u8  |
+//	| timeouts | allowances | ledger (both in partition_ledger.go) | RecountMS uvarint |
+//	+----------------------------------------------------------------------------------+
 //
 // present has a bit for each part in the second row that is set and follows it. It is left out if it is zero, as it is below level 5.
 type LimitUsage struct {
@@ -26,9 +25,9 @@ type LimitUsage struct {
 	Loans     protocol.Loans // zero unless the stream has had an origin below level.GroupLedger
 
 	Timeouts   Timeouts   // see groups/timeouts.go
-	Allowances allowances // of a partition; an ordinary stream uses only refused
+	Allowances allowances // of a partition; an ordinary stream uses only Refused
 	Ledger     Ledger     // of a root
-	RecountMS  int64      // the time from which ownerless may be counted again, because it may be too low; or groups.CountIsExact
+	RecountMS  int64      // the time from which Ownerless may be counted again, because it may be too low; or groups.CountIsExact
 }
 
 const hasTimeouts, hasAllowances, hasLedger, hasRecount = 1, 2, 4, 8

@@ -88,6 +88,7 @@ func readMissCount(r *keyspace.Reader) MissCount {
 	return m
 }
 
+// Print shows m in words; nothing if it is not kept.
 func (m MissCount) Print() string {
 	if !m.Kept {
 		return ""

@@ -18,8 +18,10 @@ const RateSlices = 64
 //	+-----------+------------------------------------------------------------------+
 type RateWindow []RateSlice
 
+// RateSlice is a number of deliveries, with the time of the last one.
 type RateSlice struct{ AtMS, Count int64 }
 
+// Append appends the stored form of w to b.
 func (w RateWindow) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(w)))
 	lastMS := int64(0)
@@ -29,6 +31,7 @@ func (w RateWindow) Append(b []byte) []byte {
 	return b
 }
 
+// ReadRateWindow reads what RateWindow.Append has written.
 func ReadRateWindow(r *keyspace.Reader) (w RateWindow) {
 	n, atMS := r.Uvarint(), int64(0)
 	r.Require(n <= 2*RateSlices)
@@ -47,6 +50,7 @@ func (w RateWindow) After(ms int64) RateWindow {
 	return w
 }
 
+// Count returns the number of deliveries in w.
 func (w RateWindow) Count() (n int64) {
 	for _, s := range w {
 		n += s.Count

@@ -9,7 +9,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// IDSpan is a part of a reply: all entries of the stream from first to last.
+// IDSpan is a part of a reply: all entries of the stream from First to Last.
 type IDSpan struct {
 	First, Last streamid.ID
 	Again       bool // it is one entry that was pending before

@@ -12,27 +12,27 @@ import (
 // Head is the metadata of a stream: the counts and bounds of its records. A cached head also holds decoded groups. After the
 // fields of keyspace.Key, whose Length counts the live entries, its record goes on by its version:
 //
-//	+----------+--------------------------------------------------------------------+
-//	| 3        | added uvarint                                                      |
-//	|          | last, maxDeleted, first, lastEntry: short IDs                      |
-//	|          | groups uvarint | nextGID uvarint | pending uvarint                 |
-//	|          | chunks uvarint | tail: first, a chunk record (entry_chunk.go)    |
-//	|          | idmp: 9 uvarints (entries/idmp.go) | held (retention/trim_refs.go) |
-//	|          | trimmed (trim_deferred.go)                               |
-//	| 4        | the same, and then: fence uvarint | agendaMS uvarint               |
-//	|          | policy (protocol/policy.go) | ends (retention/entry_ttl.go)       |
-//	|          | tend (groups/retry_due.go)                                          |
-//	|          | sched (entries/scheduled.go) | compaction (retention/compaction.go)  |
-//	| 5        | the same, and then: origin: epoch, number: uvarints                |
-//	| 6        | the same, and then: rests (retention/trim_rest.go)                 |
-//	| 7        | the same, and then: spared (trim_spared.go)              |
-//	| + 128    | any of these, and then: span (entry_block.go)                    |
-//	|          | garbage (entry_block_holes.go)                                   |
-//	| + 64     | any of these, and then: part (partition.go)                        |
-//	| + 32     | any of these, and then: tier (cold.go)                             |
-//	| + 16     | any of these, for a draft (partitions/draft.go)                     |
-//	| + 8      | any of these, and then: removals (group_missed.go)                 |
-//	+----------+--------------------------------------------------------------------+
+//	+-------+---------------------------------------------------------------+
+//	| 3     | added uvarint                                                 |
+//	|       | last, maxDeleted, first, lastEntry: short IDs                 |
+//	|       | groups uvarint | nextGID uvarint | pending uvarint            |
+//	|       | chunks uvarint | tail: first, a chunk record (entry_chunk.go) |
+//	|       | idmp: 9 uvarints (idmp.go) | held (trim_held.go)              |
+//	|       | trimmed (trim_deferred.go)                                    |
+//	| 4     | the same, and then: fence uvarint | agendaMS uvarint          |
+//	|       | policy (policy.go) | ends (entry_ends.go)                     |
+//	|       | tend (retry.go)                                               |
+//	|       | sched (scheduled.go) | compaction (compaction.go)             |
+//	| 5     | the same, and then: origin: epoch, number: uvarints           |
+//	| 6     | the same, and then: rests (trim_rest.go)                      |
+//	| 7     | the same, and then: spared (trim_spared.go)                   |
+//	| + 128 | any of these, and then: span (entry_block.go)                 |
+//	|       | garbage (entry_reclaim.go)                                    |
+//	| + 64  | any of these, and then: part (partition.go)                   |
+//	| + 32  | any of these, and then: tier (cold.go)                        |
+//	| + 16  | any of these, for a draft (partitions/draft.go)               |
+//	| + 8   | any of these, and then: removals (group_missed.go)            |
+//	+-------+---------------------------------------------------------------+
 //
 // originCarried is added to the epoch if Head.Carried is set. A short ID is two uvarints; see ID.AppendShort.
 type Head struct {
@@ -41,12 +41,12 @@ type Head struct {
 	Added      uint64      // entries ever added, unless XSETID set another number
 	Last       streamid.ID // greatest ID ever, unless XSETID set another one
 	MaxDeleted streamid.ID // greatest ID deleted by XDEL or a similar command
-	First      streamid.ID // first live entry; 0-0 when empty
-	LastEntry  streamid.ID // last live entry; 0-0 when empty
+	First      streamid.ID // first live entry; 0-0 when empty. Code that deletes that entry moves it or calls Tx.Unsettle.
+	LastEntry  streamid.ID // last live entry; 0-0 when empty. The same rule holds.
 
-	GroupCount uint64
+	GroupCount uint64 // only Tx.CreateGroup and Tx.DestroyGroup change it
 	NextGID    uint64 // number of the next new group
-	Pending    uint64 // pending entries of all groups; decides how the name is deleted
+	Pending    uint64 // pending entries of all groups, with leftovers; Tx.AddPending and Tx.DropPending keep it
 
 	Removed removals // see group_missed.go
 
@@ -61,10 +61,11 @@ type Head struct {
 	// Carried says that the mirror of Origin has copied the state of the stream too. Otherwise its delayed entries are its own.
 	Carried bool
 
-	// AgendaMS is the time at which the duties of the stream are due (stream/due.go); zero: never. Only Tx.SetDue changes it.
+	// AgendaMS is the time at which the duties of the stream are due (stream/due.go); zero: never. It is in the key on
+	// the agenda, so Tx.SetDue changes both together.
 	AgendaMS int64
 
-	Policy *Policy // nil: none of its rules is set; see protocol/policy.go
+	Policy *Policy // nil: none of its rules is set. A change of rules goes through Tx.SetPolicy; see policy.go.
 
 	Ends EndsHead // deadlines of entries; see retention/entry_ttl.go
 
@@ -83,13 +84,13 @@ type Head struct {
 	Rests trimRests // of trims that have stopped at their bound; see retention/trim_rest.go
 
 	Span    blockSpan   // of the blocks of entries; see entry_block.go
-	Garbage garbageHead // deleted entries that are still stored; see entry_block_holes.go
+	Garbage garbageHead // deleted entries that are still stored; see entry_reclaim.go
 
-	Part *PartHead // nil: it is neither a root nor a partition; see partition.go
+	Part *PartHead // nil: it is neither a root nor a partition. SetPart sets it with the flags of the key; see partition.go.
 
 	Draft bool // _XLOAD has made it; see Head.IsDraft
 
-	Tier *TierHead // nil: it has neither cold entries nor an upload; see cold.go
+	Tier *TierHead // nil: it has neither cold entries nor an upload. Tx.NoteTier follows a change that matters to the leader.
 
 	Groups    map[string]*Group // the decoded groups; not always all
 	allGroups []*Group          // all groups in the order of their names; nil until needed
@@ -98,8 +99,8 @@ type Head struct {
 	GroupsCached int
 
 	Front      Chunk         // cache of the first chunk, when it is not Tail; Live is zero until a trim reads it
-	FrontDirty bool          // front is newer than its record
-	Following  []Chunk       // cache of the chunks right after front; see retention.chunkAfter
+	FrontDirty bool          // Front is newer than its record, which FlushParts writes; code that clears Front clears it too
+	Following  []Chunk       // cache of the chunks right after Front; see retention.chunkAfter
 	Ahead      []streamid.ID // cache of the IDs right after First; see retention.entryAfter
 	HasRoom    bool          // whether these two caches may be long; see frontRooms
 	Open       *openBlock    // entries of the record that are not written yet; nil: none
@@ -169,6 +170,7 @@ func KnownHead(version byte) bool {
 	return keyspace.MetaVersion <= version && version <= headVersionSpared
 }
 
+// NewStreamHead returns the head of an empty stream, which is not yet in the key space; see Tx.CreateStream.
 func NewStreamHead(name []byte, set *keyspace.Settings) *Head {
 	h := &Head{NextGID: 1, IDMP: IDMPHead{Seconds: set.IdmpSeconds, MaxSize: set.IdmpMaxSize, NextSeq: 1, OldestSeq: 1}}
 	h.Name, h.Type, h.Value = name, keyspace.TypeStream, h

@@ -117,29 +117,34 @@ func EncodeIIDAge(recordedMS int64, pid, iid IDMPKey) []byte {
 	return wire.AppendBytes(wire.AppendBytes(binary.AppendVarint(nil, recordedMS), []byte(pid)), []byte(iid))
 }
 
+// DecodeIIDAge reads the value of a record of kind 'w' of h.
 func DecodeIIDAge(h *Head, b []byte) (recordedMS int64, pid, iid IDMPKey, err error) {
 	r := keyspace.NewReader(b)
 	recordedMS, pid, iid = r.Varint(), IDMPKey(r.Bytes()), IDMPKey(r.Bytes())
 	return recordedMS, pid, iid, r.Err("age of an idempotent ID", h.Name)
 }
 
+// IIDKey returns the key of kind 'd' of an idempotent ID.
 func (h *Head) IIDKey(pid, iid IDMPKey) []byte {
 	k := append(append(make([]byte, 0, len(h.Prefix)+3+len(pid)+len(iid)), h.Prefix...), KindIID)
 	k = append(binary.BigEndian.AppendUint16(k, uint16(len(pid))), pid...)
 	return append(k, iid...)
 }
 
+// IIDOrderKey returns the key of kind 'f' of the idempotent ID with the number seq.
 func (h *Head) IIDOrderKey(pid IDMPKey, seq uint64) []byte {
 	k := append(append(make([]byte, 0, len(h.Prefix)+11+len(pid)), h.Prefix...), KindIIDOrder)
 	k = append(binary.BigEndian.AppendUint16(k, uint16(len(pid))), pid...)
 	return binary.BigEndian.AppendUint64(k, seq)
 }
 
+// IIDAgeKey returns the key of kind 'w' of the idempotent ID with the number seq.
 func (h *Head) IIDAgeKey(seq uint64) []byte {
 	k := append(append(make([]byte, 0, len(h.Prefix)+9), h.Prefix...), KindIIDAge)
 	return binary.BigEndian.AppendUint64(k, seq)
 }
 
+// ProducerKey returns the key of kind 'u' of a producer.
 func (h *Head) ProducerKey(pid IDMPKey) []byte {
 	k := append(append(make([]byte, 0, len(h.Prefix)+1+len(pid)), h.Prefix...), KindProducer)
 	return append(k, pid...)

@@ -23,7 +23,7 @@ import (
 //	'x'   ID                         deleted entries of that block      entry_block_holes.go
 //	'G'   ID                         deleted entries of a cold block    cold_gaps.go
 //	'n'   ID                         chunk that begins there            entry_chunk.go
-//	'd'   n u16, producer, text      idempotent ID                      entries/idmp.go
+//	'd'   n u16, producer, text      idempotent ID                      idmp.go
 //	'f'   n u16, producer, u64       the same, by producer and age
 //	'w'   u64                        the same, by age
 //	'u'   producer                   producer
@@ -34,10 +34,10 @@ import (
 //	'q'   gid u64, cid u64, ID       the same, by owner
 //	't'   gid u64, due u64, ID       the same, in the order of claims
 //	'O'   gid u64, epoch u64, …      busy keys and parked entries       ordered_format.go
-//	'r'   group name                 group with a retry policy          groups/retry_due.go
+//	'r'   group name                 group with a retry policy          retry.go
 //	'a'   DueMS u64, number u64      scheduled entry                    entries/scheduled.go
 //	'y'   name                       ticket of a repeating entry
-//	'l'   AtMS u64, ID               deadline of an entry               retention/entry_ttl.go
+//	'l'   AtMS u64, ID               deadline of an entry               entry_ends.go
 //	'k'   hash 16 B                  newest entry with a value          retention/compaction.go
 //	'L'   –                          layout of a root or a partition    partition.go
 //
@@ -68,9 +68,9 @@ const (
 	KindLayout    = 'L'
 )
 
-// The functions below append a key of a consumer group to dst. prefix comes from
-// keyspace.ValuePrefix.
+// The functions whose names begin with Append add a key of a consumer group to dst. prefix is Head.Prefix.
 
+// AppendGroupKey appends the key of a group's record.
 func AppendGroupKey(dst, prefix, group []byte) []byte {
 	return append(append(append(dst, prefix...), KindGroup), group...)
 }
@@ -91,22 +91,27 @@ func AppendGIDKey(dst, prefix []byte, kind byte, gid uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(append(dst, prefix...), kind), gid)
 }
 
+// AppendConsumerNameKey appends the key under which a consumer's name leads to its number.
 func AppendConsumerNameKey(dst, prefix []byte, gid uint64, consumer []byte) []byte {
 	return append(AppendGIDKey(dst, prefix, KindName, gid), consumer...)
 }
 
+// AppendConsumerKey appends the key of a consumer's record.
 func AppendConsumerKey(dst, prefix []byte, gid, cid uint64) []byte {
 	return binary.BigEndian.AppendUint64(AppendGIDKey(dst, prefix, KindConsumer, gid), cid)
 }
 
+// AppendPendingKey appends the key of the run that starts at id.
 func AppendPendingKey(dst, prefix []byte, gid uint64, id streamid.ID) []byte {
 	return id.AppendBytes(AppendGIDKey(dst, prefix, KindPending, gid))
 }
 
+// AppendOwnedKey appends the key of that run in the index by owner.
 func AppendOwnedKey(dst, prefix []byte, gid, cid uint64, id streamid.ID) []byte {
 	return id.AppendBytes(binary.BigEndian.AppendUint64(AppendGIDKey(dst, prefix, KindOwned, gid), cid))
 }
 
+// AppendDueKey appends the key of that run in the order of claims.
 func AppendDueKey(dst, prefix []byte, gid, due uint64, id streamid.ID) []byte {
 	return id.AppendBytes(binary.BigEndian.AppendUint64(AppendGIDKey(dst, prefix, KindDue, gid), due))
 }

@@ -44,6 +44,7 @@ func (g *Group) CopiedExactly() bool {
 	return p != nil && (p.AckTimeoutMS > 0 || len(p.BackoffMS) > 0 || p.MaxDeliveries > 0)
 }
 
+// LoadMirrors reads the mirrors of the shard that begins with firstSlot.
 func LoadMirrors(r kv.Reader, firstSlot uint16) (all []protocol.Mirror, err error) {
 	b, ok, err := r.Get(kv.SystemKey(firstSlot, kv.SystemMirrors))
 	if ok {

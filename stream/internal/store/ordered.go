@@ -32,18 +32,19 @@ import (
 //   - Each pending entry has a busy key of its own. So each removal of a pending entry calls Tx.FreeKeys, and NOACK and
 //     FORCE are refused.
 //   - A parked ID is not pending, and not after the position, except for a while after a move backwards (groups/ordered_rewind.go).
-//     Outside this family, ready entries count as parked.
+//     Outside the files about ordered groups, ready entries count as parked.
 //   - A parked entry is still to be delivered. It counts towards the lag, and a trim with ACKED keeps it.
 //   - A parked ID may outlive its entry, because XDEL and plain trims do not look at groups. A later read drops the ID.
 //   - The position stops at MaxParked entries, so that a stuck key cannot grow the queues for ever.
 //
 // This file has the places where other commands meet an ordered group. groups/ordered_read.go delivers, ordered_queue.go keeps
 // the queues, ordered_table.go keeps the busy keys, and ordered_format.go draws the records. groups/ordered_turns.go gets the position past
-// a flood. ordered_fair.go lets a key have several pending entries; in the rest of the package, a fair group counts as ordered.
+// a flood. ordered_fair.go lets a key have several pending entries; elsewhere, a fair group counts as ordered.
 
 // MaxParked is the number of parked entries at which the position of a group stops.
 const MaxParked = 1_000_000
 
+// Ordered reports whether g is ordered or fair.
 func (g *Group) Ordered() bool { return g.Order != nil }
 
 // OrderedBy returns the field by which g is ordered, or nil.
@@ -62,6 +63,7 @@ func (g *Group) Parked() uint64 {
 	return g.Order.Parked
 }
 
+// Keyless returns how many entries without the key field the position of g has passed; zero if g is not ordered.
 func (g *Group) Keyless() uint64 {
 	if !g.Ordered() {
 		return 0

@@ -24,6 +24,7 @@ import (
 //
 // A key with RankFull always has a pending entry, here or in an ancestor, so an acknowledgement will put it back into the line.
 
+// The default and the special rank of a fair group.
 const (
 	// FirstKeyPending is the KEY-PENDING of a new group.
 	FirstKeyPending = 8
@@ -32,6 +33,7 @@ const (
 	RankFull = math.MaxUint64
 )
 
+// Fair reports whether g is a fair group.
 func (g *Group) Fair() bool { return g.Limits().KeyPending != 0 }
 
 // IsFull reports whether the key with this hash has all the pending entries that a fair group allows. Those in the
@@ -85,7 +87,7 @@ func (b BusyKeys) unspillFair(k *BusyKey) error {
 	return keyspace.FirstError(err, b.Tx.Batch.Delete(b.countKey(k.Hash)))
 }
 
-// beginFair is begin in a fair group. If k has further entries, it goes to the back of the line.
+// beginFair is Begin in a fair group. If k has further entries, it goes to the back of the line.
 func (b BusyKeys) beginFair(k *BusyKey) error {
 	b.ReturnRank()
 	err := keyspace.FirstError(b.Occupy(k.Hash, k.ID, 0), b.unlist(k.Hash, k.ID))

@@ -96,7 +96,7 @@ const groupOrdered = 16
 //	| pages u64 | first, last: short IDs |
 //	+-----------+------------------------+
 //
-// Unless keyless is zero, a zero byte and keyless come first. A field is never empty, so its length cannot be mistaken for that byte.
+// Unless Keyless is zero, a zero byte and Keyless come first. A field is never empty, so its length cannot be mistaken for that byte.
 type Ordering struct {
 	Field string // its first value is the key of an entry
 	Epoch uint64
@@ -120,6 +120,7 @@ type Ordering struct {
 	Table *busyTable // nil until a command needs it
 }
 
+// NewOrdering returns the ordering of a new group whose keys are the values of field.
 func NewOrdering(field []byte) *Ordering {
 	return &Ordering{Field: string(field), Epoch: 1, FirstRank: 1, NextRank: 1}
 }
@@ -213,8 +214,8 @@ func (t KeyTurns) print() string {
 type BusyKey struct {
 	Hash   KeyHash
 	ID     streamid.ID // the pending or ready entry
-	Rank   uint64      // zero: id is pending; see also RankFull
-	Queued uint64      // entries that are parked behind id
+	Rank   uint64      // zero: ID is pending; see also RankFull
+	Queued uint64      // entries that are parked behind ID
 	Next   streamid.ID // the least of them
 
 	Slot int // in the table, or NoSlot
@@ -223,9 +224,10 @@ type BusyKey struct {
 // NoSlot is the slot of a key outside the table.
 const NoSlot = -1
 
-// IsParked reports whether k.id is still to be delivered, and InLine whether it is ready for that. They differ only for a key that is full.
+// IsParked reports whether k.ID is still to be delivered.
 func (k *BusyKey) IsParked() bool { return k.Rank != 0 }
 
+// InLine reports whether k.ID is ready to be delivered. That differs from IsParked only for a key that is full.
 func (k *BusyKey) InLine() bool { return k.Rank != 0 && k.Rank != RankFull }
 
 func (k *BusyKey) append(b []byte) []byte {

@@ -17,6 +17,7 @@ func (g *Group) MayBeParked(id streamid.ID) bool {
 	return g.Parked() > 0 && !id.Less(g.Order.First) && !g.Order.Last.Less(id)
 }
 
+// ParkedKey returns the key that lists id as parked. It is valid until the next key is built.
 func (b BusyKeys) ParkedKey(id streamid.ID) []byte {
 	return id.AppendBytes(b.Key(b.Epoch, OrderParked))
 }
@@ -81,7 +82,7 @@ func (b BusyKeys) List(hash KeyHash, id streamid.ID) error {
 	return keyspace.FirstError(b.Tx.Batch.Set(b.ParkedKey(id), hash[:]), b.Tx.Step(ParkUnits))
 }
 
-// unlist is the reverse of list.
+// unlist is the reverse of List.
 func (b BusyKeys) unlist(hash KeyHash, id streamid.ID) (err error) {
 	if err := b.noteLeaving(hash, id); err != nil {
 		return err

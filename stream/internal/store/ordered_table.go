@@ -18,6 +18,7 @@ import (
 // A key takes the lowest free slot, and keeps it while it is busy. If the table is full, the key is spilt: it gets records of its
 // own. Both depend only on the state, so all replicas store the same bytes.
 
+// The size of the table.
 const (
 	PageSlots  = 64 // a bit for each in busyPage.used
 	TablePages = 64 // a bit for each in Ordering.Pages
@@ -54,6 +55,7 @@ func (p *busyPage) append(b []byte) []byte {
 	return b
 }
 
+// DecodeBusyPage reads the page of the table with this number.
 func DecodeBusyPage(number int, b []byte) (*busyPage, error) {
 	r := keyspace.NewReader(b)
 	p := &busyPage{used: r.U64()}
@@ -77,6 +79,7 @@ type busyTable struct {
 	buf                 []byte // of flush
 }
 
+// Fair reports whether t is the table of a fair group.
 func (t *busyTable) Fair() bool { return t.counts != nil }
 
 // counted reports whether k is only one of the pending entries of its key.
@@ -130,7 +133,7 @@ type BusyKeys struct {
 	*Ordering
 }
 
-// BusyKeys returns the busy keys of the ordered group g. A caller that changes them also calls tx.changedGroup.
+// BusyKeys returns the busy keys of the ordered group g. A caller that changes them also calls Tx.ChangedGroup.
 func (tx *Tx) BusyKeys(h *Head, g *Group) (BusyKeys, error) {
 	b := BusyKeys{tx, h, g, g.Order}
 	if b.Table != nil {
@@ -238,6 +241,7 @@ func (b BusyKeys) OfPending(id streamid.ID) (*BusyKey, error) {
 	return &BusyKey{Hash: hash, ID: id, Slot: NoSlot}, err
 }
 
+// PendingKey returns the key by which the pending entry id finds a busy key outside the table.
 func (b BusyKeys) PendingKey(id streamid.ID) []byte { return id.AppendBytes(b.Key(0, OrderPending)) }
 
 // OfRank returns the key that has this rank, or nil if the rank was returned.
@@ -295,7 +299,7 @@ func (b BusyKeys) free(k *BusyKey) error {
 	return nil
 }
 
-// Change makes id the entry of k, as occupy does, and stores the queue of k too.
+// Change makes id the entry of k, as Occupy does, and stores the queue of k too.
 func (b BusyKeys) Change(k *BusyKey, id streamid.ID, rank uint64) error {
 	if k.Slot == NoSlot {
 		err := b.unspill(k)

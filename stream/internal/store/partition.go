@@ -12,11 +12,11 @@ import (
 )
 
 // A stream lives in one shard, which limits its throughput. A partitioned stream spreads its entries over up to 256
-// partitions, by the hash of one field, and still has one name. The router does the spreading and the merging. This family
-// is the part in the shards; docs/design/partitions.md describes both.
+// partitions, by the hash of one field, and still has one name. The router does the spreading and the merging. These files
+// have the state in the shards; docs/design/partitions.md describes both.
 //
 // The name holds the root, and the partitions have names such as {p7.41}orders. All of them are streams whose Head has a
-// PartHead, so the other families work on a partition as on any stream. The root has no entries. It holds the layout,
+// PartHead, so all other code works on a partition as on any stream. The root has no entries. It holds the layout,
 // and the groups and policies that each partition must have. The shards share no state, which leaves three problems:
 //
 //  1. IDs must be unique, and a reader must not miss one. Partition p assigns only sequence numbers that are p modulo
@@ -24,7 +24,8 @@ import (
 //  2. A router may have an old layout. So it sends the layout's stamp with each command, and a partition redirects a
 //     command whose stamp does not fit (partitions/guard.go).
 //  3. XGROUP, XCFGSET, DEL and SCALE must reach every partition. The root runs each as a change, whose steps are intents
-//     of package txn (partitions/change.go, partitions/scale.go). So does CONVERT, which gives an ordinary stream partitions (partitions/convert.go).
+//     of package txn (partitions/change.go, partitions/scale.go). So does CONVERT, which gives an ordinary stream
+//     partitions (partitions/convert.go).
 //
 // For example, a stream has two partitions, and the clock of partition 0 is behind:
 //
@@ -48,7 +49,7 @@ import (
 //   - A stamp includes the value number of the root. So the partitions of a deleted stream are never taken for those of a
 //     new stream with the same name.
 //
-// partitions/page.go, ready.go and survey.go have the reads from which the router merges its replies, and package protocol
+// Package partitions has the reads from which the router merges its replies, and package protocol
 // lends it the parsers of the commands.
 
 // PartPhase is the step that a root or a partition has reached in a change.
@@ -70,10 +71,10 @@ const (
 // PartHead is the part of a head that a root or a partition has. The whole layout is in a record of its own, because
 // the head is written with each batch.
 //
-//	+------+-------+-----------------------------------------------+-------------+---------------------+
-//	| root | phase | number, version, count, index, change, owes,  | field, with | watermark: short ID |
-//	| u8   | u8    | ScaledMS: uvarints                            | its length  | family: protocol.FamilyHead  |
-//	+------+-------+-----------------------------------------------+-------------+---------------------+
+//	+------+-------+----------------------------------------------+-------------+-----------------------------+
+//	| root | phase | number, version, count, index, change, owes, | field, with | watermark: short ID         |
+//	| u8   | u8    | ScaledMS: uvarints                           | its length  | family: protocol.FamilyHead |
+//	+------+-------+----------------------------------------------+-------------+-----------------------------+
 //
 // An origin has the index partition.OriginNumber, and keptUntilMS follows as a uvarint.
 type PartHead struct {
@@ -207,11 +208,12 @@ func (p *PartHead) Fits(s partition.Stamp) bool {
 // IsOrigin reports whether h, which may be nil, is the origin of a converted stream.
 func (h *Head) IsOrigin() bool { return h.IsPartition() && h.Part.Index == partition.OriginNumber }
 
-// EmptyOrigin is drained for an origin in any phase.
+// EmptyOrigin reports whether h is an origin without entries of any kind, for which no partition waits. It may be in any phase.
 func (h *Head) EmptyOrigin() bool {
 	return h.IsOrigin() && h.Length+h.Pending+h.Sched.Count+h.Part.Owes == 0 && h.Part.Family.Handed.IsZero()
 }
 
+// Keyless returns how many entries without the key field the partition h has counted; zero if h is no partition.
 func (h *Head) Keyless() uint64 {
 	if !h.IsPartition() {
 		return 0

@@ -21,11 +21,13 @@ const MaxHeldKeys = 1000
 type HeldKeys string
 
 const (
+	// HeldKeyBytes is the size of one key with its count.
 	HeldKeyBytes = streamid.Size + 2
 	// HeldWholly is the count of a key with parked entries. These go first, so the child delivers none of that key.
 	HeldWholly = math.MaxUint16
 )
 
+// Len returns the number of keys in l.
 func (l HeldKeys) Len() int { return len(l) / HeldKeyBytes }
 
 func (l HeldKeys) hashAt(i int) string { return string(l[i*HeldKeyBytes:][:streamid.Size]) }
@@ -66,7 +68,7 @@ func (l HeldKeys) Valid() bool {
 //	| opened, sweeping, StaleFrom, StaleTo, held: uvarints  | released u8 | cursor 16, freed 16  |
 //	+-------------------------------------------------------+-------------+----------------------+
 type relayState struct {
-	// As a parent. opened and sweeping count cuts that it owes, from the oldest on.
+	// As a parent. Opened and Sweeping count cuts that it owes, from the oldest on.
 	Opened, Sweeping   uint64  // the children that have all pages; those that are getting them, or zero
 	Cursor             KeyHash // the next page begins here
 	StaleFrom, StaleTo uint64  // the numbers of the records of OrderStale; StaleTo is the next one
@@ -89,6 +91,7 @@ func readRelay(r *keyspace.Reader) relayState {
 	return s
 }
 
+// Stale returns the number of records of OrderStale.
 func (s *relayState) Stale() uint64 { return s.StaleTo - s.StaleFrom }
 
 // Records returns the number of records that s stands for.
@@ -104,6 +107,7 @@ func (s *relayState) DropCuts(n uint64) {
 
 func (b BusyKeys) heldKey(hash KeyHash) []byte { return append(b.Key(b.Epoch, OrderHeld), hash[:]...) }
 
+// StaleKey returns the key of the record of OrderStale with the number n.
 func (b BusyKeys) StaleKey(n uint64) []byte {
 	return binary.BigEndian.AppendUint64(b.Key(b.Epoch, OrderStale), n)
 }

@@ -43,6 +43,7 @@ type Account struct {
 	Held     [protocol.LimitKinds]uint64 // while an _XALLOW is under way, the amount that was booked before it
 }
 
+// Booked returns the most that the partition may be using of a limit.
 func (a *Account) Booked(k protocol.LimitKind) uint64 {
 	return max(a.Of[k].Allowed, a.Of[k].Told.Over, a.Held[k])
 }
@@ -111,6 +112,7 @@ func (d *Ledger) Unbooked(k protocol.LimitKind, limit uint64) uint64 {
 	return limit
 }
 
+// Loans returns the loans of g; zero if it has no policy.
 func (g *Group) Loans() protocol.Loans {
 	if g.Retry == nil {
 		return protocol.Loans{}
@@ -163,6 +165,7 @@ func (a Allowance) print() string {
 	return fmt.Sprintf("{allowed:%d,wanted:%d,over:%d,scarce:%t}", a.Allowed, a.Told.Wanted, a.Told.Over, a.Scarce)
 }
 
+// ReadNeed reads two uvarints as a need, and lowers each to MaxWanted.
 func ReadNeed(r *keyspace.Reader) quota.Need {
 	return quota.Need{Wanted: min(r.Uvarint(), MaxWanted), Over: min(r.Uvarint(), MaxWanted)}
 }

@@ -33,7 +33,7 @@ type HoldState struct {
 	Sent   uint64 // the digest of the lists that it has last sent to its children; zero: they have none
 
 	Open bool     // its own wait is only for the held keys
-	Held HeldKeys // empty unless open
+	Held HeldKeys // empty unless Open
 }
 
 const waitHasHold, waitHasRelay = 16, 32
@@ -70,6 +70,7 @@ func readWait(r *keyspace.Reader) GroupWait {
 	return w
 }
 
+// Print shows w in words; nothing if it is zero.
 func (w GroupWait) Print() string {
 	if w == (GroupWait{}) {
 		return ""
@@ -108,6 +109,7 @@ type debtors struct {
 	PutOff map[*Head]bool
 }
 
+// NoteDebtor adds h, with the changed group g or nil, to tx.Debtors unless it is there.
 func (tx *Tx) NoteDebtor(h *Head, g *Group) {
 	if tx.Debtors == nil {
 		tx.Debtors = &debtors{seen: make(map[debtor]bool), PutOff: make(map[*Head]bool)}

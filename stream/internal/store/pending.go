@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"math"
 
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
@@ -66,10 +67,13 @@ func (p PendingEntry) IdleMS(nowMS int64) int64 {
 	return max(nowMS-int64(p.Time), 0)
 }
 
-// Claimable reports whether p has been idle for MinIdleMS, or has no owner.
+// Claimable reports whether p has been idle for minIdleMS, or has no owner.
 func (p PendingEntry) Claimable(nowMS, minIdleMS int64) bool {
 	return p.CID == 0 || minIdleMS <= 0 || nowMS-int64(p.Time) >= minIdleMS
 }
+
+// MaxDeliveries is the delivery count that XNACK FATAL sets. It never rises further.
+const MaxDeliveries = math.MaxInt64
 
 // Delivered counts one more delivery of p.
 func (p *PendingEntry) Delivered() {
@@ -125,7 +129,7 @@ func (tx *Tx) runOf(h *Head, g *Group, id streamid.ID) (i, at int, err error) {
 }
 
 // AddPending adds p, whose ID is not pending in g, as owned by c, or as released when c is
-// nil. It sets p.cid, and p.turn if c is not nil.
+// nil. It sets p.CID, and p.Turn if c is not nil.
 func (tx *Tx) AddPending(h *Head, g *Group, id streamid.ID, c *Consumer, p PendingEntry) error {
 	p.CID = 0
 	if c != nil {
@@ -154,7 +158,7 @@ func (tx *Tx) AddPending(h *Head, g *Group, id streamid.ID, c *Consumer, p Pendi
 }
 
 // MovePending replaces the pending entry id by p, as owned by c, or as released when c is
-// nil. It sets p.cid, and p.turn if c is not nil.
+// nil. It sets p.CID, and p.Turn if c is not nil.
 func (tx *Tx) MovePending(h *Head, g *Group, id streamid.ID, c *Consumer, p PendingEntry) error {
 	p.CID = 0
 	if c != nil {

@@ -3,21 +3,15 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 
 	"millrace/internal/keyspace"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
-const (
-	// OwnedPlaces is the highest bit of an owned entry's place in the order of claims. It
-	// puts all released entries first.
-	OwnedPlaces = 1 << 63
-
-	// MaxDeliveries is the delivery count that XNACK FATAL sets. It never rises further.
-	MaxDeliveries = math.MaxInt64
-)
+// OwnedPlaces is the highest bit of an owned entry's place in the order of claims, whose ranges pending.go explains. It
+// puts all released entries first.
+const OwnedPlaces = 1 << 63
 
 // The order of claims has the entries with a turn behind all others, and those to be delivered again first. The place
 // is the sum of TurnPlaces, the group of the state, and Turn.At.
@@ -53,7 +47,7 @@ func turnDue(t protocol.Turn) uint64 {
 }
 
 // ClaimableBelow returns the place in the order of claims below which all entries are
-// claimable: released, or idle for MinIdleMS at nowMS.
+// claimable: released, or idle for minIdleMS at nowMS.
 func ClaimableBelow(nowMS, minIdleMS int64) uint64 {
 	if minIdleMS > nowMS {
 		return OwnedPlaces
@@ -67,10 +61,12 @@ type ClaimPlace struct {
 	ID  streamid.ID // because entries that were delivered together have the same due
 }
 
+// Less reports whether a is before b.
 func (a ClaimPlace) Less(b ClaimPlace) bool {
 	return a.Due < b.Due || a.Due == b.Due && a.ID.Less(b.ID)
 }
 
+// MaxPlace returns the later of two places.
 func MaxPlace(a, b ClaimPlace) ClaimPlace {
 	if a.Less(b) {
 		return b
@@ -129,7 +125,7 @@ func (l localBounds) Print() string {
 	return fmt.Sprintf(" local=[retry=%d,%v spent=%d,%v rank=%d]", l.Retry.Due, l.Retry.ID, l.Spent.Due, l.Spent.ID, l.Rank)
 }
 
-// PrintClaimFrom shows g.claimFrom in words; nothing if no call has skipped an entry.
+// PrintClaimFrom shows g.ClaimFrom in words; nothing if no call has skipped an entry.
 func (g *Group) PrintClaimFrom() string {
 	if g.ClaimFrom.Due == 0 {
 		return ""

@@ -46,7 +46,7 @@ type runHolder struct {
 	G *Group
 }
 
-// RunAt returns the index in g.runs of the run that covers id. If id is pending, it is in this
+// RunAt returns the index in g.Runs of the run that covers id. If id is pending, it is in this
 // run.
 func (tx *Tx) RunAt(h *Head, g *Group, id streamid.ID) (int, error) {
 	i := lastUpTo(g.Runs, id)
@@ -356,7 +356,7 @@ func (tx *Tx) WriteRuns(h *Head, g *Group) error {
 }
 
 // BoundRuns writes and drops the runs of all groups when they take too much memory. No index
-// into g.runs is valid afterwards.
+// into g.Runs is valid afterwards.
 func (tx *Tx) BoundRuns() error {
 	s := tx.State
 	if s.RunMemory < MaxRunMemory {

@@ -50,7 +50,7 @@ type Run struct {
 	Start        streamid.ID   // in its keys: not above the first ID
 	IDs          []streamid.ID // in rising order
 
-	end     streamid.ID  // no other run starts after start and up to here
+	end     streamid.ID  // no other run starts after Start and up to here
 	stored  bool         // whether the run has keys
 	indexed PendingEntry // as the stored index keys have it
 	dirty   bool         // whether flushRuns has to write it
@@ -59,6 +59,7 @@ type Run struct {
 // These bits store Turn.Late and Turn.Delayed.
 const lateBit, delayedBit = 0x80, 0x40
 
+// Append appends the record of r to dst.
 func (r *Run) Append(dst []byte) []byte {
 	if r.Turn == (protocol.Turn{}) {
 		dst = append(dst, runVersion)
@@ -108,7 +109,7 @@ func (r *Run) Describe(b []byte) (keyspace.Reader, error) {
 	return f, nil
 }
 
-// Decode reads the record of a run that starts at start into r. It reuses the memory of r.ids.
+// Decode reads the record of a run that starts at start into r. It reuses the memory of r.IDs.
 func (r *Run) Decode(start streamid.ID, b []byte) error {
 	f, err := r.Describe(b)
 	if err != nil {
@@ -135,6 +136,7 @@ func (r *Run) Decode(start streamid.ID, b []byte) error {
 	return f.Err("run of pending entries", nil)
 }
 
+// Print shows r in words.
 func (r *Run) Print() string {
 	next := ""
 	if r.State != protocol.TurnNone {

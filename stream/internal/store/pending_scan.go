@@ -200,6 +200,7 @@ func (c *RunCursor) get(id streamid.ID) ([]byte, bool, error) {
 	return nil, false, nil
 }
 
+// Close closes the iterator, if a look-up has opened one.
 func (c *RunCursor) Close() error {
 	if c.it == nil {
 		return nil

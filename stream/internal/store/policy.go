@@ -15,15 +15,15 @@ import (
 // Policy is what XCFGSET has set for the entries of a stream, with what its rules need to know. It is in the head,
 // and only there while something is set, or for the sake of lags (Tx.NoteGaps). retention/policy.go applies it.
 //
-//	+----------------+------------------+-----------------+-------------------------+
-//	| own: a protocol.RuleSet | given: a protocol.RuleSet | trimmed uvarint | TrimmedPending uvarint  |
-//	| sizes (policy_sizes.go) | ages (policy_ages.go)                         |
-//	| only if own or given has a local limit: local (retention/local.go)            |
-//	+-------------------------------------------------------------------------------+
+//	+--------------------------------------------------------------------------------+
+//	| own, given: each a protocol.RuleSet | trimmed uvarint | TrimmedPending uvarint |
+//	| sizes (policy_sizes.go) | ages (policy_ages.go)                                |
+//	| only if own or given has a local limit: a localHead                            |
+//	+--------------------------------------------------------------------------------+
 //
 // A head of version 4 without a policy has a zero in its place.
 type Policy struct {
-	protocol.RuleSet                  // in force: own, and given where own has nothing
+	protocol.RuleSet                  // in force: Own, and Given where Own has nothing
 	Own              protocol.RuleSet // set by XCFGSET
 	Given            protocol.RuleSet // of the rule of stream-policies that fits the name
 
@@ -34,7 +34,7 @@ type Policy struct {
 	Ages  AgesHead
 	Local localHead
 
-	Noted bool // in memory only: whether it is in Tx.Ruled
+	Noted bool // in memory only: whether it is in Tx.Ruled. A duty sets it for a while to keep its stream out of that list.
 }
 
 // AllOff are the rules under which an import fills a stream. They delete nothing.
@@ -112,7 +112,7 @@ func (p *Policy) print() string {
 		p.MaxLen, p.MaxBytes, p.MaxAgeMS, p.FullBytes, p.Refs, p.Trimmed, p.TrimmedPending, p.Sizes.Bytes, p.Sizes.UpTo, p.Ages.print(), p.printLocal())
 }
 
-// SetPolicy gives h the policy p, of which own or given has changed. The work that follows from it begins at once.
+// SetPolicy gives h the policy p, of which Own or Given has changed. The work that follows from it begins at once.
 func (tx *Tx) SetPolicy(h *Head, p *Policy) error {
 	if p.empty() && !h.UsesBucket() {
 		waited := tx.CompactionWaits(h)
@@ -203,9 +203,9 @@ func (tx *Tx) Inherit(h *Head) error {
 
 // localHead is the part of a policy about its local limits.
 //
-//	+--------------------------+-------------+
+//	+-----------------------+-------------+
 //	| ages (policy_ages.go) | expiring u8 |
-//	+--------------------------+-------------+
+//	+-----------------------+-------------+
 type localHead struct {
 	Ages AgesHead // for LOCAL-MAXAGE, whose marks are finer and go earlier than those for TRIM-MAXAGE
 	// Expiring says that the stream has had an entry with a deadline under its present rule of stream-policies. The rule keeps

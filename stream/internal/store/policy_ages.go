@@ -29,6 +29,7 @@ type AgesHead struct {
 	Marks []AgeMark // in rising order, of IDs and of times
 }
 
+// AgeMark says that the entries from First to Last were added at AtMS or before.
 type AgeMark struct {
 	First, Last streamid.ID
 	AtMS        int64
@@ -101,7 +102,7 @@ func (a *AgesHead) added(id streamid.ID, nowMS, maxAgeMS int64) {
 	a.Marks = append(a.Marks, AgeMark{first, id, atMS})
 }
 
-// Keep returns the first ID that may stay when all entries from before BeforeMS go. It drops marks
+// Keep returns the first ID that may stay when all entries from before beforeMS go. It drops marks
 // that are not needed any more.
 func (a *AgesHead) Keep(beforeMS int64) (from streamid.ID) {
 	n := 0
@@ -122,7 +123,7 @@ func (a *AgesHead) Keep(beforeMS int64) (from streamid.ID) {
 	return streamid.Greater(from, times)
 }
 
-// EndsMS returns the first time at which keep lets the entry id go, if entries stay for maxAgeMS.
+// EndsMS returns the first time at which Keep lets the entry id go, if entries stay for maxAgeMS.
 func (a *AgesHead) EndsMS(id streamid.ID, maxAgeMS int64) int64 {
 	at := id.MS
 	for _, m := range a.Marks {
@@ -133,7 +134,7 @@ func (a *AgesHead) EndsMS(id streamid.ID, maxAgeMS int64) int64 {
 			at = uint64(m.AtMS)
 			break
 		}
-		at = max(id.MS, uint64(m.AtMS)) // keep lets nothing go behind a mark that stays
+		at = max(id.MS, uint64(m.AtMS)) // Keep lets nothing go behind a mark that stays
 	}
 	return int64(min(at, math.MaxInt64/2)) + maxAgeMS + 1
 }

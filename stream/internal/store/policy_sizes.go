@@ -19,7 +19,7 @@ import (
 //	| bytes uvarint | upTo: short ID  |
 //	+---------------+-----------------+
 type SizesHead struct {
-	Bytes uint64      // sum of the sizes of all chunks that begin before upTo
+	Bytes uint64      // sum of the sizes of all chunks that begin before UpTo
 	UpTo  streamid.ID // 0-0: none was counted; streamid.Max: all were
 }
 
@@ -31,7 +31,7 @@ func readSizes(r *keyspace.Reader) SizesHead {
 	return SizesHead{Bytes: r.Uvarint(), UpTo: protocol.ReadShortID(r)}
 }
 
-// Complete reports whether bytes is that of the whole stream.
+// Complete reports whether Bytes is that of the whole stream.
 func (s *SizesHead) Complete() bool { return s.UpTo == streamid.Max }
 
 // Measured reports whether the sizes of all chunks of h are counted.
@@ -53,7 +53,7 @@ func ShareOf(n, part, whole uint64) uint64 {
 	return q
 }
 
-// SizeOf returns the size of a chunk of h, or zero if bytes does not include it.
+// SizeOf returns the size of a chunk of h, or zero if SizesHead.Bytes does not include it.
 func (h *Head) SizeOf(c *Chunk) uint64 {
 	if h.Policy == nil || !c.First.Less(h.Policy.Sizes.UpTo) {
 		return 0

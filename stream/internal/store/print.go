@@ -9,7 +9,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// PrintKey describes the key of any record of this package.
+// PrintKey describes the key of any record of a stream.
 func PrintKey(key []byte) string {
 	if tag, _ := keyspace.SystemTag(key); tag != kv.SystemCleanup {
 		return keyspace.PrintKey(key, PrintValueKey)

@@ -44,17 +44,17 @@ import (
 //   - A dead letter is added in the same command that drops its pending entry, so a crash neither loses nor doubles it.
 //     For that, both streams must have the same slot.
 //
-// The family has two more parts, which need no retry policy. A scheduled entry waits outside its stream until _DUE adds it
+// Job queues have two more parts, which need no retry policy. A scheduled entry waits outside its stream until _DUE adds it
 // (entries/scheduled.go). XACKADD acknowledges entries and adds their results in one step (groups/xackadd.go).
 
 // RetryPolicy is what XGROUP CFGSET has set for a group, and what its rules need to know. A group has one only while
 // something is set, or while its pending entries still have turns.
 //
-//	+--------+------------+------------------+-----------------------------------------+
-//	| u8 = 2 | protocol.GroupRules | from, FinalFrom: | walking u8, and only if it is 1: walk 16 |
-//	|        |            | due uvarint, ID 16                                         |
-//	| redeliveries, deadLetters, DeadRun, StuckUntilMS, StuckMS: uvarints               |
-//	+-----------------------------------------------------------------------------------+
+//	+-------------------------------------------------------------------------+
+//	| u8 = 2 | protocol.GroupRules | from, FinalFrom: each due uvarint, ID 16 |
+//	| walking u8, and only if it is 1: walk 16                                |
+//	| redeliveries, deadLetters, DeadRun, StuckUntilMS, StuckMS: uvarints     |
+//	+-------------------------------------------------------------------------+
 //
 // If ResumedMS is not zero, the version is 3, and ResumedMS follows as a uvarint. With a FilterHistory, the version is 4, and
 // both follow. If the rules have limits, a LimitUsage ends it.
@@ -231,7 +231,7 @@ func (p *RetryPolicy) PauseMS(deliveries uint64) uint64 {
 	return p.BackoffMS[min(max(deliveries, 1), n)-1]
 }
 
-// Taken returns the turn of an entry that its owner has got at e.time.
+// Taken returns the turn of an entry that its owner has got at e.Time.
 func (p *RetryPolicy) Taken(e PendingEntry) protocol.Turn {
 	switch {
 	case !p.On():
@@ -244,7 +244,7 @@ func (p *RetryPolicy) Taken(e PendingEntry) protocol.Turn {
 	return protocol.Turn{State: protocol.TurnRetry, At: e.Time + p.AckTimeoutMS + p.PauseMS(e.Deliveries)}
 }
 
-// Released returns the turn of an entry that loses its owner at nowMS. It is delivered again after PauseMS, or it is spent.
+// Released returns the turn of an entry that loses its owner at nowMS. It is delivered again after pauseMS, or it is spent.
 func (p *RetryPolicy) Released(e PendingEntry, nowMS int64, pauseMS uint64) protocol.Turn {
 	t := protocol.Turn{State: protocol.TurnRetry, At: uint64(nowMS), Owner: cmp.Or(e.CID, e.Owner)}
 	switch {
@@ -373,7 +373,7 @@ func readTend(r *keyspace.Reader) TendHead {
 	return TendHead{NextMS: int64(r.Uvarint()), From: append([]byte(nil), r.Bytes()...)}
 }
 
-// WakeGroups is wake for the work of a group. A pass that is under way may have left that group behind.
+// WakeGroups is Wake for the work of a group. A pass that is under way may have left that group behind.
 func (tx *Tx) WakeGroups(h *Head, atMS int64) error {
 	if len(h.Tend.From) > 0 {
 		h.Tend.NextMS = keyspace.Earliest(h.Tend.NextMS, atMS)

@@ -36,6 +36,7 @@ func (s *SchedHead) print() string {
 		s.Last, s.Count, s.Repeating, s.Bytes, printHalves(s.First, " "), s.StuckUntilMS)
 }
 
+// NewTicket returns the ticket of a new scheduled entry that is due at dueMS. The caller marks h as changed.
 func (h *Head) NewTicket(dueMS int64) streamid.ID {
 	if h.IsPartition() {
 		h.Sched.Last = h.Part.nextSeq(h.Sched.Last)

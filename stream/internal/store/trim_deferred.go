@@ -63,7 +63,7 @@ func readTrimmed(r *keyspace.Reader) (t TrimmedHead) {
 	return t
 }
 
-// DropTrimmed deletes the trimmed entries of h. It needs no range tombstone if there are less than RangeMin.
+// DropTrimmed deletes the trimmed entries of h. It needs no range tombstone if there are fewer than rangeMin.
 func (tx *Tx) DropTrimmed(h *Head, rangeMin uint64) error {
 	t := h.Trimmed
 	if t.Count == 0 {

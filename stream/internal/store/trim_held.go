@@ -19,14 +19,14 @@ import (
 
 // HeldHead is the part of a head about held entries.
 //
-//	+---------------------------+----------------------------------------------------+
-//	| number of spans + 1, or 0 | only if that is not 0: upTo 16, liveN uvarint,      |
-//	| if upTo is 0-0: uvarint   | and of each span: from 16, to 16                   |
-//	+---------------------------+----------------------------------------------------+
+//	+---------------------------+------------------------------------------------+
+//	| number of spans + 1, or 0 | only if that is not 0: upTo 16, liveN uvarint, |
+//	| if upTo is 0-0: uvarint   | and of each span: from 16, to 16               |
+//	+---------------------------+------------------------------------------------+
 type HeldHead struct {
-	UpTo  streamid.ID // the entries before it are pending in a group, unless they are in free
+	UpTo  streamid.ID // the entries before it are pending in a group, unless they are in Free
 	Free  []Span      // where a group has let go of pending entries since, in rising order
-	LiveN uint64      // upper bound of the live entries of a chunk before upTo
+	LiveN uint64      // upper bound of the live entries of a chunk before UpTo
 }
 
 // maxFreeSpans bounds HeldHead.Free, because it stands in the head. Beyond it, the two spans with the least

@@ -9,7 +9,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// trimRests is the part of a head with the rests of trims. It has at most one of each kind; see TrimArgs.SameKind.
+// trimRests is the part of a head with the rests of trims. It has at most one of each kind; see protocol.TrimArgs.SameKind.
 //
 //	+---------------+---------------------------------------------------------------------------------+
 //	| count uvarint | of each: by, refs, flags: u8 | MaxLen uvarint | minID: short ID | limit uvarint |
@@ -80,7 +80,7 @@ func (rests trimRests) Spare(id streamid.ID) {
 	}
 }
 
-// Forget undoes spare for an entry that is deleted.
+// Forget undoes Spare for an entry that is deleted.
 func (rests trimRests) Forget(id streamid.ID) {
 	for i := range rests {
 		if t := &rests[i]; t.MaxLen > 0 && !id.Less(t.End) {

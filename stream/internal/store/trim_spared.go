@@ -22,7 +22,7 @@ type SparedHead struct {
 	HeldFrom  streamid.ID
 	RetryFrom streamid.ID
 
-	// All live entries before zone.upTo are spared. zone.free says where groups have let go of some since. zone.liveN is the
+	// All live entries before Zone.UpTo are spared. Zone.Free says where groups have let go of some since. Zone.LiveN is the
 	// number of entries in the next chunk, if a trim by whole chunks has ended there, and otherwise zero.
 	Zone  HeldHead
 	Count uint64 // of the spared entries
@@ -35,6 +35,7 @@ type SparedHead struct {
 	Front *ZoneFront // a cache, which is not stored; nil: none
 }
 
+// None reports whether s needs no place in the head.
 func (s *SparedHead) None() bool { return s.HeldFrom.IsZero() && s.RetryFrom.IsZero() && s.Count == 0 }
 
 func (s *SparedHead) append(b []byte) []byte {
@@ -115,11 +116,11 @@ func (h *Head) switchRetries(g *Group) {
 type ZoneFront struct {
 	From     streamid.ID // the end of the zone for which it is valid
 	First    streamid.ID // the first entry from there on; 0-0: it has to be read
-	Erasures []Erasure   // of first and the next entries; empty if first was in the open block
-	Chunk    Chunk       // the chunk of first, or an earlier one; never Head.Tail, because that grows
+	Erasures []Erasure   // of First and the next entries; empty if First was in the open block
+	Chunk    Chunk       // the chunk of First, or an earlier one; never Head.Tail, because that grows
 }
 
-// An Erasure says how to delete a stored entry, once those before it in zoneFront are deleted.
+// An Erasure says how to delete a stored entry, once those before it in ZoneFront are deleted.
 type Erasure struct {
 	ID      streamid.ID
 	Last    streamid.ID // of its block

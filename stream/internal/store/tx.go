@@ -17,7 +17,7 @@ import (
 //
 // The copies belong to a Head (head.go), which is the metadata of one stream. A command gets the Head from Tx.Stream,
 // changes it in place, and marks it with Tx.Dirty or Tx.Modify. Work that several changes can share waits for one of
-// four points. Package state calls them, from the inside out:
+// four points. Package state calls them, from the inside out. EndCall is a method of stream.Tx, which embeds this Tx:
 //
 //	after each   method            work
 //	command      Tx.EndCommand     makes the bounds exact that deletions have left loose
@@ -36,7 +36,7 @@ import (
 //	FlushKeys                                        the head of s, with Length 3
 //
 // Another replica may apply the same two records in two batches, or restart between them with empty caches. It writes
-// the head twice, but ends with the same bytes. The whole package relies on these invariants:
+// the head twice, but ends with the same bytes. The whole stack relies on these invariants:
 //
 //   - No stored byte and no reply depends on where a batch ends, or on the contents of a cache. FlushKeys only writes;
 //     all decisions are made at the three earlier points.
@@ -58,7 +58,7 @@ type Tx struct {
 	Journal *Journal
 	Notes   *Notes // of the view of a read; nil: none are kept
 
-	Waited    bool // whether the command has waited; see Blocked.Read
+	Waited    bool // whether the command has waited; see stream.Blocked
 	NoSpace   bool // whether the leader has said that the disks are nearly full; see _DUE
 	Mirroring bool // whether a mirror has sent the call; see _MIRRORED
 
@@ -117,7 +117,7 @@ func TxOf(tx *keyspace.Tx) *Tx { return tx.Observer.(interface{ self() *Tx }).se
 
 func (tx *Tx) self() *Tx { return tx }
 
-// WithTx turns a function of this package into the Run of a command.
+// WithTx turns a function over a Tx into the Run of a command.
 func WithTx(run func(*Tx, [][]byte) (resp.Value, error)) func(*keyspace.Tx, [][]byte) (resp.Value, error) {
 	return func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return run(TxOf(tx), argv) }
 }
@@ -155,7 +155,7 @@ func (tx *Tx) Stream(name []byte) (*Head, *resp.Value, error) {
 	return h, nil, tx.CatchUp(h)
 }
 
-// NamedStream is stream for a command that Redis lacks. Its refusal names the key.
+// NamedStream is Stream for a command that Redis lacks. Its refusal names the key.
 func (tx *Tx) NamedStream(name []byte) (*Head, *resp.Value, error) {
 	h, refusal, err := tx.Stream(name)
 	if refusal != nil {
@@ -195,7 +195,7 @@ func (tx *Tx) Head(name []byte) (*Head, error) {
 	return HeadOf(k), err
 }
 
-// LoadHead is head, but ignores the deadline.
+// LoadHead is Head, but ignores the deadline.
 func (tx *Tx) LoadHead(name []byte) (*Head, error) {
 	k, err := tx.LoadKey(name)
 	return HeadOf(k), err

@@ -7,12 +7,13 @@ import (
 	"millrace/internal/keyspace"
 )
 
-// Walk is one step of a census.
+// Walk is one step of a read that visits many streams, such as a census. It counts its work, so that the caller can end the step.
 type Walk struct {
 	Tx   *Tx
 	Work int // records that were read; a long name counts as several
 }
 
+// Read counts a record with this name as read.
 func (c *Walk) Read(name []byte) { c.Work += 1 + len(name)/256 }
 
 // Describe implements keyspace.Counted.
@@ -75,6 +76,7 @@ func (c *Walk) EachGroup(h *Head, from []byte, f func(*Group) (bool, error)) err
 // PageRoom is the room that a page has left.
 type PageRoom struct{ Items, Bytes int }
 
+// Full reports whether the page has no room left.
 func (r PageRoom) Full() bool { return r.Items <= 0 || r.Bytes <= 0 }
 
 // Take counts an item of so many bytes, and reports whether there is room for another.
