@@ -27,7 +27,7 @@ import (
 //	scheduled 700-2 to 700-2       @700-2
 //	scheduled 900-1 to 900-1
 //
-// The spans come from the journal (store/state.go), or cover whole sections if that has a gap.
+// The spans come from the journal (store/mirror.go), or cover whole sections if that has a gap.
 
 // _STATE key query: the [protocol.StatePage] for a [protocol.StateQuery], both as JSON.
 var stateCmd = keyspace.Command{

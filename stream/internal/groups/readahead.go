@@ -6,7 +6,7 @@ import (
 )
 
 // A consumer that is far behind may read only a few entries at a time, and each read would open an iterator. So a read copies some of the
-// entries after its last one into the stream's head, where the next reads find them; see store/group_readahead.go.
+// entries after its last one into the stream's head, where the next reads find them; see store/entry_cache.go.
 
 const (
 	// aheadTimes is the number of copies for each entry that an XREADGROUP delivers.
