@@ -143,7 +143,7 @@ func refuseName(tx *store.Tx, h *store.Head, name []byte) (*resp.Value, error) {
 
 // refuseOwnLetters returns the refusal of a RENAME that would make h the DEAD-LETTER stream of one of its groups, or nil.
 func refuseOwnLetters(tx *store.Tx, h *store.Head, name []byte) (*resp.Value, error) {
-	if tx.Level < level.Three || tx.Mirroring {
+	if tx.Level < level.NoOwnDeadLetters || tx.Mirroring {
 		return nil, nil
 	}
 	groups, err := tx.ListGroups(h)

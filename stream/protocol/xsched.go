@@ -55,9 +55,9 @@ func ParseSchedListAt(active uint8, words [][]byte) (a SchedListArgs, refusal *r
 			if a.After, ok = ParseTicket(words[1]); !ok {
 				return a, detail.Got(errTicket, words[1])
 			}
-		case len(words) > 1 && command.IsWord(words[0], "ONLY") && active >= level.Three:
+		case len(words) > 1 && command.IsWord(words[0], "ONLY") && active >= level.ScheduleListOptions:
 			a.Only = append([]byte{}, words[1]...)
-		case command.IsWord(words[0], "FULL") && active >= level.Three:
+		case command.IsWord(words[0], "FULL") && active >= level.ScheduleListOptions:
 			a.Full, used = true, 1
 		case command.IsWord(words[0], "COUNT"), command.IsWord(words[0], "AFTER"), command.IsWord(words[0], "ONLY"):
 			return a, detail.NoValue(command.ErrSyntax, words[0])
@@ -81,7 +81,7 @@ type SchedListQuery struct {
 
 // ParseSchedList reads the words of XSCHED LIST, by the rules of feature level 3.
 func ParseSchedList(argv [][]byte) (SchedListQuery, *resp.Value) {
-	a, refusal := ParseSchedListAt(level.Three, argv[3:])
+	a, refusal := ParseSchedListAt(level.ScheduleListOptions, argv[3:])
 	if refusal != nil {
 		return SchedListQuery{}, new(detail.Shown(refusal))
 	}

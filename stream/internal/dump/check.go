@@ -124,17 +124,17 @@ func restorableQueue(s *rdb.Stream) bool {
 // AdmitRestored returns the refusal of a stream that the feature level or the policy for its name forbids, or nil. checked is
 // the result of CheckRestored. It serves as keyspace.Restorer.Admit.
 func AdmitRestored(tx *store.Tx, name []byte, s *rdb.Stream, checked *resp.Value) (refusal *resp.Value, err error) {
-	if tx.InScript && tx.Level < level.Four && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
+	if tx.InScript && tx.Level < level.GroupLimits && hasLimits(s) { // the script may store the refusal, and level 3 cannot read limits
 		checked = &keyspace.ErrRestoreFormat
 	}
 	if groups.LacksLevelFor(tx, s) || entries.LacksLevelForZones(tx, s) {
 		checked = &keyspace.ErrRestoreFormat
 	}
 	if refusal = checked; refusal == nil {
-		if tx.Level < level.Three && hasOrdered(s) {
+		if tx.Level < level.OrderedGroups && hasOrdered(s) {
 			return &groups.ErrOrderedLevel, nil
 		}
-		if tx.Level < level.Four && hasLimits(s) {
+		if tx.Level < level.GroupLimits && hasLimits(s) {
 			return &groups.ErrLimitLevel, nil
 		}
 		own, _ := protocol.ParseRules(s.Policy) // Restorable has checked it

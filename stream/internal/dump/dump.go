@@ -38,7 +38,7 @@ func NewDumper(tx *store.Tx, h *store.Head, budget rdb.Budget) *Dumper {
 // exceeds the budget.
 func Stream(tx *store.Tx, h *store.Head) (*rdb.Stream, error) {
 	d := NewDumper(tx, h, tx.DumpBudget(h.Name))
-	if tx.Level >= level.Three && d.Out.Policy == nil && h.CountsLags() && h.Compaction.Field == "" && h.HasGaps() { // so that RESTORE notes them too
+	if tx.Level >= level.GapsKeepLag && d.Out.Policy == nil && h.CountsLags() && h.Compaction.Field == "" && h.HasGaps() { // so that RESTORE notes them too
 		d.Out.Policy = new(protocol.RuleSet).Append(nil)
 	}
 	if err := d.chunks(); err != nil {

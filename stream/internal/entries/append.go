@@ -100,7 +100,7 @@ func AppendOwn(tx *store.Tx, h *store.Head, name []byte, words [][]byte, endMS i
 
 // noteStray notes a new entry of h, which may be nil, if h is a partition that no longer has its key; see protocol.FamilyHead.Stray.
 func noteStray(tx *store.Tx, h *store.Head, id streamid.ID, entry [][]byte) {
-	if h.IsPartition() && tx.Level >= level.Four && !h.Part.Holds(entry) {
+	if h.IsPartition() && tx.Level >= level.StraysAreNoted && !h.Part.Holds(entry) {
 		h.Part.Family.Stray = id
 	}
 }

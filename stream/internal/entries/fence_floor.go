@@ -67,7 +67,7 @@ func nextFence(tx *store.Tx, name []byte, h *store.Head) (int64, error) {
 	if h != nil {
 		fence = h.Fence
 	}
-	if tx.Level < level.Three {
+	if tx.Level < level.FenceFloors {
 		return int64(fence) + 1, nil
 	}
 	floors, err := loadFloors(tx.KV, tx.FirstSlot)
@@ -97,13 +97,13 @@ func TakeOver(tx *store.Tx, b kv.Batch, active uint8) error {
 			return false, keyspace.FirstError(err, fmt.Errorf("stream: the index names %q, which does not exist", name))
 		}
 		h := store.HeadOf(k)
-		if h.Fence == 0 || h.Fence < floor && active >= level.Three {
+		if h.Fence == 0 || h.Fence < floor && active >= level.FenceFloors {
 			return true, nil
 		}
 		h.Fence = fenceAbove(h.Fence, floor)
 		return true, b.Set(keyspace.MetaKey(name), k.Append(nil))
 	})
-	if err != nil || active < level.Three {
+	if err != nil || active < level.FenceFloors {
 		return err
 	}
 	floors, err := loadFloors(b, tx.FirstSlot)

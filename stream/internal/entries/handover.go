@@ -42,7 +42,7 @@ type handedEntries struct {
 
 // MovedTo returns the partition that has the key of a scheduled entry of h. moved is false if that is h itself.
 func MovedTo(tx *store.Tx, h *store.Head, record []byte) (p int, moved bool, err error) {
-	if !h.IsPartition() || len(h.Part.Family.Cuts) == 0 || tx.Level < level.Four {
+	if !h.IsPartition() || len(h.Part.Family.Cuts) == 0 || tx.Level < level.Handovers {
 		return 0, false, nil
 	}
 	s, err := protocol.DecodeScheduled(record)
@@ -112,7 +112,7 @@ func AncestorsOf(l *partition.Layout, p int) (names [][]byte) {
 // awaitAncestors returns the time until which the due entry with a ticket waits for the ancestors of h, or zero if it need not wait.
 // h may be any stream.
 func awaitAncestors(tx *store.Tx, h *store.Head, ticket streamid.ID) (untilMS int64, err error) {
-	if !h.IsPartition() || h.IsOrigin() || tx.Level < level.Four || ticket.MS < h.Part.Family.Cleared.UpTo.MS {
+	if !h.IsPartition() || h.IsOrigin() || tx.Level < level.Handovers || ticket.MS < h.Part.Family.Cleared.UpTo.MS {
 		return 0, nil
 	}
 	c := &h.Part.Family.Cleared

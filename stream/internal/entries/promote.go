@@ -67,7 +67,7 @@ func Promote(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64, er
 	case h.Sched.Count == 0:
 	case waitsUntilMS != 0: // their answer wakes it
 		nextMS = waitsUntilMS
-	case tx.MayAppend(h) || tx.NoSpace || !refused && tx.Level >= level.Three:
+	case tx.MayAppend(h) || tx.NoSpace || !refused && tx.Level >= level.DueEntriesDoNotPause:
 		nextMS = max(int64(max(h.Sched.First.MS, h.Sched.StuckUntilMS)), tx.NowMS)
 	default:
 		nextMS = max(int64(h.Sched.First.MS), tx.NowMS+PromotePauseMS)

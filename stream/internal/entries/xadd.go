@@ -170,7 +170,7 @@ func refuseInPartition(p *store.PartHead, a *protocol.AddArgs, nowMS int64, at u
 	switch {
 	case !p.Holds(a.Words):
 		return &errForeignKey
-	case at < level.Four && p.Phase == store.PhaseScaling && a.Delay.DueMS(nowMS) > nowMS:
+	case at < level.Handovers && p.Phase == store.PhaseScaling && a.Delay.DueMS(nowMS) > nowMS:
 		return &errScalingDelay
 	}
 	return nil

@@ -32,7 +32,7 @@ func NoSpaceRefusal(tx *store.Tx) *resp.Value {
 
 // UnmarkNoSpace returns the arguments of an XADD without the mark of op.WithoutSpace, and whether they had it.
 func UnmarkNoSpace(tx *store.Tx, argv [][]byte) (_ [][]byte, marked bool) {
-	if string(argv[2]) != op.NoSpaceMark || tx.Level < level.Four {
+	if string(argv[2]) != op.NoSpaceMark || tx.Level < level.AddsWithoutSpace {
 		return argv, false
 	}
 	return slices.Concat(argv[:2], argv[3:]), true

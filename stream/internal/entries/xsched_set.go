@@ -210,7 +210,7 @@ func admitsSchedule(tx *store.Tx, h *store.Head, s *protocol.Scheduled) (*resp.V
 		return &retention.ErrTierMixed, nil
 	}
 	refusal, err := retention.RefuseAppend(tx, h)
-	if err != nil || refusal == nil || tx.Level < level.Three {
+	if err != nil || refusal == nil || tx.Level < level.SchedulesAreRedeclared {
 		return refusal, err
 	}
 	_, old, err := FindScheduled(tx, h, s.Name)

@@ -111,7 +111,7 @@ func runXSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return resp.Value{}, err
 		}
 		// A mirror has taken entries back. A producer that repeats one of them must add it again.
-		if tx.Mirroring && tx.Level >= level.Three {
+		if tx.Mirroring && tx.Level >= level.MirrorsForgetIdempotentIDs {
 			if err := ForgetAllIIDs(tx, h); err != nil {
 				return resp.Value{}, err
 			}

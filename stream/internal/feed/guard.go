@@ -39,7 +39,7 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
 		return nil
 	}
-	if c.Name == "xsched|cancel" && tx.Level >= level.Four { // the stream's own delayed entries may be in the mirror's way
+	if c.Name == "xsched|cancel" && tx.Level >= level.CancelsUnderMirrors { // the stream's own delayed entries may be in the mirror's way
 		if h, _ := tx.LoadHead(argv[2]); h == nil || !h.Carried { // XSCHED meets the same error
 			return nil
 		}
@@ -68,7 +68,7 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 // then counts under its root's name already.
 func mirrorOfKey(tx *store.Tx, c *keyspace.Command, name []byte) *protocol.Mirror {
 	root, p, ok := partition.ParseName(name)
-	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.Three {
+	if ok && p != partition.OriginNumber && c.Is(command.Internal) && tx.Level >= level.MirrorsCarryPartitions {
 		if h, err := tx.LoadHead(name); err == nil && h == nil {
 			name = root
 		}
@@ -131,7 +131,7 @@ func admitMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		tx.Dirty(h)
 	}
 	tx.Mirroring = true
-	if tx.Level >= level.Three {
+	if tx.Level >= level.CopiesDeferPolicies {
 		err = deferPolicies(tx, h)
 	}
 	return resp.OK, err

@@ -84,7 +84,7 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // _HEAD key [STATE]: the [protocol.FeedHead] of one stream, without its cursor. Its Number is 0 if there is none.
 var headCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
+		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryPartitions,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Summary: "Describes one stream for a mirror.",
 	},

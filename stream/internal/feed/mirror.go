@@ -31,7 +31,7 @@ var mirrorCmd = keyspace.Command{
 
 func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	m := protocol.Mirror{Name: string(argv[1]), State: string(argv[2]), Epoch: uint64(max(tx.PeakMS(), 1))}
-	if tx.Level >= level.Three {
+	if tx.Level >= level.MirrorTagsAndLag {
 		if len(argv) == 4 && command.IsWord(argv[2], "BEHIND") {
 			return noteBehind(tx, m.Name, argv[3])
 		}

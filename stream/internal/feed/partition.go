@@ -20,7 +20,7 @@ import (
 // also sets the watermark, which may lower it.
 var mirrorPartCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
+		Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Decides whether a write of a mirror to a partition is run.",
 	},
@@ -51,7 +51,7 @@ func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // An origin above 0 becomes that of the root.
 var mirrorChangeCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.Three,
+		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Begins a change of a partitioned stream for a mirror.",
 	},
@@ -64,11 +64,11 @@ func runMirrorChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	epoch, _ := keyspace.ParseUnsigned(argv[2])
 	number, _ := keyspace.ParseUnsigned(argv[3])
 	origin, _ := keyspace.ParseUnsigned(argv[4])
-	if m := tx.MirrorOf(name); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch || tx.Level < level.Three {
+	if m := tx.MirrorOf(name); m == nil || m.State != protocol.MirrorFollowing || m.Epoch != epoch || tx.Level < level.MirrorsCarryPartitions {
 		return resp.Null(), nil
 	}
 	h, err := tx.Head(name)
-	converts := len(words) > 0 && command.IsWord(words[0], "CONVERT") && tx.Level >= level.Four
+	converts := len(words) > 0 && command.IsWord(words[0], "CONVERT") && tx.Level >= level.Conversions
 	switch {
 	case err != nil:
 		return resp.Value{}, err

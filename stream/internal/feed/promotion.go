@@ -24,7 +24,7 @@ import (
 
 // promote ends the hold of the mirror m on its names. next is the list of mirrors afterwards.
 func promote(tx *store.Tx, m *protocol.Mirror, next []protocol.Mirror) (err error) {
-	if tx.Level >= level.Three {
+	if tx.Level >= level.FenceFloors {
 		err = entries.RaiseFloors(tx.Batch, tx.FirstSlot, tx.PeakMS(), m.Prefixes()...)
 		err = keyspace.FirstError(err, wakeCopies(tx))
 	}

@@ -38,7 +38,7 @@ const (
 // passOver reports whether err is a miss after which the call goes on with other entries.
 func passOver(tx *store.Tx, r *StreamRead, limit *protocol.ReadLimit, err error) bool {
 	m, ok := errors.AsType[*cold.Miss](err)
-	if !ok || tx.Level < level.Four || tx.Batch == nil {
+	if !ok || tx.Level < level.ColdEntriesArePassed || tx.Batch == nil {
 		return false
 	}
 	r.Absent = append(r.Absent, m.Need[0])

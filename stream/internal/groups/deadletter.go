@@ -110,7 +110,7 @@ func burySpent(tx *store.Tx, h *store.Head, g *store.Group, most int) (units int
 		}
 		tx.ChangedGroup(h, g)
 	}
-	if waits && tx.Level >= level.Four {
+	if waits && tx.Level >= level.ColdEntriesArePassed {
 		if more, err := buryLocal(tx, h, g, most-(tx.Spent-before)); more || err != nil {
 			return tx.Spent - before, tx.NowMS, err
 		}
@@ -224,7 +224,7 @@ func letterWords(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, e 
 
 // nameInLetters returns the name by which a dead letter calls its stream: the one that the clients of its database use.
 func nameInLetters(tx *store.Tx, key []byte) []byte {
-	if tx.Level < level.Three {
+	if tx.Level < level.Databases {
 		return key
 	}
 	return database.Of(key).Name(key)

@@ -156,7 +156,7 @@ func deliverNew(tx *store.Tx, r *StreamRead, c *store.Consumer, id streamid.ID) 
 		return err
 	}
 	if ok {
-		if tx.Level >= level.Three && r.G.Retry.On() {
+		if tx.Level >= level.RewindsKeepRetries && r.G.Retry.On() {
 			p.Deliveries += old.Deliveries
 		}
 		return tx.MovePending(r.H, r.G, id, c, p)

@@ -59,9 +59,9 @@ func (c *LagCounter) Progress(g *store.Group) (read, lag resp.Value, err error) 
 func (c *LagCounter) applies() bool {
 	inRead := c.Tx.Batch == nil // in a record, the count takes units
 	if c.H.CountsLags() {
-		return inRead || c.Tx.Level >= level.Three
+		return inRead || c.Tx.Level >= level.LagInRecords
 	}
-	return c.H.IsPartition() && (inRead || c.Tx.Level >= level.Four)
+	return c.H.IsPartition() && (inRead || c.Tx.Level >= level.PartitionLagInRecords)
 }
 
 // Count returns the number of unread and parked entries of g. If exact is false, n is too high rather than too low.

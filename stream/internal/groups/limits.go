@@ -149,7 +149,7 @@ func refuseLimits(tx *store.Tx, h *store.Head, fair bool, options [][]byte) *res
 	var given protocol.GroupRules
 	_ = protocol.SetGroupOptions(options, &given)
 	switch {
-	case tx.Level < level.Four:
+	case tx.Level < level.GroupLimits:
 		return &ErrLimitLevel
 	case given.Limits.KeyPending != 0 && !fair:
 		return &errNotFair

@@ -44,7 +44,7 @@ const (
 
 // takesTurns reports whether the call has both the line and the position to serve in turn.
 func (o *orderedRead) takesTurns() bool {
-	return o.Tx.Level >= level.Four && o.r.HasNew()
+	return o.Tx.Level >= level.KeysTakeTurns && o.r.HasNew()
 }
 
 // takeInTurn delivers ready entries and new ones.

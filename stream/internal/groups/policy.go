@@ -33,7 +33,7 @@ func SetRules(tx *store.Tx, h *store.Head, g *store.Group, rules protocol.GroupR
 	}
 	p.GroupRules = rules
 	tx.TouchKey(&h.Key) // a blocked XREADGROUP may find entries, if the group was paused
-	if tx.Level >= level.Three && g.Paused() && !p.Paused && p.DeadPause > 0 {
+	if tx.Level >= level.ResumesResetDeadRun && g.Paused() && !p.Paused && p.DeadPause > 0 {
 		p.ResumedMS, p.DeadRun = uint64(tx.NowMS), 0
 	}
 	usage, err := usageUnder(tx, h, g, p.Limits)

@@ -60,7 +60,7 @@ func deliverRetries(tx *store.Tx, r *StreamRead, c *store.Consumer, extra int, t
 		case !exists || r.H.Ends.Over(raw, tx.NowMS):
 			gone--
 			return true, retention.DropGone(tx, r.H, r.G, id)
-		case tx.Level >= level.Three && r.G.Retry.UsedUp(p): // MAX-DELIVERIES was lowered just now
+		case tx.Level >= level.MaxDeliveriesHoldsAtOnce && r.G.Retry.UsedUp(p): // MAX-DELIVERIES was lowered just now
 			gone--
 			return true, giveUp(tx, r.H, r.G, id, p)
 		case comesAlone(tx, r.G, p) && !take.Limit.AdmitsLast():

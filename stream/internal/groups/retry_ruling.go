@@ -45,7 +45,7 @@ func rulingFor(p *store.RetryPolicy, e store.PendingEntry, nowMS int64) Ruling {
 // ClaimRuling returns whether c may claim e. JUSTID delivers nothing, so it may move an entry in its last delivery,
 // and the owner may use it as a heartbeat until the entry is spent.
 func ClaimRuling(tx *store.Tx, g *store.Group, c *store.Consumer, e store.PendingEntry, a *ClaimArgs) Ruling {
-	if tx.Level < level.Three || a.restores() {
+	if tx.Level < level.ClaimsObeyPolicy || a.restores() {
 		return RulingDeliver
 	}
 	r := rulingFor(g.Retry, e, tx.NowMS)
@@ -68,7 +68,7 @@ func ClaimRuling(tx *store.Tx, g *store.Group, c *store.Consumer, e store.Pendin
 // have a letter, and would begin its deliveries anew.
 func mayForce(tx *store.Tx, h *store.Head, g *store.Group, e *Claimable, a *ClaimArgs) (bool, error) {
 	switch {
-	case tx.Level < level.Three || a.restores():
+	case tx.Level < level.ClaimsObeyPolicy || a.restores():
 		return true, nil
 	case g.Paused(), tx.Ended(h, e.Raw), g.Retry != nil && g.Retry.DeadLetter != "" && !a.JustID && !g.Delivered.Less(e.ID):
 		return false, nil
@@ -86,7 +86,7 @@ func mayForce(tx *store.Tx, h *store.Head, g *store.Group, e *Claimable, a *Clai
 // HistoryWithholds reports whether a read of the history leaves e out. A paused group still answers histories, because
 // a consumer that is told of none would never finish its entries.
 func HistoryWithholds(tx *store.Tx, g *store.Group, e store.PendingEntry) bool {
-	if tx.Level < level.Three {
+	if tx.Level < level.ClaimsObeyPolicy {
 		return g.Retry.UsedUp(e)
 	}
 	return rulingFor(g.Retry, e, tx.NowMS) != RulingDeliver
@@ -95,7 +95,7 @@ func HistoryWithholds(tx *store.Tx, g *store.Group, e store.PendingEntry) bool {
 // passesPending reports whether ">" passes over id, which may still be pending because XGROUP SETID has moved the group back.
 // The entry keeps its turn then. It is also passed over if the reply has it as a retry already.
 func passesPending(tx *store.Tx, r *StreamRead, id streamid.ID) (bool, error) {
-	if tx.Level < level.Three || !r.G.Retry.On() {
+	if tx.Level < level.RewindsKeepRetries || !r.G.Retry.On() {
 		return false, nil
 	}
 	e, ok, err := tx.GetPending(r.H, r.G, id)

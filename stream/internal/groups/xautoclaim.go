@@ -77,7 +77,7 @@ func runXAutoClaim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		looks--
 		switch {
-		case tx.Level >= level.Three: // ClaimPending applies the policy
+		case tx.Level >= level.ClaimsObeyPolicy: // ClaimPending applies the policy
 		case g.Retry.Waits(p, tx.NowMS) || p.Spent(tx.NowMS):
 			return true, nil
 		case g.Retry.UsedUp(p) && p.Claimable(tx.NowMS, a.MinIdleMS) && !a.JustID:

@@ -179,7 +179,7 @@ var XGroupHelp = keyspace.Command{
 	},
 	Run: store.WithTx(func(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 		fromLevel4 := func(lines ...string) []string {
-			if tx.InScript && tx.Level < level.Four { // the script may store the reply
+			if tx.InScript && tx.Level < level.GroupLimits { // the script may store the reply
 				return nil
 			}
 			return lines

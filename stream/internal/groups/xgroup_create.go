@@ -54,7 +54,7 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if refusal != nil {
 		return *refusal, nil
 	}
-	if o.ordered != nil && tx.Level < level.Three {
+	if o.ordered != nil && tx.Level < level.OrderedGroups {
 		return ErrOrderedLevel, nil
 	}
 	h, g, refusal, err := tx.StreamGroup(argv[2], argv[3])

@@ -215,7 +215,7 @@ func findReleasable(f *retention.Finder, g *store.Group, id streamid.ID, force b
 func release(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID, r *releasable, a *nackArgs) error {
 	pending := r.pending
 	// SILENT takes back a delivery that is under way. Otherwise each repeat would take back one more, or revive a spent entry.
-	settled := tx.Level >= level.Three && g.Retry.On() && (r.p.CID == 0 || rulingFor(g.Retry, r.p, tx.NowMS) == rulingSpent)
+	settled := tx.Level >= level.SilentNacksCountOnce && g.Retry.On() && (r.p.CID == 0 || rulingFor(g.Retry, r.p, tx.NowMS) == rulingSpent)
 	r.p.Time, r.pending = g.Released, true
 	g.Released++
 	tx.ChangedGroup(h, g)

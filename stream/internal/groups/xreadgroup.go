@@ -224,7 +224,7 @@ func readGroup(tx *store.Tx, r *StreamRead, a command.Read, limit *protocol.Read
 	}
 	r.Begun = true
 	a.Claims = r.Claims
-	if tx.Level >= level.Three {
+	if tx.Level >= level.SkipsStopAtZero {
 		limit.Skips = max(limit.Skips, 0) // a filter may have overdrawn them, and a claim ends at zero
 	}
 	var entries []resp.Value

@@ -76,7 +76,7 @@ func runXReplay(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		case added.has(&l):
 			answer = replayAdded
 		default:
-			if answer, err = replay(tx, h, &l, readd, filters); answer == replayAdded && tx.Level >= level.Three {
+			if answer, err = replay(tx, h, &l, readd, filters); answer == replayAdded && tx.Level >= level.ReplaysCountOnce {
 				added.add(id, &l)
 			}
 		}
@@ -95,7 +95,7 @@ func runXReplay(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // it would add anew.
 func admitsLetters(tx *store.Tx, h, dead *store.Head, ids []streamid.ID) (*resp.Value, error) {
 	refusal, err := retention.RefuseAppend(tx, h)
-	if err != nil || refusal == nil || h.Fence != 0 || tx.Level < level.Three {
+	if err != nil || refusal == nil || h.Fence != 0 || tx.Level < level.ReplaysNeedNoRoom {
 		return refusal, err
 	}
 	var w retention.Writes
@@ -151,7 +151,7 @@ func replay(tx *store.Tx, h *store.Head, l *letter, readd bool, filters replayFi
 		return replayAdded, entries.AppendOwn(tx, h, h.Name, l.words, 0)
 	case !there, !g.Retry.On():
 		return replayGone, nil
-	case g.Delivered.Less(l.id) && tx.Level < level.Three:
+	case g.Delivered.Less(l.id) && tx.Level < level.ReplaysCountOnce:
 		return replayPending, nil
 	}
 	switch matches, undecided, err := refilterLetter(tx, h, g, l, filters); {
@@ -170,7 +170,7 @@ func replay(tx *store.Tx, h *store.Head, l *letter, readd bool, filters replayFi
 	if r.pending {
 		underWay = rulingFor(g.Retry, r.p, tx.NowMS) != rulingSpent || r.p.State == protocol.TurnUnfiltered
 	}
-	if underWay && tx.Level >= level.Three {
+	if underWay && tx.Level >= level.ReplaysCountOnce {
 		return replayPending, nil
 	}
 	if g.Ordered() && !r.pending {

@@ -46,7 +46,7 @@ const (
 // partition has the number of its pending entries in place of its groups. A key that is no stream has null.
 var censusStreams = keyspace.Command{
 	Command: command.Command{
-		Name: "_censusstreams", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Name: "_censusstreams", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
 		Summary: "Describes some streams with their groups.",
 	},
 	Run: store.WithTx(runCensusStreams),
@@ -87,7 +87,7 @@ var censusGroups = keyspace.Command{
 // begins with that key. from is the least name of a group in the first row.
 var censusParts = keyspace.Command{
 	Command: command.Command{
-		Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Three,
+		Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.PartitionedStreams,
 		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
 		Summary: "Describes some partitions of a stream.",
 	},

@@ -36,7 +36,7 @@ import (
 //	_XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
 var XChange = keyspace.Command{
 	Command: command.Command{
-		Name: "_xchange", Arity: -3, Flags: command.Write | command.Internal, Group: "stream", Level: level.Three,
+		Name: "_xchange", Arity: -3, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Begins a change of a partitioned stream.",
 	},
@@ -51,7 +51,7 @@ var errChangeLevel = resp.Err("ERR a partitioned stream needs feature level 3")
 
 // RunXChange runs [XChange]. With Tx.Mirroring it also takes the word RETIRE; see changeRetire.
 func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	if tx.Level < level.Three {
+	if tx.Level < level.PartitionedStreams {
 		return errChangeLevel, nil
 	}
 	name, words := argv[1], argv[2:]
@@ -77,7 +77,7 @@ func RunXChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return changeConvert(tx, h, l, words[1:])
 	case command.IsWord(words[0], "RETIRE") && tx.Mirroring && h.IsRoot():
 		return changeRetire(tx, h)
-	case command.IsWord(words[0], "RESTORE") && tx.Level >= level.Four:
+	case command.IsWord(words[0], "RESTORE") && tx.Level >= level.PartitionedImports:
 		return changeRestore(tx, h, name, words[1:])
 	case !h.IsRoot():
 		return changeRedirect(l, false), nil
@@ -139,7 +139,7 @@ func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bo
 // _XAPPLY partition step word plan: does a step of a change in one partition of each of its members. word is for this partition only.
 var xapply = keyspace.Command{
 	Command: command.Command{
-		Name: "_xapply", Arity: 5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Three,
+		Name: "_xapply", Arity: 5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Does a step of a change in one partition.",
 	},
@@ -150,7 +150,7 @@ var xapply = keyspace.Command{
 func runXApply(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	c, ok := decodeChange(argv[4])
 	_, p, named := partition.ParseName(argv[1])
-	if !ok || !named || tx.Level < level.Three {
+	if !ok || !named || tx.Level < level.PartitionedStreams {
 		return command.ErrSyntax, nil
 	}
 	l, step := c.layout(), changeStep(argv[2])
@@ -222,7 +222,7 @@ func changeRedirect(l *partition.Layout, busy bool) resp.Value {
 // _XSTEP name step plan reply…: goes on with a change after all partitions have done a step.
 var xstep = keyspace.Command{
 	Command: command.Command{
-		Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Three,
+		Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Goes on with a change of a partitioned stream, or ends it.",
 	},
@@ -232,7 +232,7 @@ var xstep = keyspace.Command{
 
 func runXStep(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	c, ok := decodeChange(argv[3])
-	if !ok || tx.Level < level.Three || !bytes.Equal(argv[1], c.layout().Name) {
+	if !ok || tx.Level < level.PartitionedStreams || !bytes.Equal(argv[1], c.layout().Name) {
 		return command.ErrSyntax, nil
 	}
 	step, replies := changeStep(argv[2]), partReplies(argv[4:])

@@ -24,7 +24,7 @@ var errCompactScaled = resp.Err("ERR COMPACT is not possible while the stream ha
 // dependsOnEntries reports whether an XCFGSET needs the step CHECK. A mirror repeats what its source has accepted.
 func dependsOnEntries(tx *store.Tx, words [][]byte) bool {
 	_, _, c, refusal := protocol.ParseCfgSet(words[2:])
-	if refusal != nil || tx.Level < level.Four || tx.Mirroring {
+	if refusal != nil || tx.Level < level.PartitionsCheckOptions || tx.Mirroring {
 		return false
 	}
 	return c.Compacts() || protocol.OptionsNeedTier(words[2:])
@@ -33,7 +33,7 @@ func dependsOnEntries(tx *store.Tx, words [][]byte) bool {
 // checkedCommand reports whether c is a plan that the step CHECK can have.
 func checkedCommand(tx *store.Tx, c *change) bool {
 	cmd, _, refusal := changeCommand(tx, c.layout().Name, c.words)
-	return tx.Level >= level.Four && refusal == nil && cmd == &entries.XCfgSet
+	return tx.Level >= level.PartitionsCheckOptions && refusal == nil && cmd == &entries.XCfgSet
 }
 
 // applyCheck answers the refusal of an XCFGSET by partition p, or OK. It changes nothing.

@@ -39,7 +39,7 @@ var (
 // changeConvert begins XPART CONVERT. h is the value at the name, if there is one, and l its layout. A mirror gives the cut and the
 // last ticket of its source before the salts.
 func changeConvert(tx *store.Tx, h *store.Head, l *partition.Layout, words [][]byte) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.Conversions {
 		return errDraftLevel, nil
 	}
 	if len(words) == 0 {
@@ -111,7 +111,7 @@ func cutOf(h *store.Head, groups []*store.Group) streamid.ID {
 
 // applyReserve gives partition p of each member a placeholder, unless a later attempt or a later stream has the name.
 func applyReserve(tx *store.Tx, c *change, p int) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.Conversions {
 		return errDraftLevel, nil
 	}
 	for _, m := range c.members {
@@ -176,7 +176,7 @@ func reservedFamily(tx *store.Tx, c *change, replies []resp.Value) (family []con
 	switch refused := slices.IndexFunc(replies, func(v resp.Value) bool { return v.IsErr() && !replyLost(v) }); {
 	case err != nil:
 		return nil, nil, err
-	case tx.Level < level.Four:
+	case tx.Level < level.Conversions:
 		return nil, &errDraftLevel, nil
 	case h.IsRoot():
 		theirs, err := tx.LoadLayout(h)

@@ -161,9 +161,9 @@ func refuseDeadLetter(tx *store.Tx, h *store.Head, l *partition.Layout, dead *st
 		return nil, err
 	case dead.Part.Phase != store.PhaseReady:
 		return new(changeRedirect(l, true)), nil
-	case tx.Level >= level.Four && l.Len() == theirs.Len() && bytes.Equal(l.Field, theirs.Field) && !sameSpread(l, theirs):
+	case tx.Level >= level.DeadLettersAlign && l.Len() == theirs.Len() && bytes.Equal(l.Field, theirs.Field) && !sameSpread(l, theirs):
 		return &errDeadApart, nil
-	case tx.Level >= level.Four && l.Len() != theirs.Len() && bytes.Equal(l.Field, theirs.Field) && source == nil:
+	case tx.Level >= level.DeadLettersAlign && l.Len() != theirs.Len() && bytes.Equal(l.Field, theirs.Field) && source == nil:
 		return new(resp.Err(fmt.Sprintf("BUSYKEY this DEAD-LETTER stream has %d partitions, and its source has %d; "+
 			"make them equal with XPART SCALE, or name a new key", theirs.Len(), l.Len()))), nil
 	case !sameSpread(l, theirs):

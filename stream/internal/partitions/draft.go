@@ -32,7 +32,7 @@ import (
 // draft, that is piece 0.
 var xload = keyspace.Command{
 	Command: command.Command{
-		Name: "_xload", Arity: 4, Flags: command.Write | command.DenyOOM | command.Internal, Group: "stream", Level: level.Four,
+		Name: "_xload", Arity: 4, Flags: command.Write | command.DenyOOM | command.Internal, Group: "stream", Level: level.PartitionedImports,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Adds a piece to the draft of a partition.",
 	},
@@ -48,7 +48,7 @@ var (
 )
 
 func runXLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
-	if tx.Level < level.Four {
+	if tx.Level < level.PartitionedImports {
 		return errDraftLevel, nil
 	}
 	name := argv[1]

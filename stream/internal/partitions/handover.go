@@ -28,7 +28,7 @@ import (
 // It answers -1 if it has added only earlier entries of its own.
 var xtake = keyspace.Command{
 	Command: command.Command{
-		Name: "_xtake", Arity: protocol.XTakeArity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
+		Name: "_xtake", Arity: protocol.XTakeArity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Adds delayed entries that have fallen due in another partition.",
 	},
@@ -38,7 +38,7 @@ var xtake = keyspace.Command{
 
 func runXTake(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	h, err := partitionOfStream(tx, argv[1], argv[2])
-	if h == nil || h.Part.Phase == store.PhaseClosed || tx.Level < level.Four {
+	if h == nil || h.Part.Phase == store.PhaseClosed || tx.Level < level.Handovers {
 		return resp.Int(0), err
 	}
 	merges, err := mergesHandovers(tx, h)
@@ -89,7 +89,7 @@ func takeHanded(tx *store.Tx, h *store.Head, record []byte, atMS uint64, merges 
 // _XHANDED partition number tickets… reply…: ends a handover. It has the tickets and the reply of each part.
 var xhanded = keyspace.Command{
 	Command: command.Command{
-		Name: "_xhanded", Arity: -5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
+		Name: "_xhanded", Arity: -5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Deletes the delayed entries that other partitions have added.",
 	},

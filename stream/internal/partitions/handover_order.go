@@ -42,7 +42,7 @@ func mergesHandovers(tx *store.Tx, h *store.Head) (bool, error) {
 // that ticket or streamid.Max as a short ID, and a byte. If the byte is 1, the search has stopped early, and the ticket is where it can go on.
 var xearliest = keyspace.Command{
 	Command: command.Command{
-		Name: "_xearliest", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
+		Name: "_xearliest", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Finds the first delayed entry that a partition will hand over.",
 	},
@@ -70,7 +70,7 @@ func runXEarliest(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // _XCLEARED partition number reply…: ends a question with the replies of the ancestors.
 var xcleared = keyspace.Command{
 	Command: command.Command{
-		Name: "_xcleared", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Four,
+		Name: "_xcleared", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary: "Notes up to which time a partition may add its delayed entries.",
 	},

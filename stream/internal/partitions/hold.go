@@ -61,7 +61,7 @@ func meetHeldKeys(l store.HeldKeys, other store.HeldKeys) store.HeldKeys {
 
 // mustList reports whether the children of a cut that g has reached may lack its present list. reached counts those cuts.
 func mustList(tx *store.Tx, g *store.Group, reached int) bool {
-	return tx.Level >= level.Four && tx.Level < level.HeldKeysInPages && g.Ordered() && g.Wait.Listed < uint64(reached) && g.Order.SpiltReady <= maxSpiltReady
+	return tx.Level >= level.HeldKeys && tx.Level < level.HeldKeysInPages && g.Ordered() && g.Wait.Listed < uint64(reached) && g.Order.SpiltReady <= maxSpiltReady
 }
 
 // An oldEntry is a pending entry with the count 1, or the first parked entry of its key with store.HeldWholly.
@@ -179,7 +179,7 @@ func applyHold(tx *store.Tx, c *change, p int) (resp.Value, error) {
 		return resp.OK, err
 	}
 	number, _ := binary.Uvarint(c.words[1])
-	if number > h.Part.Change || tx.Level < level.Four { // the parent has heard of a change, or of the upgrade, first
+	if number > h.Part.Change || tx.Level < level.HeldKeys { // the parent has heard of a change, or of the upgrade, first
 		return putOffStep(c), nil
 	}
 	g, err := tx.Group(h, c.words[0])

@@ -21,7 +21,7 @@ var xknown = keyspace.Command{
 	Command: command.Command{
 		Name: "_xknown", Arity: -5, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Looks up an idempotent ID in an ancestor of a partition.", Level: level.Three,
+		Summary: "Looks up an idempotent ID in an ancestor of a partition.", Level: level.PartitionedStreams,
 	},
 	Run: store.WithTx(runXKnown),
 }
@@ -77,7 +77,7 @@ func keyHasMoved(tx *store.Tx, h *store.Head, argv [][]byte) (bool, error) {
 // checkDirectAdd redirects a plain XADD to the partition h if an ancestor of h may know its idempotent ID. The router then learns
 // the layout, asks the ancestors, and sends the XADD in an envelope.
 func checkDirectAdd(tx *store.Tx, h *store.Head, argv [][]byte) (Objection, error) {
-	if tx.Level < level.Four || h.Part.ScaledMS == 0 || h.IDMP.Expired(h.Part.ScaledMS, tx.NowMS) {
+	if tx.Level < level.IdempotenceAcrossScales || h.Part.ScaledMS == 0 || h.IDMP.Expired(h.Part.ScaledMS, tx.NowMS) {
 		return Objection{}, nil
 	}
 	argv, _ = entries.UnmarkNoSpace(tx, argv)

@@ -23,7 +23,7 @@ var xsummary = keyspace.Command{
 	Command: command.Command{
 		Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Describes partitions, without their entries.", Level: level.Three,
+		Summary: "Describes partitions, without their entries.", Level: level.PartitionedStreams,
 	},
 	Run: store.WithTx(runXSummary),
 }
@@ -67,7 +67,7 @@ var xstatus = keyspace.Command{
 	Command: command.Command{
 		Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.Three,
+		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.PartitionedStreams,
 	},
 	Run: store.WithTx(runXStatus),
 }
@@ -103,7 +103,7 @@ func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // "added" is the number of entries that the stream ever had.
 var xgroups = keyspace.Command{
 	Command: command.Command{
-		Name: "_xgroups", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
+		Name: "_xgroups", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Summary:    "Describes the groups of a partition.",
 		Complexity: "O(N) for N groups and consumers.",

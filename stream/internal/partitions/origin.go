@@ -228,7 +228,7 @@ func dropOrigin(tx *store.Tx, root *store.Head) error {
 // it releases them. The mirror copies the counters with partition 0. An origin with its own delayed entries stays, because no other cluster has them.
 func changeRetire(tx *store.Tx, root *store.Head) (resp.Value, error) {
 	origin, err := originOf(tx, root)
-	if origin == nil || tx.Level < level.Four || origin.Sched.Count > 0 && !origin.Carried {
+	if origin == nil || tx.Level < level.Conversions || origin.Sched.Count > 0 && !origin.Carried {
 		return resp.OK, err
 	}
 	groups, err := tx.ListGroups(origin)

@@ -20,7 +20,7 @@ var xpage = keyspace.Command{
 	Command: command.Command{
 		Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.Three,
+		Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.PartitionedStreams,
 	},
 	Run: store.WithTx(runXPage),
 }
@@ -186,7 +186,7 @@ var xclose = keyspace.Command{
 	Command: command.Command{
 		Name: "_xclose", Arity: -3, Flags: command.Write | command.Fast | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RW update"},
-		Summary: "Raises the watermarks of partitions.", Level: level.Three,
+		Summary: "Raises the watermarks of partitions.", Level: level.PartitionedStreams,
 	},
 	Work: keyspace.Work{Fixed: 10, Word: 4},
 	Run:  store.WithTx(runXClose),

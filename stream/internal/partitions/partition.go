@@ -112,7 +112,7 @@ var xlayout = keyspace.Command{
 	Command: command.Command{
 		Name: "_xlayout", Arity: 2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns the layout of a partitioned stream.", Level: level.Three,
+		Summary: "Returns the layout of a partitioned stream.", Level: level.PartitionedStreams,
 	},
 	Run: store.WithTx(runXLayout),
 }

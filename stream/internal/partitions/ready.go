@@ -17,7 +17,7 @@ import (
 var xready = keyspace.Command{
 	Command: command.Command{
 		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
-		Keys: groups.XReadGroup.Keys, Group: "stream", Level: level.Three,
+		Keys: groups.XReadGroup.Keys, Group: "stream", Level: level.PartitionedStreams,
 		Summary:    "Tells which streams have entries for a group.",
 		Complexity: "O(K) for K streams.",
 	},

@@ -105,7 +105,7 @@ func beginEarlyStep(tx *store.Tx, c *change, step changeStep, words [][]byte, ow
 func afterInspect(tx *store.Tx, c *change, replies []resp.Value) (resp.Value, error) {
 	name := c.layout().Name
 	r, refusal := parseRestore(tx, name, c.words)
-	if refusal != nil || tx.Level < level.Four {
+	if refusal != nil || tx.Level < level.PartitionedImports {
 		return command.ErrSyntax, nil
 	}
 	old, err := tx.Head(name)
@@ -199,7 +199,7 @@ func restoreRoot(tx *store.Tx, l *partition.Layout, t *protocol.StreamTemplate) 
 // afterRestoreStep begins the next step of a RESTORE, or ends it.
 func afterRestoreStep(tx *store.Tx, c *change, step changeStep, roots []*store.Head, replies []resp.Value) (resp.Value, error) {
 	switch i := slices.IndexFunc(replies, func(v resp.Value) bool { return v.IsErr() && !replyLost(v) }); {
-	case tx.Level < level.Four:
+	case tx.Level < level.PartitionedImports:
 		return command.ErrSyntax, nil
 	case step == stepClear:
 		r, refusal := parseRestore(tx, c.layout().Name, c.words)
@@ -228,7 +228,7 @@ func afterRestoreStep(tx *store.Tx, c *change, step changeStep, roots []*store.H
 // applyRestoreStep does a step of a RESTORE in partition p.
 func applyRestoreStep(tx *store.Tx, c *change, step changeStep, p int, word []byte) (resp.Value, error) {
 	switch {
-	case tx.Level < level.Four:
+	case tx.Level < level.PartitionedImports:
 		return command.ErrSyntax, nil
 	case step == stepInspect:
 		return inspectDraft(tx, c, p, word)

@@ -42,7 +42,7 @@ func sameSpread(a, b *partition.Layout) bool {
 // one was placed. So the salts of a stream in the same slot go first, above all of one that has taken the letters of this name.
 // That one also counts if it has fewer partitions, because it can be scaled.
 func alignSalts(tx *store.Tx, name, field []byte, salts []uint32, kept int) ([]uint32, error) {
-	if tx.Level < level.Four || tx.Mirroring {
+	if tx.Level < level.DeadLettersAlign || tx.Mirroring {
 		return salts, nil
 	}
 	names, err := keysInSlot(tx, name)

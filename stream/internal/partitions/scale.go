@@ -203,7 +203,7 @@ func prepareScale(tx *store.Tx, c *change, p int, child bool) (resp.Value, error
 		switch h, err := partitionAt(tx, m.layout, p); {
 		case h == nil:
 			return errScaleMissing, err
-		case h.Sched.Count > 0 && tx.Level < level.Four: // later levels hand them over; see handover.go
+		case h.Sched.Count > 0 && tx.Level < level.Handovers: // later levels hand them over; see handover.go
 			return errScaleState, nil
 		default:
 			setPhase(tx, h, store.PhaseScaling)
@@ -260,7 +260,7 @@ func startChildren(tx *store.Tx, c *change, p int, word []byte) (resp.Value, err
 			return nil
 		}
 		h.Part.Watermark, h.Part.Change = cuts[i], c.number
-		if tx.Level >= level.Four {
+		if tx.Level >= level.IdempotenceAcrossScales {
 			h.Part.ScaledMS = tx.NowMS
 		}
 		setPhase(tx, h, store.PhaseReady)

@@ -30,7 +30,7 @@ func openSurvey(tx *store.Tx, argv [][]byte) (s survey, refusal *resp.Value, err
 	minIdleMS, ok := command.ParseInt(argv[5])
 	isPlain := purpose == protocol.SurveyHistory || purpose == protocol.SurveyClaim || purpose == protocol.SurveyJustID
 	isolates := (purpose == protocol.RetakeBusy || purpose == protocol.RetakeWatch) && tx.Level >= level.LastDeliveriesAreAlone
-	if !ok || tx.Level < level.Three || !isPlain && !isolates {
+	if !ok || tx.Level < level.PartitionedStreams || !isPlain && !isolates {
 		return s, &command.ErrSyntax, nil
 	}
 	if refusal := command.CheckGroupNames(argv[2:4]...); refusal != nil {
@@ -56,7 +56,7 @@ const coldPerByte = groups.MaxColdPassed / protocol.RetakeBytes
 // [protocol.Standing] is a third element.
 var xsurvey = keyspace.Command{
 	Command: command.Command{
-		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.Three,
+		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Summary:    "Lists the pending entries that a claim or a history would meet.",
 		Complexity: "O(N) for N entries.",
@@ -150,7 +150,7 @@ func goneEntry(id streamid.ID) resp.Value { return resp.Array(entries.IDReply(id
 // must rise. It answers [entries, IDs of dropped entries]. Without IDs it only notes that the consumer was there.
 var xretake = keyspace.Command{
 	Command: command.Command{
-		Name: "_xretake", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.Three,
+		Name: "_xretake", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Summary:    "Claims the given pending entries, or reads them as a history.",
 		Complexity: "O(N) for N entries.",

@@ -43,7 +43,7 @@ func CompactsUnacked(c *protocol.PolicyChange, h *store.Head) bool {
 // RefuseCompacted returns the refusal of a command that would give this name to a stream that is compacted by field and has
 // the policy p, which may be nil. Without a refusal it returns nil.
 func RefuseCompacted(tx *store.Tx, name []byte, field string, p *store.Policy) (*resp.Value, error) {
-	if field == "" || tx.Level < level.Three || tx.Mirroring {
+	if field == "" || tx.Level < level.CompactionWaits || tx.Mirroring {
 		return nil, nil
 	}
 	rules, err := tx.Policies()

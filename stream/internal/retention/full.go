@@ -90,7 +90,7 @@ type Writes struct {
 
 // MakesRoom reports whether the full stream h takes w. It changes nothing.
 func MakesRoom(tx *store.Tx, h *store.Head, w *Writes) (bool, error) {
-	if tx.Level < level.Three {
+	if tx.Level < level.FullStreamsMakeRoom {
 		return false, nil
 	}
 	r := room{tx: tx, h: h, length: h.Length, gone: map[streamid.ID]bool{}, onDisk: w.OnDisk}

@@ -27,7 +27,7 @@ var (
 
 // PassesOnExpiring reports whether the partitions that take over keys of h must take entries with deadlines as h does.
 func PassesOnExpiring(tx *store.Tx, h *store.Head) bool {
-	return tx.Level >= level.Four && h.Policy != nil && h.Policy.Local.Expiring
+	return tx.Level >= level.ChildrenInheritExpiring && h.Policy != nil && h.Policy.Local.Expiring
 }
 
 // ForgetExpiring clears Policy.Local.Expiring of the partition h if the options of an XCFGSET name a local limit.
@@ -43,7 +43,7 @@ func ForgetExpiring(tx *store.Tx, h *store.Head, options [][]byte) error {
 
 // RefuseLocal returns the refusal of an XCFGSET that would combine tiering with COMPACT or with expiring entries, or nil.
 func RefuseLocal(tx *store.Tx, h *store.Head, c *protocol.PolicyChange) (*resp.Value, error) {
-	if tx.Level < level.Three && c.HasLocal() {
+	if tx.Level < level.Tiering && c.HasLocal() {
 		return &errLocalLevel, nil
 	}
 	field, next := h.Compaction.Field, *cmp.Or(h.Policy, &store.Policy{})
@@ -155,7 +155,7 @@ func WatchTier(tx *store.Tx, h *store.Head, exact bool) (nextMS int64, err error
 
 // noteTiered is the part of ApplyPolicies about tiering.
 func noteTiered(tx *store.Tx, h *store.Head) error {
-	if tx.Level >= level.Three && h.AgendaMS == 0 && compactsOld(tx, h) { // it has waited for the last cold entry to go
+	if tx.Level >= level.CompactionWaits && h.AgendaMS == 0 && compactsOld(tx, h) { // it has waited for the last cold entry to go
 		return tx.Wake(h, tx.NowMS)
 	}
 	if !h.Policy.HasLocal() && h.Tier == nil {

@@ -43,7 +43,7 @@ func SetPolicies(tx *store.Tx, text []byte) (resp.Value, error) {
 	if _, fault := protocol.ParsePoliciesAt(tx.Level, text); fault != "" {
 		return *keyspace.SettingRefusal(protocol.PoliciesSetting, fault), nil
 	}
-	if tx.Level < level.Three && protocol.AnyRule(text, func(r protocol.PolicyRule) bool { return r.NamesLocal }) {
+	if tx.Level < level.Tiering && protocol.AnyRule(text, func(r protocol.PolicyRule) bool { return r.NamesLocal }) {
 		return errLocalLevel, nil
 	}
 	return resp.OK, setPolicies(tx, text)

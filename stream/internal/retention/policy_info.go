@@ -14,7 +14,7 @@ import (
 func ShownPolicy(tx *store.Tx, h *store.Head) (*store.Policy, error) {
 	p := cmp.Or(h.Policy, &store.Policy{})
 	sys, err := tx.System()
-	if err != nil || sys.Walk == 0 || tx.Level < level.Three {
+	if err != nil || sys.Walk == 0 || tx.Level < level.PoliciesHoldAtOnce {
 		return p, err
 	}
 	text, err := tx.PoliciesText()
@@ -50,7 +50,7 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 		next = resp.Int(h.AgendaMS)
 	}
 	c, suspended := h.Compaction, []resp.Value(nil)
-	if tx.Level >= level.Three && c.Field != "" && (p.KeepsUnacked() || h.UsesBucket()) {
+	if tx.Level >= level.CompactionWaits && c.Field != "" && (p.KeepsUnacked() || h.UsesBucket()) {
 		c, suspended = store.Compaction{}, []resp.Value{resp.BulkString("compact-suspended"), resp.BulkString(c.Field)}
 	}
 	out = append(out,
@@ -66,7 +66,7 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 		resp.BulkString("fence"), protocol.NumberOrNull(h.Fence),
 		resp.BulkString("walk"), protocol.YesOrNo(c.Walking || p.Sized(h) && !p.Sizes.Complete()),
 		resp.BulkString("next-step-ms"), next)
-	if tx.Level >= level.Three {
+	if tx.Level >= level.Tiering {
 		out = append(out, tierFields(p, h)...)
 	}
 	return resp.Map(append(out, suspended...)...)

@@ -173,8 +173,8 @@ func trimsNothing(t *protocol.TrimArgs, h *store.Head) bool {
 // a position has stopped, and only a read finds that out. If nothing is pending, such a group has ready entries, and no reader sleeps,
 // unless its keys are held by an ancestor.
 func touchStopped(tx *store.Tx, h *store.Head) {
-	mayHaveHeldKeys := tx.Level >= level.Four && h.IsPartition()
-	if tx.Level >= level.Three && h.Pending > 0 || mayHaveHeldKeys {
+	mayHaveHeldKeys := tx.Level >= level.HeldKeys && h.IsPartition()
+	if tx.Level >= level.OrderedGroups && h.Pending > 0 || mayHaveHeldKeys {
 		tx.TouchKey(&h.Key)
 	}
 }

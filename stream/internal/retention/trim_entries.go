@@ -117,7 +117,7 @@ func leaveEntries(tx *store.Tx, h *store.Head, count uint64, next *store.Chunk) 
 	if err := it.Close(); err != nil {
 		return err
 	}
-	if tx.Level < level.Three && first != next.First {
+	if tx.Level < level.ExactFirstID && first != next.First {
 		first = next.First
 		h.Ahead = h.Ahead[:0]
 		tx.Unsettle(h, store.FirstEnd)

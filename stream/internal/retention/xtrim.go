@@ -40,7 +40,7 @@ var TrimWork = keyspace.Work{Fixed: 100 + max(3*maxTrimWork/2, 3*protocol.MaxTri
 
 func runXTrim(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	last := argv[len(argv)-1]
-	byAdd := string(last) == protocol.OfAddMark && tx.Level >= level.Four
+	byAdd := string(last) == protocol.OfAddMark && tx.Level >= level.AddsTrimAllPartitions
 	if byAdd || protocol.IsStepMark(last) {
 		argv = argv[:len(argv)-1]
 	}

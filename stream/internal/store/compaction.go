@@ -42,7 +42,7 @@ func (c *Compaction) print() string {
 // CompactionWaits reports whether TRIM-REFS ACKED keeps h from being compacted. So do cold entries, which a partition
 // may have when its root takes COMPACT.
 func (tx *Tx) CompactionWaits(h *Head) bool {
-	return tx.Level >= level.Three && h.Compaction.Field != "" && (h.Policy.KeepsUnacked() || h.UsesBucket())
+	return tx.Level >= level.CompactionWaits && h.Compaction.Field != "" && (h.Policy.KeepsUnacked() || h.UsesBucket())
 }
 
 // HashOf returns the hash of the first value of the field in the record of an entry, and whether it has the field.

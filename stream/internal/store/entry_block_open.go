@@ -65,7 +65,7 @@ func (tx *Tx) StoreEntry(h *Head, id streamid.ID, words [][]byte, endMS int64) (
 	for _, w := range words {
 		most += binary.MaxVarintLen32 + len(w)
 	}
-	if tx.Level < level.Three || most > maxBlockBytes/2 {
+	if tx.Level < level.EntryBlocks || most > maxBlockBytes/2 {
 		tx.ValueBuf = appendEntryEnd(protocol.AppendEntry(tx.ValueBuf[:0], words), endMS)
 		if err := keyspace.FirstError(tx.Seal(h), tx.Batch.Set(tx.IDKey(h, KindEntry, id), tx.ValueBuf)); err != nil {
 			return nil, fmt.Errorf("put entry %v of %q: %w", id, h.Name, err)

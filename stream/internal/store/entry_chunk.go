@@ -283,7 +283,7 @@ func ChunkAt(it kv.Iterator, ok bool) (Chunk, bool, error) {
 //
 // From level 3 on, Head.First is exact afterwards. Below, it may stay a bound if the chunk needs no search; see Tx.Unsettle.
 func (tx *Tx) FrontChunk(h *Head) (Chunk, error) {
-	if searches := h.Chunks > 1 && h.Front.Live == 0; searches || tx.Level >= level.Three {
+	if searches := h.Chunks > 1 && h.Front.Live == 0; searches || tx.Level >= level.ExactFirstID {
 		if err := tx.Settle(h); err != nil {
 			return Chunk{}, err
 		}

@@ -102,7 +102,7 @@ func (e *EndsHead) Over(raw []byte, nowMS int64) bool {
 
 // Ended reports whether the entry with the record raw counts as deleted, because its time is over. _DUE deletes it soon.
 func (tx *Tx) Ended(h *Head, raw []byte) bool {
-	return tx.Level >= level.Three && h.Ends.Over(raw, tx.NowMS)
+	return tx.Level >= level.ExpiredEntriesAreGone && h.Ends.Over(raw, tx.NowMS)
 }
 
 // addEnd notes that the entry id of h, which is new, ends at atMS.

@@ -56,7 +56,7 @@ func (g *garbageHead) noteHoles(last streamid.ID) {
 
 // ReclaimLater makes sure that Tx.Reclaim will run for h.
 func (tx *Tx) ReclaimLater(h *Head) error {
-	if h.Garbage.DueMS != 0 || tx.Level < level.Three {
+	if h.Garbage.DueMS != 0 || tx.Level < level.EntryBlocks {
 		return nil
 	}
 	return tx.SetReclaim(h, tx.NowMS+ReclaimDelayMS)

@@ -74,7 +74,7 @@ func (h *Head) HasGaps() bool { return h.TombstoneFrom(h.First) }
 // NoteGaps is called after h has deleted entries by itself. If they have left gaps, h gets a policy without rules, so that its
 // lags are still counted when the last entry with a deadline is gone.
 func (tx *Tx) NoteGaps(h *Head) {
-	if tx.Level >= level.Three && h.HasGaps() && !h.CountsLags() {
+	if tx.Level >= level.GapsKeepLag && h.HasGaps() && !h.CountsLags() {
 		h.Policy = &Policy{}
 		tx.Dirty(h)
 	}

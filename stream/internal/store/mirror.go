@@ -79,7 +79,7 @@ func (tx *Tx) MatchedName(name []byte) []byte {
 }
 
 // Copying reports whether the call brings entries that a mirror must keep as they are, whatever rules their stream has here.
-func (tx *Tx) Copying() bool { return tx.Mirroring && tx.Level >= level.Three }
+func (tx *Tx) Copying() bool { return tx.Mirroring && tx.Level >= level.CopiesDeferPolicies }
 
 // addedMS returns the time from which the age of a new entry counts. A copy is as old as its ID says, if that may be a time.
 func (tx *Tx) addedMS(id streamid.ID) int64 {

@@ -129,7 +129,7 @@ func (tx *Tx) SetPolicy(h *Head, p *Policy) error {
 	p.Combine()
 	h.Policy = p
 	p.start(h, tx.NowMS)
-	if tx.Level >= level.Three && p.Sized(h) && h.Chunks <= 1 && !h.UsesBucket() { // so that FULL-BYTES holds from the first entry of a new stream on
+	if tx.Level >= level.SizesFromTheStart && p.Sized(h) && h.Chunks <= 1 && !h.UsesBucket() { // so that FULL-BYTES holds from the first entry of a new stream on
 		p.Sizes = SizesHead{Bytes: h.Tail.Size(), UpTo: streamid.Max}
 	}
 	tx.Dirty(h)
@@ -177,7 +177,7 @@ func (tx *Tx) PoliciesText() ([]byte, error) {
 
 // CatchUp lets the stream h inherit its rule ahead of the walk, so that a change of stream-policies holds at once, as XCFGSET does.
 func (tx *Tx) CatchUp(h *Head) error {
-	if tx.Batch == nil || tx.State.Sys.Walk == 0 || tx.Level < level.Three {
+	if tx.Batch == nil || tx.State.Sys.Walk == 0 || tx.Level < level.PoliciesHoldAtOnce {
 		return nil
 	}
 	return tx.Inherit(h)

@@ -25,7 +25,7 @@ var tierLoad = keyspace.Command{
 func runTierLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	r := wire.Reader{Rest: argv[1]}
 	ref := cold.ReadRef(&r)
-	if !r.Done() || tx.Level < level.Three || !tx.State.Sys.Tiered {
+	if !r.Done() || tx.Level < level.Tiering || !tx.State.Sys.Tiered {
 		return command.ErrSyntax, nil
 	}
 	l, err := tx.Loaded()

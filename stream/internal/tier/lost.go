@@ -23,7 +23,7 @@ const usedStep = 250
 // _TIERUSED cursor: see cold.UsedCommand.
 var tierUsed = keyspace.Command{
 	Command: command.Command{
-		Name: "_tierused", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Four,
+		Name: "_tierused", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.LostSegments,
 		Summary: "Lists the segments with live entries of a shard, and their streams.",
 	},
 	Run: store.WithTx(runTierUsed),
@@ -108,7 +108,7 @@ func (w *usedWalk) addStream(name []byte, from streamid.ID) (more bool, err erro
 // _TIERDROP name object id …: see cold.DropCommand. Each ID is the last one of a block.
 var tierDrop = keyspace.Command{
 	Command: command.Command{
-		Name: "_tierdrop", Arity: -4, Flags: command.Write | command.Internal, Group: "server", Level: level.Four,
+		Name: "_tierdrop", Arity: -4, Flags: command.Write | command.Internal, Group: "server", Level: level.LostSegments,
 		Summary: "Deletes the entries of cold blocks that are lost.",
 	},
 	Work: keyspace.Work{Fixed: tierBegin.Work.Fixed, Word: retention.TrimBlockWork},
@@ -117,7 +117,7 @@ var tierDrop = keyspace.Command{
 
 func runTierDrop(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	ids, refusal := protocol.ParseIDs(argv[3:])
-	if refusal != nil || len(ids) > cold.SegmentBlocks || tx.Level < level.Four {
+	if refusal != nil || len(ids) > cold.SegmentBlocks || tx.Level < level.LostSegments {
 		return command.ErrSyntax, nil
 	}
 	h, err := tieredStream(tx, argv[1])

@@ -35,7 +35,7 @@ var tierBegin = keyspace.Command{
 
 func runTierBegin(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	graceMS, ok := command.ParseInt(argv[3])
-	if !ok || len(argv[2]) == 0 || len(argv[2]) > cold.MaxObjectLen || tx.Level < level.Three {
+	if !ok || len(argv[2]) == 0 || len(argv[2]) > cold.MaxObjectLen || tx.Level < level.Tiering {
 		return command.ErrSyntax, nil
 	}
 	h, err := tieredStream(tx, argv[1])
