@@ -70,8 +70,8 @@ any line ends. Another file is refused with its name and the line. Each kind has
 |---|---|
 | a password or a token | Blanks at both ends do not count. |
 | '--requirepass-file' with a byte order mark | The node accepts the password with and without the mark, because a client may read the same file. |
-| certificates and keys | The remarks between the blocks may be in any encoding. |
-| the cluster secret | It may be any bytes. A byte order mark is part of the secret, so all nodes need the same bytes. The server and 'config check' warn of it. |
+| certificates and keys | The remarks between the blocks may be any bytes. |
+| the cluster secret | One or two lines of at least 16 bytes each count as they are, in any encoding or none, without the blanks at their ends. A byte order mark is then part of the secret, so all nodes need the same bytes; the server and 'config check' warn of the mark. Any other file is decoded first, also from UTF-16 without a mark, and its text must have such lines. |
 `, "'", "`")
 
 // frequentFlags has a noun, a verb and a flag of that verb for each flag that the page explains only at its top.

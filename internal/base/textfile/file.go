@@ -52,7 +52,9 @@ func ReadPEM(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	text := lineEnds.Replace(string(b))
-	if before, _, found := strings.Cut(text, "\x00"); found {
+	// A zero byte beside the blocks does no harm, and tools in C may end a file with one.
+	before, _, hasZero := strings.Cut(text, "\x00")
+	if hasZero && !strings.Contains(text, "-----BEGIN ") {
 		return nil, fmt.Errorf("%s is not in the format PEM: line %d: %s", path, 1+strings.Count(before, "\n"), zeroByte)
 	}
 	// A chain that was joined from several files has several marks, and each would hide a block.

@@ -24,7 +24,7 @@ func inUTF16(order binary.AppendByteOrder, text string) string {
 
 // encodings returns text in each encoding. The first three have a mark.
 func encodings(text string) []string {
-	return []string{markUTF8 + text, markLE + inUTF16(binary.LittleEndian, text), markBE + inUTF16(binary.BigEndian, text), text}
+	return []string{markUTF8 + text, MarkLE + inUTF16(binary.LittleEndian, text), MarkBE + inUTF16(binary.BigEndian, text), text}
 }
 
 func save(t *testing.T, content string) string {
@@ -53,10 +53,13 @@ func TestNotText(t *testing.T) {
 	}{
 		{"a\r\nb\rc\nZo\xeb\n", "a\r\nb\rc\nZo", "Latin-1", 4},
 		{"caf\xc3", "caf", "not UTF-8", 1},
+		{MarkLE + "a\x00\n\x001\x002", "a\n1", "half a character", 2},
+		{MarkLE + "\xfd\xff\x3d\xd8", "\ufffd", "half a character", 1},
+		{MarkBE + "\xd8\x3d\xde\x00\xde\x00\x00a", "😀", "half a character", 1},
 		{"text\n\x00", "text\n", "zero byte", 2},
 		{inUTF16(binary.LittleEndian, "a\n"), "a", "UTF-16 without a byte order mark", 1},
 		{inUTF16(binary.BigEndian, "a\n"), "", "UTF-16 without a byte order mark", 1},
-		{markLE + "\x00\x00a\x00\x00\x00", "", "UTF-32", 1},
+		{MarkLE + "\x00\x00a\x00\x00\x00", "", "UTF-32", 1},
 		{"\x1f\x8b\x08\x00", "\x1f", "compressed", 1},
 		{"PK\x03\x04\x14\x00", "PK\x03\x04\x14", "binary", 1},
 	} {
@@ -82,6 +85,7 @@ func TestRead(t *testing.T) {
 func TestReadPEM(t *testing.T) {
 	const block = "-----BEGIN X-----\nAA==\n-----END X-----\n"
 	cases := map[string]string{markUTF8 + block + markUTF8 + block: block + block, "Zo\xeb\n" + block: "Zo\xeb\n" + block}
+	cases[block+"\x00"] = block + "\x00"
 	for _, saved := range encodings(strings.ReplaceAll(block, "\n", "\r\n")) {
 		cases[saved] = block
 	}

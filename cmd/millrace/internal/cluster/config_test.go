@@ -37,6 +37,8 @@ func TestSavedClusterSecrets(t *testing.T) {
 		{"\xff\xfea\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", "\xff\xfea\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", true},
 		{"\xfe\xff\x00a\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00\n", "\xfe\xff\x00a\x00b\x00c\x00d\x00e\x00f\x00g\x00h\x00", true},
 		{clitest.SavedForms(secret + "\n")["UTF-16LE"], secret, false},
+		{clitest.SavedForms(secret + "\n")["UTF-16LE"][2:], secret, false},
+		{"\x00" + strings.Join(strings.Split(secret+"\n\n", ""), "\x00"), secret, false}, // UTF-16BE without a mark
 	} {
 		path := clitest.PrivateFile(t, tc.saved)
 		c, err := configOf("--data=d", "--cluster-secret-file", path)

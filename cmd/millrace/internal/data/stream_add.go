@@ -57,7 +57,7 @@ func streamAddCommand() *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&a.file, "file", "", "`file` to read, also one with = in its name; - is standard input")
 	fs.StringVar(&a.read.Format, "format", "", "`format` of the input, where its text does not tell: json, jsonl, csv or tsv")
-	fs.StringVar(&a.read.Encoding, "encoding", "", "`name` of an encoding other than UTF-8 and UTF-16, such as windows-1252 or latin-1")
+	fs.StringVar(&a.read.Encoding, "encoding", "", "`name` of the encoding of a file that is not UTF-8 and has no byte order mark, such as windows-1252 or utf-16le")
 	fs.StringVar(&a.read.Separator, "separator", "", "`character` between the cells of a table, or comma, semicolon, tab, pipe or space")
 	fs.IntVar(&a.read.HeaderLine, "header-line", 0, "`number` of the line with the names of the columns")
 	fs.StringSliceVar(&a.read.Columns, "columns", nil, "`names` for the columns of a table without a header; with --header-line, they replace the header")

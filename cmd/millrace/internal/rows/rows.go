@@ -65,7 +65,7 @@ func tooManyFields(line int) error {
 type Options struct {
 	Name       string   // of the file, if there is one; .csv and .tsv say that it is a table
 	Format     string   // json, jsonl, csv or tsv
-	Encoding   string   // such as windows-1252; empty: UTF-8 or UTF-16
+	Encoding   string   // such as windows-1252; empty: UTF-8, or UTF-16 with a byte order mark
 	Separator  string   // one character, or its name
 	HeaderLine int      // from 1
 	Columns    []string // names for the columns; unless HeaderLine is set too, the table has no header
@@ -111,6 +111,14 @@ func (o Options) namedAsTable() bool {
 	return ending == ".csv" || ending == ".tsv"
 }
 
+// inFile puts the name of the file, if there is one, before err.
+func (o Options) inFile(err error) error {
+	if o.Name == "" {
+		return err
+	}
+	return fmt.Errorf("%s: %w", o.Name, err)
+}
+
 func (o Options) note(format string, args ...any) {
 	if o.Note != nil {
 		o.Note(fmt.Sprintf(format, args...))
@@ -152,7 +160,7 @@ func open(r io.Reader, o Options) (func() (Row, error), error) {
 	if err := o.Check(); err != nil {
 		return nil, err
 	}
-	src, err := openText(r, o.Encoding)
+	src, err := openText(r, o)
 	if err != nil {
 		return nil, ended(err)
 	}

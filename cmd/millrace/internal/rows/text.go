@@ -43,34 +43,45 @@ var binaryKinds = []struct{ magic, name, remedy string }{
 var errBinary = errors.New("this is a binary file; only JSON, CSV and TSV can be read")
 
 // openText returns the text of r in UTF-8, with LF at the end of each line.
-func openText(r io.Reader, encoding string) (*bufio.Reader, error) {
+func openText(r io.Reader, o Options) (*bufio.Reader, error) {
 	raw := bufio.NewReaderSize(r, readBytes)
 	if _, err := raw.Peek(1); err != nil {
 		return nil, err
 	}
+	namedMark := utf16Marks[shortName(o.Encoding)]
+	_, _ = raw.Peek(len(namedMark))               // so that head has the input's own mark whole
 	head, _ := raw.Peek(min(raw.Buffered(), 512)) // waiting for more would hold back the first row of a pipe
 	for _, k := range binaryKinds {
 		if bytes.HasPrefix(head, []byte(k.magic)) {
-			return nil, fmt.Errorf("this is %s, not text; %s", k.name, k.remedy)
+			return nil, o.inFile(fmt.Errorf("this is %s, not text; %s", k.name, k.remedy))
 		}
 	}
 	marked := textfile.HasMark(string(head))
-	t := &text{src: raw, line: 1, suspect: !marked && slices.ContainsFunc(head, func(c byte) bool { return c > 0 && c < '\b' })}
-	switch t.charmap, _ = findCharmap(encoding); { // Options.Check has seen the error
-	case t.charmap == nil:
-		t.src = textfile.NewReader(raw)
+	t := &text{src: raw, line: 1, inFile: o.inFile, known: marked || namedMark != ""}
+	t.suspect = slices.ContainsFunc(head, func(c byte) bool { return c > 0 && c < '\b' })
+	t.charmap, _ = findCharmap(o.Encoding) // Options.Check has seen the error
+	switch {
+	case marked && t.charmap != nil:
+		return nil, o.inFile(fmt.Errorf("a byte order mark says that this is UTF-8 or UTF-16, not %s; leave --encoding out", o.Encoding))
 	case marked:
-		return nil, fmt.Errorf("a byte order mark says that this is UTF-8 or UTF-16, not %s; leave --encoding out", encoding)
+		t.src = textfile.NewReader(raw)
+	case t.charmap == nil:
+		t.src = textfile.NewReader(io.MultiReader(strings.NewReader(namedMark), raw))
 	}
 	return bufio.NewReaderSize(t, 64<<10), nil
 }
 
 var encodingNoise = regexp.MustCompile(`[^a-z0-9]|^(windows|ibm code page|ibm|cp)`)
 
+// shortName returns the name of an encoding in the form in which names are compared.
+func shortName(s string) string { return encodingNoise.ReplaceAllString(strings.ToLower(s), "") }
+
+// utf16Marks has the byte order marks that the names of encodings stand for.
+var utf16Marks = map[string]string{"utf16le": textfile.MarkLE, "utf16be": textfile.MarkBE}
+
 // findCharmap returns the encoding of this name that has a byte for each character. It returns nil for UTF-8 and UTF-16.
 func findCharmap(name string) (*charmap.Charmap, error) {
-	short := func(s string) string { return encodingNoise.ReplaceAllString(strings.ToLower(s), "") }
-	switch short(name) {
+	switch shortName(name) {
 	case "utf8", "utf16", "utf16le", "utf16be":
 		return nil, nil
 	case "latin1", "iso88591": // as in browsers: files of that name use the control characters for € and quotes
@@ -82,18 +93,20 @@ func findCharmap(name string) (*charmap.Charmap, error) {
 		return nil, nil
 	}
 	for _, e := range charmap.All {
-		if c, ok := e.(*charmap.Charmap); ok && short(c.String()) == short(name) {
+		if c, ok := e.(*charmap.Charmap); ok && shortName(c.String()) == shortName(name) {
 			return c, nil
 		}
 	}
-	return nil, fmt.Errorf("--encoding: %q is not utf-8, utf-16, latin-1, macintosh, or one like windows-1252, iso-8859-2 and cp850; iconv converts others to UTF-8", name)
+	return nil, fmt.Errorf("--encoding: %q is not utf-8, utf-16le, utf-16be, latin-1, macintosh, or one like windows-1252, iso-8859-2 and cp850; iconv converts others to UTF-8", name)
 }
 
 // text turns CRLF and CR into LF, decodes a charmap, and fails at bytes that are no text.
 type text struct {
 	src     io.Reader
-	charmap *charmap.Charmap // nil if src is UTF-8
-	suspect bool             // the input begins with control characters, so bad UTF-8 means a binary file
+	charmap *charmap.Charmap  // nil if src is UTF-8
+	inFile  func(error) error // adds the name of the file
+	known   bool              // a mark or the name of a byte order has settled the encoding
+	suspect bool              // the input begins with control characters, so bad UTF-8 means a binary file
 	line    int
 	afterCR bool
 	out     bytes.Buffer // converted, and not yet read
@@ -106,7 +119,9 @@ func (t *text) Read(p []byte) (int, error) {
 			return 0, t.err
 		}
 		n, err := t.src.Read(p)
-		if t.err = t.convert(p[:n]); t.err == nil {
+		if bad := t.convert(p[:n]); bad != nil {
+			t.err = t.inFile(bad)
+		} else {
 			t.err = t.explain(err)
 		}
 	}
@@ -136,13 +151,15 @@ func (t *text) convert(b []byte) (err error) {
 	return err
 }
 
-// explain adds a remedy to an error of the encoding.
+// explain adds the file and a remedy to an error of the encoding.
 func (t *text) explain(err error) error {
 	switch _, bad := errors.AsType[*textfile.EncodingError](err); {
 	case !bad:
 		return err
+	case t.known:
+		return t.inFile(err)
 	case t.suspect:
-		return errBinary
+		return t.inFile(errBinary)
 	}
-	return fmt.Errorf("%w, or name its encoding, as in --encoding windows-1252", err)
+	return t.inFile(fmt.Errorf("%w, or name its encoding, as in --encoding windows-1252 or utf-16le", err))
 }

@@ -116,8 +116,12 @@ func TestSavedPasswords(t *testing.T) {
 // TestFilesThatAreNoText shows that each refusal names the file and the cause.
 func TestFilesThatAreNoText(t *testing.T) {
 	unmarked := clitest.SavedForms("sixteen bytes or more\n")["UTF-16LE"][2:]
+	cut := "\xff\xfe" + unmarked[:5]
 	for _, flag := range []string{"--config", "--requirepass-file", "--http-token-file", "--stream-policies-file", "--cluster-secret-file"} {
-		for saved, cause := range map[string]string{unmarked: "UTF-16 without a byte order mark", "Zo\xeb\n": "Latin-1"} {
+		for saved, cause := range map[string]string{unmarked: "UTF-16 without a byte order mark", "Zo\xeb\n": "Latin-1", cut: "half a character"} {
+			if saved == unmarked && flag == "--cluster-secret-file" {
+				continue // TestSavedClusterSecrets shows that it is accepted
+			}
 			path := clitest.PrivateFile(t, saved)
 			if _, err := configOf("--data=d", flag, path); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), cause) {
 				t.Errorf("%s with %q: %v", flag, saved, err)

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ func loadSecrets(fs *pflag.FlagSet, c *node.Config) error {
 	case password.Text != "" && c.RequirePass != "":
 		return cli.UsageError("requirepass-file: requirepass is set too")
 	case password.Text != "":
+		// A client that reads the same file without decoding it sends the byte order mark too.
 		c.RequirePass, c.SecondPass = password.Text, password.Raw
 	}
 	for _, flag := range []string{"tls-key-file", "peer-tls-key-file", "http-tls-key-file", "tier-identity-file"} {
@@ -87,9 +89,13 @@ func readClusterSecret(path string) (string, error) {
 	if len(lines) <= 2 && !slices.ContainsFunc(lines, tooShort) {
 		return raw, nil
 	}
+	// Running clusters have secrets from UTF-16 without a mark. The zero byte of an ASCII character tells its byte order.
+	if zero := bytes.IndexByte(b[:min(len(b), 4)], 0); zero >= 0 && !textfile.HasMark(string(b)) {
+		b = append([]byte([]string{textfile.MarkBE, textfile.MarkLE}[zero%2]), b...)
+	}
 	text, err := textfile.Decode(b)
 	if err != nil {
-		return "", fmt.Errorf("%s has neither one or two lines of at least %d bytes, nor text: %w", path, node.MinSecretBytes, err)
+		return "", fmt.Errorf("%s must have one or two lines of at least %d bytes each; reading it as text has failed too (%w)", path, node.MinSecretBytes, err)
 	}
 	return strings.TrimSpace(text), nil
 }
