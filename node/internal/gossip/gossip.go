@@ -40,6 +40,7 @@ type Gossip struct {
 
 	stop    context.CancelFunc
 	running sync.WaitGroup // counts keep and watch
+	writing sync.WaitGroup // counts writePeers, which ends after keep
 
 	end    sync.Mutex // guards the two below
 	left   bool
@@ -75,8 +76,10 @@ func Start(cfg Config) (*Gossip, error) {
 		stop()
 		return nil, err
 	}
-	g.running.Go(func() { g.keep(ctx) })  // contacts lost peers, keeps their file
-	g.running.Go(func() { g.watch(ctx) }) // announces metadata, verifies name conflicts
+	unsaved := make(chan peers, 1)
+	g.writing.Go(func() { g.writePeers(unsaved) })
+	g.running.Go(func() { g.keep(ctx, unsaved) }) // contacts lost peers
+	g.running.Go(func() { g.watch(ctx) })         // announces metadata, verifies name conflicts
 	return g, nil
 }
 
@@ -207,6 +210,7 @@ func (g *Gossip) Close() error {
 		return nil
 	}
 	g.closed = true
+	defer g.writing.Wait() // last, so that a slow disk keeps no listener open
 	g.stop()
 	g.running.Wait()
 	if err := g.list.Shutdown(); err != nil {

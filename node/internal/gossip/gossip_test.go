@@ -433,6 +433,20 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
+// While nobody writes the peers file, as on a disk that hangs, the keeper goes on, and its newest content waits.
+func TestKeeperNeverWaitsForDisk(t *testing.T) {
+	noLeak(t)
+	conf := config(1)
+	conf.PeersFile = filepath.Join(t.TempDir(), "peers.json")
+	k := keeper{g: start(t, conf), known: peers{}, unsaved: make(chan peers, 1)}
+	k.save(true)
+	k.known[id(2)] = peer{ID: id(2), LastSeen: time.Now()}
+	k.save(true)
+	if waiting := <-k.unsaved; len(waiting) != 1 {
+		t.Errorf("these peers wait for the disk: %v", waiting)
+	}
+}
+
 // A node that is restarted without seeds finds the others by its peers file.
 func TestPeersFileIsUsed(t *testing.T) {
 	noLeak(t)

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -14,10 +15,11 @@ import (
 // joins is the number of peers that are contacted at once.
 const joins = 4
 
-// keep contacts every peer and seed that is not a member, again and again, and keeps
-// the peers file up to date, until ctx ends.
-func (g *Gossip) keep(ctx context.Context) {
-	k := keeper{g: g}
+// keep contacts every peer and seed that is not a member, again and again, and hands
+// each new content of the peers file to unsaved, until ctx ends. Then it closes unsaved.
+func (g *Gossip) keep(ctx context.Context, unsaved chan peers) {
+	defer close(unsaved)
+	k := keeper{g: g, unsaved: unsaved}
 	var err error
 	if k.known, err = loadPeers(g.cfg.PeersFile); err != nil {
 		g.log.Warn("cannot read the list of peers, starting with an empty one", "error", err)
@@ -45,17 +47,18 @@ func (g *Gossip) keep(ctx context.Context) {
 
 // keeper is the state of keep.
 type keeper struct {
-	g     *Gossip
-	known peers
-	saved time.Time // when the file was last written; zero before
+	g       *Gossip
+	known   peers
+	unsaved chan peers // has room for one content, which a newer one replaces
+	saved   time.Time  // when a content was last handed over; zero before
 }
 
 // saveAfter is the age at which the file is rewritten even if no peer is new, because it
 // holds the times at which the peers were last seen.
 const saveAfter = 24 * time.Hour
 
-// save adds the members that are alive to the known peers. It writes the file if a peer
-// is new or has moved, if the file is older than saveAfter, or if end is set.
+// save adds the members that are alive to the known peers. It has the file written if a peer
+// is new or has moved, if the file is older than saveAfter, or if end is set. It never waits for the disk.
 func (k *keeper) save(end bool) {
 	now := time.Now()
 	changed := k.known.meet(k.g.Members(), k.g.cfg.NodeID, now)
@@ -63,8 +66,20 @@ func (k *keeper) save(end bool) {
 		return
 	}
 	k.saved = now
-	if err := k.known.save(k.g.cfg.PeersFile); err != nil {
-		k.g.log.Warn("cannot write the list of peers", "error", err)
+	select {
+	case <-k.unsaved:
+	default:
+	}
+	k.unsaved <- maps.Clone(k.known)
+}
+
+// writePeers writes each content to the peers file, until unsaved is closed. It runs beside keep, so that
+// a slow fsync delays neither a rejoin nor Leave.
+func (g *Gossip) writePeers(unsaved <-chan peers) {
+	for known := range unsaved {
+		if err := known.save(g.cfg.PeersFile); err != nil {
+			g.log.Warn("cannot write the list of peers", "error", err)
+		}
 	}
 }
 
