@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -93,7 +94,11 @@ func (c *contexts) save() error {
 	if err := os.MkdirAll(filepath.Dir(c.path), 0o700); err != nil {
 		return err
 	}
-	return durable.WriteFile(c.path, b)
+	// Two processes may get here at once, because not every file system has locks.
+	return durable.Write(c.path, func(w io.Writer) error {
+		_, err := w.Write(b)
+		return err
+	})
 }
 
 func (c *contexts) check(name string) error {
