@@ -76,6 +76,38 @@ func (b *run) tellNodes(ctx context.Context, every time.Duration) {
 // maxUnpublished bounds the segments that wait for their cold entries. Beyond it, no records are read, so the archive gets a gap.
 const maxUnpublished = 1024
 
+// maxUncopiedBlocks bounds the blocks of the objects that an archive remembers while it cannot copy them, and so their
+// rows in memory. Full blocks reach it after 256 GiB of uploads between two backups.
+const maxUncopiedBlocks = 1 << 20
+
+// uncopied is the queue of the objects that an archive copies once the bucket is back.
+type uncopied struct {
+	objects []cold.Segment
+	blocks  int // of all objects
+}
+
+// push adds objects, or reports false and adds none if they exceed maxUncopiedBlocks. The archive then never copies them.
+// That is safe, because its published segments list them as lacking, and the hold keeps them in the bucket.
+func (u *uncopied) push(objects ...cold.Segment) bool {
+	blocks := u.blocks
+	for i := range objects {
+		blocks += len(objects[i].Rows)
+	}
+	if blocks > maxUncopiedBlocks {
+		return false
+	}
+	u.objects, u.blocks = append(u.objects, objects...), blocks
+	return true
+}
+
+// pop removes the oldest object, and returns it.
+func (u *uncopied) pop() cold.Segment {
+	oldest := u.objects[0]
+	u.objects = u.objects[1:]
+	u.blocks -= len(oldest.Rows)
+	return oldest
+}
+
 func warnOfRetry(log *slog.Logger, err error) {
 	log.Warn("a segment of the archive failed, and is tried again", "error", err)
 }
@@ -162,8 +194,8 @@ func (b *run) nextSegment(ctx context.Context, cluster overview, untilMS int64, 
 // cold entries, so that a moment which is listed can be restored. But none waits for a bucket that is away: its
 // objects are copied afterwards, whenever no segment waits.
 func (b *run) publishSegments(ctx context.Context, a Archive, segments <-chan Segment) {
-	var left []cold.Segment // the objects to copy afterwards
-	var unread error        // why the last try has failed; nil if none is left
+	var left uncopied
+	var unread error // why the last try has failed; nil if none is left
 	n := 0
 	for s := range segments {
 		n++
@@ -179,17 +211,18 @@ func (b *run) publishSegments(ctx context.Context, a Archive, segments <-chan Se
 			warnOfLack(a.Log, s.Cold)
 		}
 		if unread = c.unread; unread != nil && b.copiesCold {
-			left = append(left, s.commits...)
+			if queued := left.push(s.commits...); !queued {
+				warnOfLack(a.Log, &Cold{Lacks: "too many objects wait for their copy, so the archive leaves the newest ones in the bucket"})
+			}
 		}
-		for len(left) > 0 && len(segments) == 0 {
-			next, again := left[0], b.newColdCopier(nil, true)
-			left = left[1:]
+		for len(left.objects) > 0 && len(segments) == 0 {
+			next, again := left.pop(), b.newColdCopier(nil, true)
 			if again.copyCommits(ctx, []cold.Segment{next}) != nil || again.unread != nil {
-				left = append(left, next) // so that it holds no other one up
+				left.push(next) // at the end, so that it holds no other one up
 				break
 			}
 		}
-		if len(left) == 0 {
+		if len(left.objects) == 0 {
 			unread = nil
 		}
 	}

@@ -211,6 +211,21 @@ func TestArchiveCopiesAfterOutage(t *testing.T) {
 	must(0, r.VerifyDeep(ctx, must(r.Find(ctx, "latest"))))
 }
 
+func TestUncopiedObjectsAreBounded(t *testing.T) {
+	const fit = 1024
+	var left uncopied
+	object := cold.Segment{Rows: make([]cold.Row, maxUncopiedBlocks/fit)}
+	for range fit + 1 {
+		left.push(object)
+	}
+	if len(left.objects) != fit || left.push(object) {
+		t.Fatalf("%d objects wait, want %d", len(left.objects), fit)
+	}
+	if !left.push(left.pop()) {
+		t.Error("an object whose copy has failed again has lost its place")
+	}
+}
+
 // One block is damaged in the bucket. The backup has the others, and a later one mends it once the object is back.
 func TestBackupOfDamagedSegment(t *testing.T) {
 	t.Parallel()
