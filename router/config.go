@@ -27,11 +27,11 @@ type Config struct {
 	// of them may be nil. The Router closes both.
 	Listener, TLSListener net.Listener
 	// Backend takes calls to nodes.
-	Backend Backend
+	Backend call.Nodes
 	// Topology returns the cluster map as it is now.
 	Topology func() Topology
 	// Leaders knows the leaders of the shards.
-	Leaders Leaders
+	Leaders call.Leaders
 	// Users keeps the rules of the users. Default: they are in memory.
 	Users Users
 	// RequirePass is the password of the default user until Users has rules for that user. If

@@ -211,7 +211,7 @@ func (cl *cluster) hold(node int, on bool) {
 	box.mu.Unlock()
 }
 
-// Submit implements Backend.
+// Submit implements call.Nodes.
 func (cl *cluster) Submit(node string, calls ...*call.Call) {
 	if calls[0].Kind == call.Block && cl.panics.Swap(false) {
 		panic("in the backend")
@@ -230,7 +230,7 @@ func (cl *cluster) Submit(node string, calls ...*call.Call) {
 	box.mu.Unlock()
 }
 
-// Cancel implements Backend.
+// Cancel implements call.Nodes.
 func (cl *cluster) Cancel(node string, c *call.Call) {
 	unhandled := cl.boxes[node].take(c) // first, because a call is silenced while it is handled
 	cl.mu.Lock()
@@ -589,7 +589,7 @@ func (m *fakeMap) Nodes() []NodeInfo {
 	return out
 }
 
-// fakeLeaders implements Leaders. As in placement, a hint of a later term replaces the last one.
+// fakeLeaders implements call.Leaders. As in placement, a hint of a later term replaces the last one.
 type fakeLeaders struct {
 	mu      sync.Mutex
 	known   map[uint32]hint

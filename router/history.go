@@ -47,7 +47,7 @@ func (x *xread) readPart(p int, end int64) ([]byte, error) {
 }
 
 // readHistory is readPart for the history of a consumer in one stream. A history may take megabytes, so it is not read
-// by the record that counts the deliveries of its entries; see group_xhistory.go in package streams. If it changes
+// by the record that counts the deliveries of its entries; see stream/internal/groups/xhistory.go. If it changes
 // again and again before that record is applied, one record does both, with a shorter reply.
 //
 // That record also takes those entries from the consumer that a retry policy withholds, but only some thousands. An empty

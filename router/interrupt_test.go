@@ -10,12 +10,12 @@ import (
 
 // slowCancels is a Backend whose cancellations are under way until the test delivers them.
 type slowCancels struct {
-	Backend
+	call.Nodes
 	sent chan func()
 }
 
 func (b slowCancels) Cancel(node string, c *call.Call) {
-	b.sent <- sync.OnceFunc(func() { b.Backend.Cancel(node, c) })
+	b.sent <- sync.OnceFunc(func() { b.Nodes.Cancel(node, c) })
 }
 
 // waitingWorker returns a rig with slow cancellations, in which client 1, of the user app, is blocked in a command.

@@ -11,6 +11,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 
@@ -51,7 +52,7 @@ func FuzzBeforeLogin(f *testing.F) {
 		f.Fatal(err)
 	}
 	r, err := New(Config{
-		NodeID: nodeID(0), Listener: l, Backend: struct{ Backend }{}, // a call to a shard would panic
+		NodeID: nodeID(0), Listener: l, Backend: struct{ call.Nodes }{}, // a call to a shard would panic
 		Topology: cl.topology, Leaders: cl.hints, Logger: slog.New(slog.DiscardHandler), RequirePass: "a password that nobody guesses",
 	})
 	if err != nil {

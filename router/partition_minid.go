@@ -14,7 +14,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// A MINID must spare the entries that only the order of the partitions has held back (partition_minid.go in package streams). So the
+// A MINID must spare the entries that only the order of the partitions has held back (stream/internal/partitions/minid.go). So the
 // router reads the positions of the groups before it trims. Only an XTRIM takes a round for that:
 //
 //	XADD              adds its entry beside the read, with a MINID that an earlier read has found safe. Then all partitions are trimmed

@@ -1,13 +1,5 @@
 package router
 
-import "millrace/internal/protocol/call"
-
-// Backend takes calls to nodes, this one included.
-type Backend = call.Nodes
-
-// Leaders knows the believed leader of each shard.
-type Leaders = call.Leaders
-
 // Topology is one version of the cluster map. It does not change.
 type Topology interface {
 	// Version rises with every change.

@@ -10,7 +10,7 @@ import (
 	"millrace/stream/protocol"
 )
 
-// A large XTRIM takes several steps (retention_trim_steps.go in package streams). But programs send XTRIM behind each XADD,
+// A large XTRIM takes several steps (stream/internal/retention/trim_steps.go). But programs send XTRIM behind each XADD,
 // or for thousands of streams in one pipeline, and nearly all of these are done in one. So the first step keeps its place in
 // the pipeline, and the request becomes a serial one only if that step has stopped early. Meanwhile the pacer holds back
 // the commands that could see the difference.

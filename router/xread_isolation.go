@@ -14,7 +14,7 @@ import (
 	"millrace/stream/protocol"
 )
 
-// A last delivery is the only entry that its consumer holds (queue_retry_isolation.go in package streams). If a read has pieces on
+// A last delivery is the only entry that its consumer holds (stream/internal/groups/retry_isolation.go). If a read has pieces on
 // several shards, no shard knows all that the consumer holds. So the router sends each piece as unchecked, and that is all while
 // no last delivery is near. Otherwise a shard refuses its piece, and the router checks:
 //

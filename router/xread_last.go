@@ -14,7 +14,7 @@ import (
 	"millrace/stream/protocol"
 )
 
-// The last delivery of an entry comes alone in its reply (queue_retry_last.go in package streams). A shard sees to that within
+// The last delivery of an entry comes alone in its reply (stream/internal/groups/retry_last.go). A shard sees to that within
 // its own answer. Where an XREADGROUP joins several answers, the router does the rest. From level.LastDeliveriesAreAlone on,
 // xread_isolation.go does that. Below it:
 //

@@ -20,7 +20,7 @@ import (
 )
 
 // Each XREADGROUP of new entries goes to its shard with the name of its attempt. If the reply is lost, the dispatcher asks the shard
-// what that attempt has delivered (group_recall.go in package streams), and sends the read again only if that is nothing. This happens
+// what that attempt has delivered (stream/internal/groups/recall.go), and sends the read again only if that is nothing. This happens
 // below the jobs, so it is the same for blocked reads, partitions, and the parts of a read over several shards.
 
 // recallGrace is how long after its BLOCK time a read waits to learn what it has delivered. It outlasts the replacement of a silent leader.

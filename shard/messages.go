@@ -49,7 +49,7 @@ func newMessages(watch stopwatch) *messages {
 	return &messages{watch: watch, ring: feed.Ring{MaxBytes: ringBytes, LargeBytes: ringLargeBytes}}
 }
 
-// stage takes the messages of the record at index from p, which may be nil.
+// stage takes the messages that the record at index has published, if there are any.
 func (m *messages) stage(published []byte, index uint64) {
 	if len(published) > 0 {
 		m.staged = append(m.staged, feed.Record{Index: index, Messages: published, AddedNS: m.watch.now()})

@@ -14,7 +14,7 @@
 //	keyspace                                            Tx, Key, Command, budgets; it knows no data type
 //
 // A call enters at [State.Apply] or [State.Read]. For each of its commands, this package finds the Command in the table, lets
-// package streams check that no key is partitioned or mirrored, and calls the command's Run with a keyspace.Tx. A call that spends
+// package stream check that no key is partitioned or mirrored, and calls the command's Run with a keyspace.Tx. A call that spends
 // more than its budget, or needs a cold block, is undone.
 //
 // # Where new code goes

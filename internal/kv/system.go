@@ -39,10 +39,10 @@ const (
 	SystemEnd      = 'e' // package shard: the end of the log of the shard that had the slots before
 	SystemState    = 's' // package keyspace: counts and settings
 	SystemSection  = 'n' // package keyspace: counts of a section
-	SystemCleanup  = 'c' // package streams: groups with leftovers
-	SystemPolicies = 'p' // package streams: the parameter stream-policies
-	SystemMirrors  = 'm' // package streams: the mirrors
-	SystemFloors   = 'f' // package streams: the floors of fences
+	SystemCleanup  = 'c' // streams: groups with leftovers
+	SystemPolicies = 'p' // streams: the parameter stream-policies
+	SystemMirrors  = 'm' // streams: the mirrors
+	SystemFloors   = 'f' // streams: the floors of fences
 	SystemAgenda   = 't' // package keyspace: the times at which streams have work to do
 	SystemExpiry   = 'x' // package keyspace: the deadlines of keys, in order
 	SystemIntents  = 'i' // package txn: the open intents of the shard
@@ -58,7 +58,7 @@ const (
 	SystemReceipt = 'L'
 )
 
-// The tags of tiered storage, which package streams draws in its files cold_*.go. The first four are those of a section. The
+// The tags of tiered storage, which stream/internal/store draws in its files cold_*.go. The first four are those of a section. The
 // first three follow those of intents, because FLUSHALL spares both.
 const (
 	SystemSegment  = 'M'

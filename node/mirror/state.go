@@ -14,7 +14,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// Besides its entries a stream has options, delayed entries, idempotent IDs and the retries of its groups. Package streams defines
+// Besides its entries a stream has options, delayed entries, idempotent IDs and the retries of its groups. Package stream/internal/feed defines
 // that state, reads it in pages and installs them. This file only decides when a page is needed, and keeps it in step with the
 // entries. Both clusters must be at level.MirrorsCarryState; otherwise only entries, fences and the positions of groups are copied.
 

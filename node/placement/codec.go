@@ -8,7 +8,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
-	"millrace/node/internal/locality"
 )
 
 // The encoding of a map, which is the value of the map's key. Numbers are unsigned
@@ -117,7 +116,7 @@ func (m *Map) Append(dst []byte) []byte {
 	if m.Level >= level.FlushSetting {
 		dst = wire.AppendBool(dst, m.Settings.FlushDB)
 	}
-	home := m.Settings.home()
+	home := m.Settings.LeaderLocality
 	hasLogOuts := len(m.EndedSessions) > 0
 	if m.HasTier() || home != "" || hasLogOuts {
 		dst = m.appendTier(dst)
@@ -279,7 +278,7 @@ func (d *decoder) optionalParts(m *Map) {
 		home := d.text("leader-locality")
 		empty = home == ""
 		if !empty {
-			m.Settings.leaderLocality = locality.ForLeaders(home)
+			m.Settings.LeaderLocality = home
 		}
 	}
 	if len(d.Rest) > 0 && m.Level >= level.LogOutsEndSessions {
@@ -379,8 +378,8 @@ func (m *Map) String() string {
 	if m.HasTier() {
 		fmt.Fprintf(&b, "tier marker=%s grace=%v adopted=%s\n", m.Tier.Marker, m.Settings.TierGrace(), shortIDs(m.Tier.Adopted))
 	}
-	if m.Settings.home() != "" {
-		fmt.Fprintf(&b, "leader-locality %s\n", m.Settings.home())
+	if m.Settings.LeaderLocality != "" {
+		fmt.Fprintf(&b, "leader-locality %s\n", m.Settings.LeaderLocality)
 	}
 	if n := len(m.EndedSessions); n > 0 {
 		fmt.Fprintf(&b, "ended sessions of the console: %d\n", n)

@@ -16,7 +16,6 @@ import (
 	"pgregory.net/rapid"
 
 	"millrace/internal/base/level"
-	"millrace/node/internal/locality"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the golden files")
@@ -110,7 +109,7 @@ func genMap(t *rapid.T) *Map {
 			SnapshotMiB: rapid.IntRange(0, maxSnapshotMiB).Draw(t, "snapshot-rate"), MovesPaused: rapid.Bool().Draw(t, "moves"),
 		},
 	}
-	m.Settings.leaderLocality = locality.ForLeaders(rapid.SampledFrom([]string{"", "region=eu"}).Draw(t, "leader-locality"))
+	m.Settings.LeaderLocality = rapid.SampledFrom([]string{"", "region=eu"}).Draw(t, "leader-locality")
 	m.Tier.Marker = rapid.SampledFrom([]string{"", "marker"}).Draw(t, "marker")
 	var all []string
 	for i := range rapid.IntRange(1, 26).Draw(t, "nodes") {
@@ -173,7 +172,7 @@ func TestMapRoundTrip(t *testing.T) {
 		}
 		// An additional byte is refused. So is every proper prefix, unless it is the map without its optional parts.
 		short := m.Clone()
-		short.Settings.leaderLocality = Settings{}.leaderLocality
+		short.Settings.LeaderLocality = ""
 		withTier := short.Append(nil)
 		short.Tier, short.Settings.TierGraceMS = Tier{}, 0
 		cut := rapid.IntRange(0, len(b)-1).Draw(t, "cut")

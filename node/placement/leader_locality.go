@@ -13,23 +13,17 @@ import (
 // the choice of a shard's preferred leader. Elections ignore it, and a transfer waits for PreferredSteady like any other.
 // No rule but a drain or the loss of the replica takes the preference away from home, so the rules cannot undo each other.
 
-// leaderLocality is the name under which Settings embeds the setting.
-type leaderLocality = locality.Leaders
-
-// home returns the setting leader-locality, or "" if it is off.
-func (s Settings) home() string { return locality.OfLeaders(s) }
-
 // atHome reports whether node id is within the leader-locality. Without the setting, every node is.
 func (m *Map) atHome(id string) bool {
 	n := m.Node(id)
-	return n != nil && locality.Within(n.Locality, m.Settings.home())
+	return n != nil && locality.Within(n.Locality, m.Settings.LeaderLocality)
 }
 
 func (m *Map) checkLeaderLocality() error {
-	if m.Settings.home() != "" && m.Level < level.LeaderLocality {
+	if m.Settings.LeaderLocality != "" && m.Level < level.LeaderLocality {
 		return fmt.Errorf("leader-locality at level %d", m.Level)
 	}
-	return CheckLocality(m.Settings.home())
+	return CheckLocality(m.Settings.LeaderLocality)
 }
 
 // setLeaderLocality changes the setting leader-locality. The value off takes it back.
@@ -45,14 +39,14 @@ func setLeaderLocality(m *Map, places string) (*Map, error) {
 		return refuse("leader-locality needs a place like region=eu, or off")
 	case err != nil:
 		return refuse("%v", err)
-	case places != m.Settings.home() && !slices.ContainsFunc(m.Active(), isWithin):
+	case places != m.Settings.LeaderLocality && !slices.ContainsFunc(m.Active(), isWithin):
 		return refuse("no active node is in %.80q: millrace node list shows the --locality of each", places)
 	}
-	if places == m.Settings.home() {
+	if places == m.Settings.LeaderLocality {
 		return m, nil
 	}
 	m = m.next()
-	m.Settings.leaderLocality = locality.ForLeaders(places)
+	m.Settings.LeaderLocality = places
 	return m, nil
 }
 
@@ -60,7 +54,7 @@ func setLeaderLocality(m *Map, places string) (*Map, error) {
 // is at home but has failed, and a node elsewhere has won the election. A pin does not hold it back, because SHARD.MOVE
 // pins the shard that it brings home, and a drain takes the preference from a pinned shard too.
 func (p *planner) bringHome(s *Shard, v *ShardView) bool {
-	if p.m.Settings.home() == "" {
+	if p.m.Settings.LeaderLocality == "" {
 		return false
 	}
 	served := p.mayPrefer(v, s.Preferred) || p.m.atHome(v.Status.Leader)
@@ -71,7 +65,7 @@ func (p *planner) bringHome(s *Shard, v *ShardView) bool {
 	if !p.m.atHome(best) {
 		return false
 	}
-	p.prefer(s, best, "leaders are kept in "+p.m.Settings.home())
+	p.prefer(s, best, "leaders are kept in "+p.m.Settings.LeaderLocality)
 	return true
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/wire"
-	"millrace/node/internal/locality"
 )
 
 // newRegionWorld returns a world with the nodes a, b, c and so on in the given regions, and three replicas of each shard.
@@ -216,7 +215,7 @@ func TestLastReplicaStaysHome(t *testing.T) {
 // TestMovesSpareTheLastReplicaAtHome has a shard on a and b in one region, and on c. Only a is at home, and d is free.
 func TestMovesSpareTheLastReplicaAtHome(t *testing.T) {
 	m := &Map{Shards: []Shard{{ID: 1, Replicas: []string{"a", "b", "c"}}}}
-	m.Settings.leaderLocality = locality.ForLeaders("zone=a")
+	m.Settings.LeaderLocality = "zone=a"
 	st := ShardStatus{Leader: "a", Bytes: 1 << 30}
 	w := Observed{Alive: map[string]bool{"d": true}, Disks: map[string]Disk{"a": {Total: 100 << 30, Used: 99 << 30}, "d": {Total: 100 << 30}}}
 	for i, region := range []string{"eu", "eu", "us", "ap"} {

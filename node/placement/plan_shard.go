@@ -309,7 +309,7 @@ func (p *planner) mayPrefer(v *ShardView, id string) bool {
 		return false
 	}
 	// With a leader-locality, a node that takes no leadership must not keep the preference from its neighbours.
-	return p.m.Settings.home() == "" || !o.Draining && p.w.Alive[id]
+	return p.m.Settings.LeaderLocality == "" || !o.Draining && p.w.Alive[id]
 }
 
 // prefer plans that node id should lead the shard.

@@ -32,8 +32,8 @@ type Settings struct {
 	// FlushDB says that clients may use FLUSHDB in the databases 1 to 15 on every node. It is on in a new cluster. An upgrade
 	// leaves it off, because the operator of an older cluster may rely on the refusal.
 	FlushDB bool
-
-	leaderLocality
+	// LeaderLocality names the places in which the leaders of data shards should be; empty: anywhere.
+	LeaderLocality string
 }
 
 // check returns the first invalid setting as an error, or nil.

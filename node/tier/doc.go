@@ -1,5 +1,5 @@
 // Package tier keeps the segments of tiered storage in a bucket, and reads their blocks. It knows neither streams nor
-// shards, and never decides what is uploaded or deleted.
+// shards, so the offline tools and backups use it too. Package node/internal/tiering decides what a running node uploads or deletes.
 //
 // A [Bucket] is a directory or a prefix in S3 with these objects:
 //

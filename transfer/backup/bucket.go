@@ -21,9 +21,9 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 // listByClass is List, with the files of cold storage classes apart.
-func (b *bucket) listByClass(ctx context.Context, dir string) (warm, cold map[string]File, err error) {
+func (b *bucket) listByClass(ctx context.Context, dir string) (warm, cold map[string]objstore.File, err error) {
 	files, err := b.List(ctx, dir)
-	warm, cold = make(map[string]File), make(map[string]File)
+	warm, cold = make(map[string]objstore.File), make(map[string]objstore.File)
 	for name, f := range files {
 		if f.Archived {
 			cold[name] = f

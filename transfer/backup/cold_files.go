@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"millrace/internal/format/cold"
+	"millrace/internal/objstore"
 )
 
 // A repository has a copy of each object of tiered storage that its backups need. The copy is cut into files of whole
@@ -116,7 +117,7 @@ func (r *Repository) putColdFile(ctx context.Context, id string, first cold.Ref,
 type coldFiles map[string][]coldFile
 
 // coldFilesOf reads a listing. It leaves out files with the wrong size. Of two files with the same range, it takes the later backup's.
-func coldFilesOf(listed map[string]File) coldFiles {
+func coldFilesOf(listed map[string]objstore.File) coldFiles {
 	all := make(coldFiles)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(listed))) {
 		parts := coldFileName.FindStringSubmatch(name)
@@ -169,14 +170,14 @@ func (all coldFiles) without(refs []cold.Ref) []cold.Ref {
 }
 
 // unneededCold returns the files with cold entries that none of some backups needs, and none of their archives.
-func (r *Repository) unneededCold(ctx context.Context, kept []*Manifest) (map[string]File, error) {
+func (r *Repository) unneededCold(ctx context.Context, kept []*Manifest) (map[string]objstore.File, error) {
 	unneeded, err := r.store.List(ctx, coldDir)
 	if err != nil {
 		return nil, err
 	}
 	files := coldFilesOf(unneeded)
 	for _, m := range kept {
-		maps.DeleteFunc(unneeded, func(name string, _ File) bool { return strings.HasPrefix(name, coldDir+"/"+m.ID+"/") })
+		maps.DeleteFunc(unneeded, func(name string, _ objstore.File) bool { return strings.HasPrefix(name, coldDir+"/"+m.ID+"/") })
 		if m.Cold == nil {
 			continue
 		}

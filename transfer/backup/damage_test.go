@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2"
 
+	"millrace/internal/objstore"
 	"millrace/node"
 	"millrace/node/offline"
 	"millrace/node/placement"
@@ -105,7 +106,7 @@ func TestDamage(t *testing.T) {
 				return r.VerifyDeep(ctx, p), restore(t, r, p, dir)
 			}
 			files := must(store.List(ctx, "."))
-			maps.DeleteFunc(files, func(name string, _ File) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
+			maps.DeleteFunc(files, func(name string, _ objstore.File) bool { return strings.HasSuffix(name, ".done") }) // receipts hold nothing
 			aids := must(must(Open(ctx, store)).Find(ctx, at)).Backup.aids()
 			for name := range files {
 				good := must(store.Get(ctx, name))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/objstore"
 	"millrace/node/placement"
 )
 
@@ -32,7 +33,7 @@ func (h hooked) Get(ctx context.Context, name string) (b []byte, err error) {
 	return b, err
 }
 
-func (h hooked) List(ctx context.Context, dir string) (files map[string]File, err error) {
+func (h hooked) List(ctx context.Context, dir string) (files map[string]objstore.File, err error) {
 	err = h.hook("list", dir, func() error { files, err = h.store.List(ctx, dir); return err })
 	return files, err
 }
@@ -299,7 +300,9 @@ type hangingStore struct {
 	puts atomic.Int64
 }
 
-func (h *hangingStore) List(context.Context, string) (map[string]File, error) { return nil, nil }
+func (h *hangingStore) List(context.Context, string) (map[string]objstore.File, error) {
+	return nil, nil
+}
 
 func (h *hangingStore) Put(ctx context.Context, name string, _ []byte) error {
 	if h.puts.Add(1) == 1 {

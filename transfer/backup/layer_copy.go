@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"millrace/internal/kv"
+	"millrace/internal/objstore"
 )
 
 const (
@@ -90,7 +91,7 @@ type layerWriter struct {
 	*run
 	key      *hashKey
 	earlier  *earlierSpans
-	have     map[string]File // the files that were there at the start, without the cold ones
+	have     map[string]objstore.File // the files that were there at the start, without the cold ones
 	newBytes atomic.Int64
 
 	mu      sync.Mutex

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 
+	"millrace/internal/objstore"
+
 	"golang.org/x/sync/errgroup"
 )
 
 // listByClass lists the files below a directory, with those of cold storage classes apart. Only a bucket has any.
-func (r *Repository) listByClass(ctx context.Context, dir string) (warm, cold map[string]File, err error) {
+func (r *Repository) listByClass(ctx context.Context, dir string) (warm, cold map[string]objstore.File, err error) {
 	if r.bucket != nil {
 		return r.bucket.listByClass(ctx, dir)
 	}

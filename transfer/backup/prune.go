@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/internal/base/tick"
+	"millrace/internal/objstore"
 	"millrace/raftlog/disk"
 )
 
@@ -143,9 +144,9 @@ func (r *Repository) Prune(ctx context.Context, ids []string) (deleted int, err 
 			for _, p := range whole.pieces() {
 				delete(pieces, p.File)
 			}
-			maps.DeleteFunc(logs, func(name string, _ File) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
+			maps.DeleteFunc(logs, func(name string, _ objstore.File) bool { return strings.HasPrefix(name, logsDir+"/"+m.ID+"/") })
 		}
-		maps.DeleteFunc(beside, func(name string, _ File) bool { return !strings.HasSuffix(name, ".part") })
+		maps.DeleteFunc(beside, func(name string, _ objstore.File) bool { return !strings.HasSuffix(name, ".part") })
 		maps.Copy(pieces, logs)
 		maps.Copy(pieces, beside)
 		if deleted, err = deleteInOrder(ctx, r.store, files); err != nil {

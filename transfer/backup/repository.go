@@ -15,6 +15,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
+	"millrace/internal/objstore"
 	"millrace/node/tier"
 )
 
@@ -157,7 +158,7 @@ type Piece struct {
 }
 
 // checkSize returns an ErrDamaged if the file of p is not as large as it was written.
-func (p Piece) checkSize(listed File) error {
+func (p Piece) checkSize(listed objstore.File) error {
 	if p.Stored == 0 || p.Stored == listed.Bytes {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"millrace/internal/kv"
 	"millrace/internal/kv/pebblekv"
+	"millrace/internal/objstore"
 	"millrace/node/machine"
 	"millrace/node/placement"
 	"millrace/raftlog/disk"
@@ -51,7 +52,7 @@ func (r *Repository) present(ctx context.Context, pieces []Piece, dirs ...string
 
 // checkSizes returns an error for the first listed piece with the wrong size. A later release may have written the file
 // again and compressed it differently, so its checksum decides if r can read it.
-func (r *Repository) checkSizes(ctx context.Context, pieces []Piece, listed map[string]File) error {
+func (r *Repository) checkSizes(ctx context.Context, pieces []Piece, listed map[string]objstore.File) error {
 	for _, p := range pieces {
 		f, ok := listed[p.File]
 		if !ok {

@@ -13,9 +13,6 @@ import (
 	"millrace/internal/objstore"
 )
 
-// File is what a listing tells of a file.
-type File = objstore.File
-
 // Store keeps files. Names have slashes. Its methods are safe for concurrent use.
 type Store interface {
 	// Put writes a file whole or not at all, and returns when it is durable.
@@ -23,7 +20,7 @@ type Store interface {
 	// Get returns a file, or an error that wraps fs.ErrNotExist.
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List returns all files below a directory.
-	List(ctx context.Context, dir string) (map[string]File, error)
+	List(ctx context.Context, dir string) (map[string]objstore.File, error)
 	Delete(ctx context.Context, name string) error
 }
 
@@ -63,7 +60,7 @@ func (d directory) Get(_ context.Context, name string) ([]byte, error) {
 	return os.ReadFile(d.path(name))
 }
 
-func (d directory) List(ctx context.Context, dir string) (map[string]File, error) {
+func (d directory) List(ctx context.Context, dir string) (map[string]objstore.File, error) {
 	return objstore.Dir(d).List(ctx, dir)
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // A stored block is a codec and a body. The body is compressed with zstd if that saves an eighth. The values have the
-// format of package streams. The manifest holds the CRC-32C of all stored bytes.
+// format of stream/internal/store. The manifest holds the CRC-32C of all stored bytes.
 //
 //	+-------+---------+-------+-------+---+---------+---------+---+
 //	| codec | entries | row 1 | row 2 | … | value 1 | value 2 | … |

@@ -33,7 +33,7 @@ func New(self string, local *replicas.Set, peers *peer.Peers, takesFrom func(sha
 	return &Delivery{self: self, local: local, peers: peers, trips: &roundTrips{links: peers.Stats}, takesFrom: takesFrom}
 }
 
-// Submit implements router.Backend.
+// Submit implements call.Nodes.
 func (d *Delivery) Submit(node string, calls ...*call.Call) {
 	if d.isLocal(node) {
 		d.local.Submit(calls...)
@@ -45,7 +45,7 @@ func (d *Delivery) Submit(node string, calls ...*call.Call) {
 // KeepsNoReplies implements replybuf.Carrier. So no wrapper of a read's Done may use the reply after it has passed it on.
 func (d *Delivery) KeepsNoReplies() {}
 
-// Cancel implements router.Backend.
+// Cancel implements call.Nodes.
 func (d *Delivery) Cancel(node string, c *call.Call) {
 	if d.isLocal(node) {
 		d.local.Cancel(c)

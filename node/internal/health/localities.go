@@ -26,7 +26,7 @@ func LeadsAway(m *placement.Map, shard uint32, st *placement.ShardStatus, id str
 func ShardWaits(m *placement.Map, shard uint32, st *placement.ShardStatus) string {
 	why := m.Waits(shard, st)
 	if why == "" && LeadsAway(m, shard, st, st.Leader) {
-		return fmt.Sprintf("is led by node %.8s, and is to be led in %s", st.Leader, locality.OfLeaders(m.Settings))
+		return fmt.Sprintf("is led by node %.8s, and is to be led in %s", st.Leader, m.Settings.LeaderLocality)
 	}
 	return why
 }
@@ -45,7 +45,7 @@ func awayProblems(shards []admin.ShardStatus, m *placement.Map, to *admin.Proble
 		}
 	}
 	if away > 0 {
-		to.Add(admin.LeadersAway, admin.OfCluster, "%d of %d shards are led outside %s", away, len(m.Shards), locality.OfLeaders(m.Settings))
+		to.Add(admin.LeadersAway, admin.OfCluster, "%d of %d shards are led outside %s", away, len(m.Shards), m.Settings.LeaderLocality)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"millrace/admin"
 	"millrace/node/internal/fitness"
-	"millrace/node/internal/locality"
 	"millrace/node/internal/logwitness"
 	"millrace/node/internal/members"
 	"millrace/node/internal/space"
@@ -24,7 +23,7 @@ import (
 // Status asks the leaders and replicas of all shards for their state, and lists the problems of the cluster.
 func (h *Checker) Status(ctx context.Context) admin.Status {
 	t := h.env.Members.Table()
-	st := admin.Status{NodeID: h.env.Members.ID, ClusterID: t.ClusterID(), Version: h.env.Version, LeaderLocality: locality.OfLeaders(t.Map().Settings)}
+	st := admin.Status{NodeID: h.env.Members.ID, ClusterID: t.ClusterID(), Version: h.env.Version, LeaderLocality: t.Map().Settings.LeaderLocality}
 	var logs logwitness.Reports
 	var asking sync.WaitGroup
 	asking.Go(func() { logs = h.env.Logs.AskOthers(ctx, t) })

@@ -116,15 +116,15 @@ func Words(argv []string) [][]byte {
 	return out
 }
 
-// Leaders implements router.Leaders with placement.Leaders.
+// Leaders implements call.Leaders with placement.Leaders.
 type Leaders struct{ *placement.Leaders }
 
-// Learn implements router.Leaders.
+// Learn implements call.Leaders.
 func (l Leaders) Learn(shard uint32, node string, term uint64) {
 	l.Leaders.Learn(shard, node, term)
 }
 
-// Watch implements router.Leaders.
+// Watch implements call.Leaders.
 func (l Leaders) Watch(shard uint32) <-chan struct{} {
 	_, _, changed := l.Leaders.Watch(shard)
 	return changed

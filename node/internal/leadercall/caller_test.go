@@ -23,10 +23,10 @@ type scripted struct {
 	asked   []string                  // the calls in order, as "node@term"
 }
 
-// Cancel implements router.Backend; a canceled call stays unanswered.
+// Cancel implements call.Nodes; a canceled call stays unanswered.
 func (s *scripted) Cancel(string, *call.Call) {}
 
-// Submit implements router.Backend.
+// Submit implements call.Nodes.
 func (s *scripted) Submit(node string, calls ...*call.Call) {
 	for _, c := range calls {
 		s.submit(node, c)

@@ -12,7 +12,6 @@ import (
 	"millrace/node/internal/delivery"
 	"millrace/node/internal/fitness"
 	"millrace/node/internal/leadercall"
-	"millrace/node/internal/locality"
 	"millrace/node/internal/members"
 	"millrace/node/internal/replicas"
 	"millrace/node/placement"
@@ -149,7 +148,7 @@ func (l *Keeper) heir(ctx context.Context, id uint32, voters []string) string {
 		preferred = s.Preferred
 	}
 	cluster := l.Members.Table().Map()
-	hasHome := locality.OfLeaders(cluster.Settings) != ""
+	hasHome := cluster.Settings.LeaderLocality != ""
 	own := l.Fitness.Report()
 	best, last, grade := "", uint64(0), fitness.Barred
 	for _, v := range slices.Sorted(slices.Values(voters)) {

@@ -62,7 +62,7 @@ func tryAgainIn(v resp.Value) error {
 	return nil
 }
 
-// MILLRACE FEED lets a mirror of another cluster read this one; package streams has the replies.
+// MILLRACE FEED lets a mirror of another cluster read this one; stream/internal/feed has the replies.
 
 func (mr *Service) feedID(_ context.Context, _ []string) resp.Value {
 	if mr.Members.Dir.ClusterID() == "" {

@@ -8,7 +8,6 @@ import (
 
 	"millrace/admin"
 	"millrace/node/internal/health"
-	"millrace/node/internal/locality"
 	"millrace/node/internal/members"
 	"millrace/node/internal/subcommand"
 	"millrace/node/placement"
@@ -55,7 +54,7 @@ func (o *Service) cluster(ctx context.Context) (*clusterReport, error) {
 	if m.ClusterID == "" {
 		return nil, members.ErrNoCluster
 	}
-	c := &clusterReport{FlushDB: m.Settings.FlushDB, LeaderLocality: locality.OfLeaders(m.Settings)}
+	c := &clusterReport{FlushDB: m.Settings.FlushDB, LeaderLocality: m.Settings.LeaderLocality}
 	c.Cluster = admin.Cluster{ID: m.ClusterID, Level: m.Level, Shards: len(m.Shards), Replicas: m.Settings.Replicas, Nodes: len(m.Active()), AutoSplit: m.Settings.AutoSplit.String()}
 	c.SnapshotRate, c.MovesPaused, c.Balance = m.Settings.SnapshotRate(), m.Settings.MovesPaused, m.Settings.Balance.String()
 	if m.HasTier() {

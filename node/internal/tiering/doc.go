@@ -1,4 +1,5 @@
-// Package tiering runs tiered storage on a node, and answers MILLRACE TIERING and TIER.
+// Package tiering runs tiered storage on a node, and answers MILLRACE TIERING and TIER. It decides what is uploaded
+// and deleted, whereas package node/tier only reads and writes the objects of the bucket.
 //
 // A [Storage] connects the bucket of package tier with the cluster. Its keeper uploads and deletes segments, and its claimant decides
 // whether this cluster may delete; both have packages below this one. An [Operator] reports and mends:

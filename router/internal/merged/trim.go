@@ -11,7 +11,7 @@ import (
 	"millrace/stream/streamid"
 )
 
-// A PositionQuery reads how far the groups of a stream have come in each partition; see partition_minid.go in package streams.
+// A PositionQuery reads how far the groups of a stream have come in each partition; see stream/internal/partitions/minid.go.
 // The caller makes the calls, so that they can share a round with others.
 type PositionQuery struct {
 	Calls   []fanout.Call

@@ -1,7 +1,3 @@
-// Package quota divides one limit of a consumer group among the partitions of a stream. It is pure arithmetic: package
-// streams stores its values, and carries them between the shards.
-//
-// A partition may use its allowance without asking. It tells its [Need], and [Divide] finds the allowances.
 package quota
 
 // Need is what a partition tells about one limit.
