@@ -22,6 +22,10 @@ import (
 	"millrace/state"
 )
 
+// RecordFailure names a record that cannot be applied. Its Index is 0 if there is no such record.
+// The command line needs this name, because it may not import package shard.
+type RecordFailure = shard.Failure
+
 // SkipOptions names the record that SkipRecord skips.
 type SkipOptions struct {
 	Shard uint32
@@ -38,7 +42,7 @@ type SkipOptions struct {
 //
 // inChild runs TryRecords with o in another process, so that it can name a record that ends that process or
 // never returns. If it is nil, TryRecords runs in this process.
-func SkipRecord(dir string, o SkipOptions, inChild func() (shard.Failure, error), w io.Writer, logger *slog.Logger) (err error) {
+func SkipRecord(dir string, o SkipOptions, inChild func() (RecordFailure, error), w io.Writer, logger *slog.Logger) (err error) {
 	off, err := openStopped(dir)
 	if err != nil {
 		return err
@@ -89,7 +93,7 @@ func SkipRecord(dir string, o SkipOptions, inChild func() (shard.Failure, error)
 }
 
 // refusal returns why u must not be skipped, or nil. first is the first record up to u that fails.
-func (o *SkipOptions) refusal(u shard.Unapplied, first shard.Failure) error {
+func (o *SkipOptions) refusal(u shard.Unapplied, first RecordFailure) error {
 	var why string
 	switch {
 	case o.Code != "" && o.Code != u.Code:
@@ -105,7 +109,7 @@ func (o *SkipOptions) refusal(u shard.Unapplied, first shard.Failure) error {
 }
 
 // try runs TryRecords here or by inChild, and removes what a process that has ended there leaves behind.
-func (o *stoppedNode) try(opt SkipOptions, inChild func() (shard.Failure, error), logger *slog.Logger) (shard.Failure, error) {
+func (o *stoppedNode) try(opt SkipOptions, inChild func() (RecordFailure, error), logger *slog.Logger) (RecordFailure, error) {
 	if inChild == nil {
 		return TryRecords(o.dir, opt, func(uint64) {}, logger)
 	}
@@ -116,11 +120,11 @@ func (o *stoppedNode) try(opt SkipOptions, inChild func() (shard.Failure, error)
 // TryRecords applies the log of o.Shard to a copy of the state, up to o.Index or else to its end, and
 // returns the first record that fails. It calls begin with the index of each record before that runs, and with 0
 // after the last one. It works for SkipRecord, which holds the lock of dir meanwhile.
-func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ shard.Failure, err error) {
+func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slog.Logger) (_ RecordFailure, err error) {
 	off, trial := &stoppedNode{dir: dir}, filepath.Join(dir, datadir.TrialDir)
 	defer func() { err = errors.Join(err, off.closeDatabases(), os.RemoveAll(trial)) }()
 	if err := linkDatabase(filepath.Join(dir, datadir.StateDir), trial); err != nil {
-		return shard.Failure{}, fmt.Errorf("copy the state: %w", err)
+		return RecordFailure{}, fmt.Errorf("copy the state: %w", err)
 	}
 	off.state, err = disk.Open(trial, disk.Options{
 		Name: "trial", NoWAL: true, NoRetry: true, Logger: logger, Fatal: exitOnFailure(logger),
@@ -128,11 +132,11 @@ func TryRecords(dir string, o SkipOptions, begin func(index uint64), logger *slo
 		Tune: func(p *pebble.Options) { p.DisableAutomaticCompactions, p.L0StopWritesThreshold = true, math.MaxInt32 },
 	})
 	if err != nil {
-		return shard.Failure{}, datadir.Classify(err)
+		return RecordFailure{}, datadir.Classify(err)
 	}
 	cfg, err := off.openReplica(o.Shard, true, logger)
 	if err != nil {
-		return shard.Failure{}, err
+		return RecordFailure{}, err
 	}
 	if cfg.ID != placement.MetaShard { // the machine of a running replica
 		cfg.Machine = machine.New(state.New(cfg.FirstSlot, cfg.LastSlot), 0, func() int { return 1 }, func() bool { return false }, new(room.Headroom))

@@ -10,7 +10,6 @@ import (
 	"millrace/cmd/millrace/internal/cli"
 	"millrace/internal/base/textfile"
 	"millrace/node/offline"
-	"millrace/shard"
 )
 
 // RecoverCommand returns millrace recover.
@@ -171,7 +170,7 @@ that record.`,
 			if trial {
 				return runTrial(cmd, dir, o, logger)
 			}
-			inChild := func() (shard.Failure, error) { return tryInChild(cmd, dir, o) }
+			inChild := func() (offline.RecordFailure, error) { return tryInChild(cmd, dir, o) }
 			return offline.SkipRecord(dir, o, inChild, cmd.OutOrStdout(), logger)
 		},
 	}

@@ -15,7 +15,6 @@ import (
 
 	"millrace/node/offline"
 	"millrace/raftlog/disk"
-	"millrace/shard"
 )
 
 // A record may use up the memory, overflow the stack or loop for ever, and no process recovers from that.
@@ -26,8 +25,8 @@ const recordPatience = time.Minute
 
 // trialStep is one line of JSON from the child.
 type trialStep struct {
-	Running uint64         // the index of the record that runs from now on; 0 if none does
-	Result  *shard.Failure // set in the last line, unless the child has met an error
+	Running uint64                 // the index of the record that runs from now on; 0 if none does
+	Result  *offline.RecordFailure // set in the last line, unless the child has met an error
 }
 
 // runTrial is the child.
@@ -47,10 +46,10 @@ func runTrial(cmd *cobra.Command, dir string, o offline.SkipOptions, logger *slo
 }
 
 // tryInChild runs offline.TryRecords in a child process.
-func tryInChild(cmd *cobra.Command, dir string, o offline.SkipOptions) (shard.Failure, error) {
+func tryInChild(cmd *cobra.Command, dir string, o offline.SkipOptions) (offline.RecordFailure, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return shard.Failure{}, err
+		return offline.RecordFailure{}, err
 	}
 	child := exec.CommandContext(cmd.Context(), self, "recover", "skip", "--trial", "--data="+dir, fmt.Sprint("--shard=", o.Shard), fmt.Sprint("--index=", o.Index))
 	child.Stderr = cmd.ErrOrStderr()
@@ -59,16 +58,16 @@ func tryInChild(cmd *cobra.Command, dir string, o offline.SkipOptions) (shard.Fa
 
 // watchTrial runs child, which must be killed when ctx ends, and returns its result. If the child ends while a
 // record runs, or one runs for longer than patience, that record is the result.
-func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (shard.Failure, error) {
+func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (offline.RecordFailure, error) {
 	if _, err := child.StdinPipe(); err != nil { // Wait closes it
-		return shard.Failure{}, err
+		return offline.RecordFailure{}, err
 	}
 	out, err := child.StdoutPipe()
 	if err != nil {
-		return shard.Failure{}, err
+		return offline.RecordFailure{}, err
 	}
 	if err := child.Start(); err != nil {
-		return shard.Failure{}, err
+		return offline.RecordFailure{}, err
 	}
 	var last trialStep
 	endless := false
@@ -89,13 +88,13 @@ func watchTrial(ctx context.Context, child *exec.Cmd, patience time.Duration) (s
 	ended := child.Wait()
 	switch code := child.ProcessState.ExitCode(); {
 	case ctx.Err() != nil:
-		return shard.Failure{}, context.Cause(ctx)
+		return offline.RecordFailure{}, context.Cause(ctx)
 	case last.Result != nil:
 		return *last.Result, nil
 	case endless:
-		return shard.Failure{Index: last.Running, Why: fmt.Sprintf("it still ran after %v", patience)}, nil
+		return offline.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it still ran after %v", patience)}, nil
 	case last.Running == 0 || code >= disk.Full.ExitCode(): // the disk's failure says nothing about the record
-		return shard.Failure{}, errors.Join(errors.New("the records could not be tried"), ended)
+		return offline.RecordFailure{}, errors.Join(errors.New("the records could not be tried"), ended)
 	}
-	return shard.Failure{Index: last.Running, Why: fmt.Sprintf("it ended the process (%v)", child.ProcessState)}, nil
+	return offline.RecordFailure{Index: last.Running, Why: fmt.Sprintf("it ended the process (%v)", child.ProcessState)}, nil
 }
