@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// logs appends to streams with keys like those of package streams: each append sets a new entry and the stream's head.
+// logs appends to streams with keys like those of streams: each append sets a new entry and the stream's head.
 type logs struct {
 	tb      testing.TB
 	db      *DB

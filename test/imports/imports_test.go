@@ -142,6 +142,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/node/internal/tiering/keeper",
 		forbid: []string{"millrace/router", "millrace/shard", "millrace/stream/…", "millrace/state/…", "millrace/node/placement"},
+		allow:  []string{"millrace/stream/streamid"},
 		why:    "it knows a shard only by the commands of package cold",
 	},
 	{

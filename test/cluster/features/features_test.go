@@ -519,7 +519,7 @@ type loss struct {
 
 func (l loss) check(t *testing.T, said string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", l.page))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", l.page))
 	if err != nil {
 		t.Fatal(err)
 	}
