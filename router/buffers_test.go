@@ -10,6 +10,7 @@ import (
 
 	"millrace/internal/base/replybuf"
 	"millrace/internal/protocol/call"
+	"millrace/resp"
 )
 
 // buffering is a backend that answers in reused buffers, as a shard does.
@@ -25,12 +26,19 @@ func (b *buffering) Submit(node string, calls ...*call.Call) {
 		}
 		inner := *c
 		inner.Done = func(res call.Result) {
-			res.Reply = replybuf.Clone(c.Tag, res.Reply)
+			res.Reply = inBuffer(c.Tag, res.Reply)
 			c.Done(res)
 			overwriteFree(len(res.Reply))
 		}
 		b.cluster.Submit(node, &inner)
 	}
+}
+
+// inBuffer returns a copy of reply, as a shard makes it for the call with that tag.
+func inBuffer(tag any, reply []byte) []byte {
+	var b replybuf.Builder
+	list, _ := b.Grow(nil, len(reply), 0)
+	return b.Encode(tag, resp.Raw(append(list, reply...)), 2)
 }
 
 // taken is a replybuf.Taker that collects its buffers.
@@ -42,7 +50,7 @@ func (t *taken) Take(b *replybuf.Buffer) { *t = append(*t, b) }
 func overwriteFree(n int) {
 	var all taken
 	for range 8 {
-		replybuf.Clone(&all, bytes.Repeat([]byte("!"), n))
+		inBuffer(&all, bytes.Repeat([]byte("!"), n))
 	}
 	for _, b := range all {
 		b.Release()

@@ -438,7 +438,7 @@ func (s *fakeShard) try(c *call.Call, b *state.Blocked) (call.Result, bool) {
 	if _, _, takes := b.Takes(); takes {
 		return call.Result{Reply: s.write(c)}, true
 	}
-	v, err := b.Read(pebblekv.Reader{R: s.db}, s.nowMS)
+	v, err := b.Read(pebblekv.Reader{R: s.db}, s.nowMS, nil)
 	return call.Result{Reply: fakeReply(c, v, err)}, true
 }
 

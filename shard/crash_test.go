@@ -143,7 +143,7 @@ func (cl *clone) replay() error {
 
 // list returns the values at key.
 func (cl *clone) list(key string) ([]string, error) {
-	replies, _, _, err := cl.cfg.Machine.ReadWithin(pebblekv.Reader{R: cl.state.DB}, 0, [][][]byte{words("RANGE", key)}, 0)
+	replies, _, _, err := cl.cfg.Machine.ReadWithin(pebblekv.Reader{R: cl.state.DB}, 0, [][][]byte{words("RANGE", key)}, 0, nil)
 	if err != nil {
 		return nil, err
 	}

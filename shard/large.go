@@ -30,12 +30,13 @@ const (
 	roomTick = 10 * time.Millisecond
 )
 
-// LargeReads runs the large reads of all shards of a node one at a time, and only while its
-// clients hold no more than half of what they may. For example, of a hundred clients that ask for
-// 50 MiB each, one is being answered, and the others wait for their turn or are refused.
+// LargeReads bounds the memory of the large replies of all shards of a node. It runs the reads that have found no room beside
+// others (pages.go) one at a time, and only while its clients hold no more than half of what they may. For example, of a hundred
+// clients that ask for 50 MiB each, one is being answered, and the others wait for their turn or are refused.
 type LargeReads struct {
 	clients, peers *account.Account
-	most           int // bytes of memory of one reply
+	most           int          // bytes of memory of one reply
+	making         atomic.Int64 // bytes of the pages that are being made
 	pool           *pool
 	throttle       *throttle.Throttle // of the memory of replies
 	pins           pinBudget
@@ -125,7 +126,9 @@ func (r *reads) runLarge(p pendingRead) {
 		defer l.noteProgress()
 		r.views.view(func(v kv.Reader, nowMS int64) {
 			c, laps := p.call, r.watch.laps()
-			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most)
+			maker := l.newMaker(l.most, true)
+			defer maker.close()
+			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most, &maker.Builder)
 			if m := missIn(err); m != nil {
 				r.park(p, m, r.runLarge)
 				return
@@ -136,7 +139,7 @@ func (r *reads) runLarge(p pendingRead) {
 			}
 			res := call.Result{Err: err}
 			if err == nil {
-				res.Reply = resp.Encode(val, int(c.Proto))
+				res.Reply = maker.Encode(c.Tag, val, int(c.Proto))
 			}
 			timing.Report(c.Tag, 0, laps.next())
 			r.finish(&p, res)

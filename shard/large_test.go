@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"millrace/internal/base/account"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
@@ -176,9 +177,9 @@ type countedReads struct {
 	reads atomic.Int64
 }
 
-func (m *countedReads) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) ([]resp.Value, *resp.Value, int, error) {
+func (m *countedReads) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int, lists *replybuf.Builder) ([]resp.Value, *resp.Value, int, error) {
 	m.reads.Add(1)
-	return m.streamMachine.ReadWithin(v, nowMS, cmds, within)
+	return m.streamMachine.ReadWithin(v, nowMS, cmds, within, lists)
 }
 
 // Once large replies have used up their rate, large reads are refused, and small ones go on. A short reply about a long

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"millrace/internal/base/replybuf"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/growth"
 	"millrace/internal/format/intent"
@@ -71,7 +72,10 @@ type Querier interface {
 	// ReadWithin runs one call's read-only commands on a view, and returns one reply for each, or the refusal of the
 	// whole call. The replies may take within bytes of memory. taken is what they take, or math.MaxInt if they would
 	// take more; then they are of no use. It may run beside the applier.
-	ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) (replies []resp.Value, refusal *resp.Value, taken int, err error)
+	//
+	// The reply to a single command may have lists in the memory of lists, which may be nil. That has bounds of its own, in place
+	// of within. taken includes these lists.
+	ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int, lists *replybuf.Builder) (replies []resp.Value, refusal *resp.Value, taken int, err error)
 }
 
 // Budgeter is the part of a Machine that bounds the work, the memory and the growth of a call. The leader chooses the
@@ -174,7 +178,7 @@ type Blocked interface {
 	Ready(v kv.Reader, nowMS int64) (bool, error)
 	// Read runs a command that does not write, and that was found ready after it had
 	// waited. An error that would have refused it at the start need not end it.
-	Read(v kv.Reader, nowMS int64) (resp.Value, error)
+	Read(v kv.Reader, nowMS int64, lists *replybuf.Builder) (resp.Value, error)
 }
 
 // Popper is implemented by a Blocked that may pop an element of a list or a sorted set.

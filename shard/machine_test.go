@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv"
 	"millrace/resp"
 )
@@ -214,7 +215,7 @@ func (m *listMachine) Touched() ([][]byte, bool) {
 	return t, false
 }
 
-func (m *listMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, _ int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
+func (m *listMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, _ int, _ *replybuf.Builder) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	for _, argv := range cmds {
 		reply, err := m.read(v, nowMS, argv)
 		if err != nil {
@@ -269,7 +270,7 @@ func (b listBlocked) Ready(v kv.Reader, _ int64) (bool, error) {
 	return !val.IsNull(), err
 }
 
-func (b listBlocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
+func (b listBlocked) Read(v kv.Reader, nowMS int64, _ *replybuf.Builder) (resp.Value, error) {
 	return b.m.read(v, nowMS, b.argv)
 }
 

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -330,72 +331,86 @@ func lookNow(batch []pendingRead) (reads []pendingRead) {
 	return reads
 }
 
-// runChunk runs reads that share a view, and answers them.
+// runChunk runs reads that share a view, and answers them. After a large reply, each of the other reads becomes a job of
+// its own, so that pages are made on all processors.
 func (r *reads) runChunk(chunk []pendingRead) {
 	r.views.view(func(v kv.Reader, nowMS int64) {
-		for i := range chunk {
-			p := &chunk[i]
-			if err := r.lateness(p); err != nil {
-				r.finish(p, call.Result{Err: err})
-				continue
-			}
-			if c := p.call; c.RequestID != nil {
-				r.finish(p, r.replies.inquire(*c.RequestID, c.Term))
-				continue
-			}
-			res, small := r.runSmall(p.pins.on(v), nowMS, p.call)
-			switch m := missIn(res.Err); {
-			case m != nil:
-				r.park(*p, m, func(p pendingRead) { r.runChunk([]pendingRead{p}) })
-			case small:
-				r.finish(p, res)
-			default:
-				r.runLarge(*p)
-			}
+		maker := r.cfg.LargeReads.newMaker(math.MaxInt, false)
+		defer maker.close()
+		for wasLarge := false; len(chunk) > 0 && !wasLarge; chunk = chunk[1:] {
+			wasLarge = r.runRead(&chunk[0], v, nowMS, maker) > sizes.Large
+			maker.settle()
 		}
 	})
+	for i := range chunk {
+		one := chunk[i : i+1]
+		r.views.run(func() { r.runChunk(one) })
+	}
 }
 
-// replyBuffers holds the buffers in which the replies to several reads are collected. Their size is not known in
-// advance, and a new buffer that grows would leave more garbage than the replies have bytes.
-var replyBuffers = sync.Pool{New: func() any { return new([]byte) }}
+// runRead answers p, or has it wait for cold blocks or for its turn. It returns the bytes of the answer.
+func (r *reads) runRead(p *pendingRead, v kv.Reader, nowMS int64, maker *replyMaker) int {
+	if err := r.lateness(p); err != nil {
+		r.finish(p, call.Result{Err: err})
+		return 0
+	}
+	if c := p.call; c.RequestID != nil {
+		r.finish(p, r.replies.inquire(*c.RequestID, c.Term))
+		return 0
+	}
+	res, fits := r.runCommands(p.pins.on(v), nowMS, p.call, maker)
+	switch m := missIn(res.Err); {
+	case m != nil:
+		r.park(*p, m, func(p pendingRead) { r.runChunk([]pendingRead{p}) })
+	case fits:
+		r.finish(p, res)
+	default:
+		r.runLarge(*p)
+	}
+	return len(res.Reply)
+}
 
-// runSmall runs the commands of c in order, until they have taken Timing.Reading or answered
-// sizes.Batch. small is false if the first reply needs too much of sizes.Bulk.
-// That reply is dropped, and the read runs again among the large reads of the node.
-func (r *reads) runSmall(v kv.Reader, nowMS int64, c *call.Call) (res call.Result, small bool) {
+// runCommands runs the commands of c in order, until they have taken Timing.Reading or answered sizes.Batch. fits is false if
+// the first reply needs too much of sizes.Bulk beside its lists, or if the node has no room for these. That reply is dropped,
+// and the read runs again among the large reads of the node.
+func (r *reads) runCommands(v kv.Reader, nowMS int64, c *call.Call, maker *replyMaker) (res call.Result, fits bool) {
 	laps := r.watch.laps()
 	until := laps.atNS + int64(r.cfg.Timing.Reading)
-	buf := replyBuffers.Get().(*[]byte)
-	defer replyBuffers.Put(buf)
-	*buf = (*buf)[:0]
+	var batch replybuf.Builder // of the replies to several commands
+	var replies []byte
 	var ends []int
-	for rest := c.Cmds; len(rest) > 0; {
+	for rest := c.Cmds; len(rest) > 0 && len(replies) <= sizes.Batch && laps.atNS <= until; {
 		cmds := firstOf(rest, c.Multi)
 		rest = rest[len(cmds):]
-		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk)
+		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk, &maker.Builder)
 		timing.Report(c.Tag, len(ends), laps.next())
-		switch {
-		case len(ends) > 0 && missIn(err) != nil: // it comes again as the first of a call
-			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, true
-		case err != nil:
-			return call.Result{Err: err}, true
-		case taken > sizes.Bulk/2: // an XREAD may have ended its reply early
-			return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, len(ends) > 0
+		tooLarge := taken-maker.Lent() > sizes.Bulk/2 // an XREAD with a filter may have ended its reply early
+		if len(ends) > 0 && (missIn(err) != nil || tooLarge) {
+			break // it comes again as the first of a call
+		}
+		if err != nil || tooLarge {
+			batch.Reset()
+			return call.Result{Err: err}, err != nil
 		}
 		if len(cmds) == len(c.Cmds) {
-			return call.Result{Reply: replybuf.Encode(c.Tag, val, int(c.Proto))}, true
+			return call.Result{Reply: maker.Encode(c.Tag, val, int(c.Proto))}, true
+		}
+		size := resp.EncodedSize(&val)
+		if len(ends) == 0 && size > sizes.Batch {
+			reply := maker.Encode(c.Tag, val, int(c.Proto))
+			return call.Result{Reply: reply, Ends: []int{len(reply)}}, true
 		}
 		if ends == nil {
 			ends = make([]int, 0, len(c.Cmds))
 		}
-		*buf = resp.AppendValue(*buf, val, int(c.Proto))
-		ends = append(ends, len(*buf))
-		if len(*buf) > sizes.Batch || laps.atNS > until {
-			break
+		if cap(replies)-len(replies) < size { // the others are probably as long as this one
+			replies, _ = batch.Grow(replies, size, max(len(replies), size*min(1+len(rest), 1+sizes.Batch/size)))
 		}
+		replies = resp.AppendValue(replies, val, int(c.Proto))
+		ends = append(ends, len(replies))
+		maker.settle()
 	}
-	return call.Result{Reply: replybuf.Clone(c.Tag, *buf), Ends: ends}, true
+	return call.Result{Reply: batch.Encode(c.Tag, resp.Raw(replies), int(c.Proto)), Ends: ends}, true
 }
 
 // firstOf returns the commands of a call that have one reply: the first one, or all of an EXEC.

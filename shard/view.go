@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/internal/base/mutant"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/raftlog/disk"
@@ -98,9 +99,9 @@ func forget(v kv.Reader) {
 }
 
 // read runs a command that only reads, or those of an EXEC, on the view v. The reply may take so
-// many bytes of memory as within says; taken is as in Querier. If a command fails, the reply is an
+// many bytes of memory as within says; lists and taken are as in Querier. If a command fails, the reply is an
 // error.
-func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, within int) (val resp.Value, taken int, err error) {
+func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, within int, lists *replybuf.Builder) (val resp.Value, taken int, err error) {
 	defer vw.survive(&err, func() {
 		forget(v)
 		val, taken, err = resp.Err("ERR internal error"), 0, nil
@@ -108,7 +109,7 @@ func (vw *viewer) read(v kv.Reader, nowMS int64, cmds [][][]byte, multi bool, wi
 	if vw.over.Load() != nil { // the view may show writes of the heirs
 		return val, 0, call.ErrMoved
 	}
-	replies, refusal, taken, err := vw.cfg.Machine.ReadWithin(v, nowMS, cmds, within)
+	replies, refusal, taken, err := vw.cfg.Machine.ReadWithin(v, nowMS, cmds, within, lists)
 	if err != nil || taken == math.MaxInt {
 		return resp.Value{}, taken, err
 	}
@@ -128,7 +129,7 @@ func replyOf(multi bool, replies []resp.Value, refusal *resp.Value) resp.Value {
 }
 
 // readWaited is read for a blocked command that the machine has found ready.
-func (vw *viewer) readWaited(v kv.Reader, nowMS int64, b Blocked) (val resp.Value, err error) {
+func (vw *viewer) readWaited(v kv.Reader, nowMS int64, b Blocked, lists *replybuf.Builder) (val resp.Value, err error) {
 	defer vw.survive(&err, func() {
 		forget(v)
 		val, err = resp.Err("ERR internal error"), nil
@@ -136,7 +137,7 @@ func (vw *viewer) readWaited(v kv.Reader, nowMS int64, b Blocked) (val resp.Valu
 	if vw.over.Load() != nil { // the view may show writes of the heirs
 		return val, call.ErrMoved
 	}
-	return b.Read(v, nowMS)
+	return b.Read(v, nowMS, lists)
 }
 
 // ready asks whether a blocked command would answer something. A command that fails is

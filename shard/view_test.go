@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
@@ -16,7 +17,7 @@ type notingMachine struct {
 	read *atomic.Int64 // reads without notes
 }
 
-func (m notingMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) ([]resp.Value, *resp.Value, int, error) {
+func (m notingMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int, lists *replybuf.Builder) ([]resp.Value, *resp.Value, int, error) {
 	place := v.(kv.Noter).Notes()
 	if known, ok := (*place).([]resp.Value); ok {
 		if string(cmds[0][0]) == "PANIC" {
@@ -25,7 +26,7 @@ func (m notingMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, wit
 		return known, nil, 0, nil
 	}
 	m.read.Add(1)
-	replies, refusal, taken, err := m.listMachine.ReadWithin(v, nowMS, cmds, within)
+	replies, refusal, taken, err := m.listMachine.ReadWithin(v, nowMS, cmds, within, lists)
 	*place = replies
 	return replies, refusal, taken, err
 }

@@ -74,13 +74,15 @@ func (w *waits) postponeLarge(v *verdict) {
 }
 
 // lookByReading looks at a waiter whose command only reads, and runs the command. At the first look, a large reply is left to
-// the large reads of the node. Otherwise a thousand clients that each ask for all of a stream would keep
-// the readers of the shard from everybody else.
+// the large reads of the node, unless it is a page for which there is room.
 func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) (out verdict) {
 	var val resp.Value
+	maker := w.cfg.LargeReads.newMaker(waitedReply, !first)
+	defer maker.close()
 	if out.first = first; first {
 		var taken int
-		if val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, sizes.Large); out.err == nil && taken > sizes.Large/2 {
+		val, taken, out.err = w.views.read(v, nowMS, wt.call.Cmds, false, sizes.Large, &maker.Builder)
+		if out.err == nil && taken-maker.Lent() > sizes.Large/2 {
 			return verdict{ready: true, later: true}
 		}
 	} else {
@@ -88,10 +90,10 @@ func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) 
 		if ready, out.err = w.views.ready(v, nowMS, wt.blocked); out.err != nil || !ready {
 			return out
 		}
-		val, out.err = w.views.readWaited(v, nowMS, wt.blocked)
+		val, out.err = w.views.readWaited(v, nowMS, wt.blocked, &maker.Builder)
 	}
 	if out.ready = out.err == nil && !val.IsNull(); out.ready {
-		out.reply = resp.Encode(val, int(wt.call.Proto))
+		out.reply = maker.Encode(nil, val, int(wt.call.Proto))
 		w.meter.call(wt.call.Cmds)
 	}
 	return out

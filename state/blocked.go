@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/resp"
@@ -59,10 +60,10 @@ func (b *Blocked) Ready(v kv.Reader, nowMS int64) (bool, error) {
 	return b.read.Ready(&tx.Tx)
 }
 
-// Read runs a command that does not write and was found Ready after it had waited.
-func (b *Blocked) Read(v kv.Reader, nowMS int64) (resp.Value, error) {
+// Read runs a command that does not write and was found Ready after it had waited. lists is as in [State.ReadWithin].
+func (b *Blocked) Read(v kv.Reader, nowMS int64, lists *replybuf.Builder) (resp.Value, error) {
 	tx := b.state.reading(v, nowMS)
-	tx.Lookups = b.state.lookups
+	tx.Lookups, tx.Lists = b.state.lookups, lists
 	return b.read.Read(&tx.Tx)
 }
 

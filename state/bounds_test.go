@@ -82,7 +82,7 @@ func TestReadsCollectWhatFits(t *testing.T) {
 		var taken int
 		n := allocates(func() {
 			var err error
-			if _, _, taken, err = r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{argv}, 64<<10); err != nil {
+			if _, _, taken, err = r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{argv}, 64<<10, nil); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -106,7 +106,7 @@ func TestLongWalks(t *testing.T) {
 	}
 	for _, line := range []string{"ZCOUNT z 20000 (149999", "ZRANGE z 1 (149999 BYSCORE LIMIT 140000 1"} {
 		for within, fits := range map[int]bool{512 << 10: false, 8 << 20: true} {
-			replies, _, taken, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{statetest.Argv(strings.Fields(line)...)}, within)
+			replies, _, taken, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{statetest.Argv(strings.Fields(line)...)}, within, nil)
 			if err != nil || (taken < math.MaxInt) != fits || fits && replies[0].IsErr() {
 				t.Errorf("%s within %d KiB: taken %d, %v", line, within>>10, taken, err)
 			}

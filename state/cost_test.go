@@ -150,7 +150,7 @@ func TestManyRows(t *testing.T) {
 		{"XINFO GROUPS s", 50_000},
 	} {
 		for _, room := range []int{tc.within, 16 << 20} {
-			_, refusal, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands(tc.line), room)
+			_, refusal, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands(tc.line), room, nil)
 			if err != nil || refusal != nil {
 				t.Fatalf("%s: refusal %v, error %v", tc.line, refusal, err)
 			}
@@ -165,7 +165,7 @@ func TestManyRows(t *testing.T) {
 func TestReadNamesItsOwnBound(t *testing.T) {
 	r := statetest.NewRig(t)
 	r.Do("SETRANGE k 1048575 x")
-	replies, _, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands("MGET"+strings.Repeat(" k", 65)), 128<<20)
+	replies, _, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands("MGET"+strings.Repeat(" k", 65)), 128<<20, nil)
 	if err != nil || taken == math.MaxInt || !strings.Contains(string(replies[0].Str), "more than 64 MiB") {
 		t.Errorf("%d bytes taken, error %v", taken, err)
 	}
@@ -177,7 +177,7 @@ func TestXReadWithoutRoom(t *testing.T) {
 	r := statetest.NewRig(t)
 	r.Do("SET k " + strings.Repeat("x", 1000))
 	r.Do("XADD s 1-0 f v")
-	replies, _, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands("GET k", "XREAD STREAMS s 0"), 1050)
+	replies, _, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands("GET k", "XREAD STREAMS s 0"), 1050, nil)
 	if err != nil || taken == math.MaxInt {
 		t.Fatalf("%d bytes taken, error %v", taken, err)
 	}

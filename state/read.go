@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"millrace/internal/base/replybuf"
+	"millrace/internal/base/sizes"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
@@ -16,7 +18,7 @@ import (
 // of an EXEC that only reads. It returns one reply for each command, or the refusal of the
 // whole call, as Apply does; replies behind a Guard that answered null are null.
 func (s *State) Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.Value, refusal *resp.Value, err error) {
-	replies, refusal, _, err = s.ReadWithin(v, nowMS, cmds, 0)
+	replies, refusal, _, err = s.ReadWithin(v, nowMS, cmds, 0, nil)
 	return replies, refusal, err
 }
 
@@ -25,14 +27,16 @@ func (s *State) Read(v kv.Reader, nowMS int64, cmds [][][]byte) (replies []resp.
 // counts as the string. The reply of a command that its
 // caller continues, such as XREAD, ends early instead, at the first entry beyond the bound. If v keeps
 // notes, the replies are valid until the next command on v.
-func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
+//
+// A single command builds its lists of entries in lists, unless that is nil; see keyspace.Tx.ListRoom.
+func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int, lists *replybuf.Builder) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	tx := s.reading(v, nowMS)
 	tx.Within, tx.Scratch = within, 0
 	if len(cmds) > 1 {
 		tx.Budget, tx.Memory = keyspace.MaxWork, keyspace.NewMemory(keyspace.MaxMemory, 0)
 	}
 	if len(cmds) == 1 {
-		replies = tx.reply[:]
+		replies, tx.Lists = tx.reply[:], lists
 	} else {
 		replies = make([]resp.Value, len(cmds))
 	}
@@ -61,7 +65,7 @@ func (s *State) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, within int
 			break
 		}
 	}
-	if len(cmds) == 1 && tx.Taken > stream.MaxListBuf { // the notes must not keep a large reply
+	if len(cmds) == 1 && tx.Taken > sizes.Large { // the notes must not keep a large reply
 		replies, tx.reply = []resp.Value{replies[0]}, [1]resp.Value{}
 	}
 	return replies, nil, max(tx.Taken, tx.Scratch), nil

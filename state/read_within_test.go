@@ -27,7 +27,7 @@ func TestReadWithin(t *testing.T) {
 		{[]string{"GET h", "XLEN s"}, 64 << 10, true},
 		{[]string{"LCS h h LEN"}, 64 << 10, true},
 	} {
-		_, refusal, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands(tc.lines...), tc.within)
+		_, refusal, taken, err := r.State.ReadWithin(r.Reader(), r.NowMS, statetest.Commands(tc.lines...), tc.within, nil)
 		if err != nil || refusal != nil {
 			t.Fatalf("%q: %v, %v", tc.lines, refusal, err)
 		}

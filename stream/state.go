@@ -3,7 +3,6 @@ package stream
 import (
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
-	"millrace/stream/internal/entries"
 	"millrace/stream/internal/feed"
 	"millrace/stream/internal/inspect"
 	"millrace/stream/internal/store"
@@ -16,9 +15,6 @@ type State = store.State
 
 // Notes are what the reads on one view share about streams.
 type Notes = store.Notes
-
-// MaxListBuf is the size of the largest reply whose memory Notes keep for the next read.
-const MaxListBuf = entries.MaxListBuf
 
 // PauseMirrors pauses the mirrors of the shard that begins at firstSlot, and returns their names. No node may use that state.
 func PauseMirrors(b kv.Batch, firstSlot uint16) (paused []string, err error) {

@@ -103,6 +103,14 @@ func (tx *Tx) Room(most int) int {
 	return min(min(most, tx.replyRoom())/ReplyUnit, max(tx.Budget-tx.Spent, 0)) * ReplyUnit
 }
 
+// ListRoom is Room for the lists that grow in tx.Lists, which has a bound of its own in place of Within.
+func (tx *Tx) ListRoom(most int) int {
+	if tx.Lists == nil {
+		return tx.Room(most)
+	}
+	return min(most, tx.Lists.Most)
+}
+
 // roomShares is how many shares ShareOfRoom makes.
 const roomShares = 8
 

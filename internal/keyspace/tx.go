@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/format/changes"
 	"millrace/internal/format/database"
 	"millrace/internal/kv"
@@ -55,6 +56,9 @@ type Tx struct {
 	Within  int // bytes of memory that the replies of a read may take; zero: as many as its commands allow
 	Taken   int // bytes that they take; math.MaxInt if they would take more than Within
 	Scratch int // bytes of strings and tables that the commands of a read have used, whatever they answer
+
+	// Lists lends the memory for the long lists in the reply to a single read. It is nil in all other calls.
+	Lists *replybuf.Builder
 
 	Memory  Memory // of an EXEC or a script; see memory.go
 	Written Written

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv"
 	"millrace/node/placement"
 	"millrace/resp"
@@ -17,7 +18,7 @@ type metaMachine struct {
 }
 
 // ReadWithin implements shard.Querier. It counts no memory, because no reply is larger than the map.
-func (m metaMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, _ int) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
+func (m metaMachine) ReadWithin(v kv.Reader, nowMS int64, cmds [][][]byte, _ int, _ *replybuf.Builder) (replies []resp.Value, refusal *resp.Value, taken int, err error) {
 	replies, refusal, err = m.Read(v, nowMS, cmds)
 	return replies, refusal, 0, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -38,6 +39,10 @@ const maxOpenFiles = 1000
 
 // flushFileBytes is the size of the tables that a flush writes, each with its blob file.
 const flushFileBytes = 8 << 20
+
+// blockBytes is the size of the blocks of tables and blob files, before compression. A block is what Pebble reads, checks
+// and caches at once. With its default of 4 KiB, a stream that grew an entry at a time costs a system call for every few entries.
+const blockBytes = 16 << 10
 
 // steadyMemTables is the number of memtables that a database under writes holds: one
 // that is being filled, and one that is being flushed or waits to be filled next.
@@ -179,6 +184,12 @@ func (o *Options) pebbleOptions(fail func(error), opened func() bool) *pebble.Op
 			return 1, max(2, runtime.GOMAXPROCS(0)/2)
 		},
 	}
+	for i := range p.Levels {
+		p.Levels[i].BlockSize = blockBytes
+	}
+	// The kernel reads ahead instead; see tableFS. Pebble would start anew with each iterator, and so with each page of a replay.
+	p.Local.ReadaheadConfig = objstorageprovider.NewReadaheadConfig()
+	p.Local.ReadaheadConfig.Set(objstorageprovider.FadviseSequential, objstorageprovider.NoReadahead)
 	p.Logger = pebbleLogger{log: o.Logger, fail: fail}
 	p.EventListener = o.eventListener(fail, opened)
 	if o.Tune != nil {

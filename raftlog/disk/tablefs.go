@@ -3,6 +3,7 @@ package disk
 import (
 	"bufio"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // tableFS writes tables in large pieces. Pebble alone writes 4 KiB with each system call, and the kernel
-// then allocates each page of its cache by itself.
+// then allocates each page of its cache by itself. It also lets the kernel read ahead in tables and blob files.
 type tableFS struct{ vfs.FS }
 
 const tableSuffix = ".sst"
@@ -26,6 +27,13 @@ func (t tableFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 		return f, err
 	}
 	return newTableFile(f), nil
+}
+
+// Open leaves out the advice that reads are random, which Pebble gives for each table and blob file. The kernel then notices
+// when reads follow each other, also if they come from different iterators.
+func (t tableFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	isRandom := func(o vfs.OpenOption) bool { return o == vfs.RandomReadsOption }
+	return t.FS.Open(name, slices.DeleteFunc(slices.Clone(opts), isRandom)...)
 }
 
 func (t tableFS) Unwrap() vfs.FS { return t.FS }

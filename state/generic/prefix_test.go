@@ -166,7 +166,7 @@ func TestKeysAmongAMillion(t *testing.T) {
 	changeJobs(r, "MSET", 101_000)
 	for _, pattern := range []string{"job:*x", "*x"} {
 		for _, within := range []int{512 << 10, 64 << 20} {
-			replies, _, taken, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{inDatabase(1, "_KEYS", pattern, "200000")}, within)
+			replies, _, taken, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, [][][]byte{inDatabase(1, "_KEYS", pattern, "200000")}, within, nil)
 			if ended := taken == math.MaxInt; err != nil || ended != (within < 1<<20) || !ended && replies[0].IsErr() {
 				t.Errorf("%s within %d bytes: %v, %d bytes, error %v", pattern, within, replies, taken, err)
 			}

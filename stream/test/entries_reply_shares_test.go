@@ -106,7 +106,7 @@ func readAfterWait(r *statetest.Rig, line string) resp.Value {
 	if !strings.Contains(line, "BLOCK") {
 		return r.Do(line)
 	}
-	v, err := r.State.Block(statetest.Argv(strings.Fields(line)...)).Read(r.Reader(), r.NowMS)
+	v, err := r.State.Block(statetest.Argv(strings.Fields(line)...)).Read(r.Reader(), r.NowMS, nil)
 	if err != nil {
 		r.T.Fatal(err)
 	}

@@ -221,7 +221,7 @@ func TestBlockedCallsSeeRedirects(t *testing.T) {
 		t.Helper()
 		names, _ := r.State.Touched()
 		touched := slices.ContainsFunc(names, func(name []byte) bool { return string(name) == string(b.Keys()[0]) })
-		if v, err := b.Read(r.Reader(), r.NowMS); !touched || !ready(b) || err != nil || showRedirect(v) != want {
+		if v, err := b.Read(r.Reader(), r.NowMS, nil); !touched || !ready(b) || err != nil || showRedirect(v) != want {
 			t.Errorf("touched %v, ready %v, reply %v, %v; want %s", touched, ready(b), v, err, want)
 		}
 	}

@@ -71,7 +71,7 @@ func (r *gapReader) iter(source pebble.Reader, lo, hi []byte) (kv.Iterator, erro
 	hash, place := r.index.suspect(lo)
 	skip := r.known.share().within(lo, hi)
 	if len(skip) == 0 && place.Load() != hash {
-		return &watchedIter{plain, hash, place}, nil
+		return &watchedIter{Iterator: plain, hash: hash, place: place}, nil
 	}
 	it := &gapIter{reader: r, sets: r.sets}
 	it.init(nil, lo, hi, skip)
@@ -82,15 +82,18 @@ func (r *gapReader) iter(source pebble.Reader, lo, hi []byte) (kv.Iterator, erro
 // watchedIter is Pebble's iterator. It makes its value a suspect if it passes many tombstones.
 type watchedIter struct {
 	*pebble.Iterator
-	hash  uint32
-	place *atomic.Uint32
+	hash   uint32
+	place  *atomic.Uint32
+	values pebblekv.Values
 }
+
+func (it *watchedIter) Value() []byte { return it.values.Of(it.Iterator) }
 
 func (it *watchedIter) Close() error {
 	if passed(it.Iterator) >= gapSteps {
 		it.place.Store(it.hash)
 	}
-	return it.Iterator.Close()
+	return it.values.Close(it.Iterator)
 }
 
 // gapIter jumps over the known gaps, and finds new ones.

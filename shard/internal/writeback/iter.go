@@ -171,7 +171,7 @@ func (it *mergedIter) Value() []byte {
 	if it.atWrite {
 		return it.value
 	}
-	return it.stored.it.Value()
+	return it.stored.values.Of(it.stored.it)
 }
 
 func (it *mergedIter) Error() error { return it.stored.error() }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/internal/kv/pebblekv"
 )
 
 const (
@@ -22,11 +24,12 @@ type storedIter struct {
 	lo, hi []byte // a nil hi is no bound
 	skip   spans
 
-	it    *pebble.Iterator
-	piece int    // the one to which it is bounded
-	end   []byte // of that piece
-	valid bool
-	err   error
+	it     *pebble.Iterator
+	values pebblekv.Values
+	piece  int    // the one to which it is bounded
+	end    []byte // of that piece
+	valid  bool
+	err    error
 
 	learns  bool
 	entered int    // pieces so far
@@ -238,5 +241,5 @@ func (s *storedIter) close() error {
 	if s.it == nil {
 		return s.err
 	}
-	return s.it.Close()
+	return s.values.Close(s.it)
 }

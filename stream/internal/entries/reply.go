@@ -3,7 +3,6 @@ package entries
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"millrace/internal/keyspace"
 	"millrace/resp"
@@ -51,55 +50,6 @@ func replyElems(raw []byte, head int) ([]resp.Value, error) {
 		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
 	return elems, nil
-}
-
-// entryList is a reply [[id, [field, value, …]], …] that is encoded while it grows. As Values, an
-// entry of one field would take two allocations and three times the memory.
-type entryList struct {
-	N        int // entries
-	B        []byte
-	expected uint64 // most entries that may come; zero: unknown
-	ahead    uint64 // most bytes to reserve for them
-}
-
-// These bound the memory that one list, and all lists of a reply, reserve for entries to come. Those may never come, because a
-// stream ends or reaches its share of the reply.
-const (
-	listAhead  = 64 << 10
-	replyAhead = 1 << 20
-)
-
-// MaxListBuf bounds the memory that reads on a view leave to later ones.
-const MaxListBuf = 64 << 10
-
-// newList returns one of so many lists of a reply. At most expected entries will be added to it; zero: it is not known.
-func newList(tx *store.Tx, expected uint64, lists int) entryList {
-	l := entryList{B: tx.ListBuf[:0], expected: expected, ahead: uint64(min(listAhead, replyAhead/lists))}
-	tx.ListBuf = nil
-	return l
-}
-
-// keepList leaves the memory of l to the next command on the view. By then the reply was encoded.
-func keepList(tx *store.Tx, l *entryList) {
-	if tx.Notes != nil && cap(l.B) <= MaxListBuf {
-		tx.Notes.ListBuf = l.B
-	}
-}
-
-// Reply returns the list as a reply, which shares its memory.
-func (l *entryList) Reply() resp.Value { return resp.Encoded(l.N, l.B) }
-
-// Add appends the entry id with the value raw, which it copies.
-func (l *entryList) Add(id streamid.ID, raw []byte) error {
-	b, err := AppendEntryReply(resp.AppendArrayLen(l.B, 2), id, raw)
-	if err != nil {
-		return err
-	}
-	if l.N++; l.N == 8 && l.expected > 8 { // the others are probably as long as these
-		b = slices.Grow(b, int(min(uint64(len(b))*(l.expected-8)/7, l.ahead)))
-	}
-	l.B = b
-	return nil
 }
 
 // AppendEntryReply appends the two elements of an entry's reply: the ID, and the array of fields and values.

@@ -71,7 +71,7 @@ func runRange(tx *store.Tx, argv [][]byte, reverse bool) (resp.Value, error) {
 // is below one. It returns a refusal when they exceed keyspace.MaxReplyMemory.
 func ReadEntries(tx *store.Tx, h *store.Head, start, end streamid.ID, count int64, reverse bool) (resp.Value, error) {
 	list := newList(tx, min(uint64(max(count, 0)), h.Length), 1)
-	most := tx.Room(keyspace.MaxReplyMemory)
+	most := tx.ListRoom(keyspace.MaxReplyMemory)
 	err := tx.EachEntry(h, start, end, reverse, func(id streamid.ID, raw []byte) (bool, error) {
 		if err := list.Add(id, raw); err != nil {
 			return false, err
@@ -81,6 +81,5 @@ func ReadEntries(tx *store.Tx, h *store.Head, start, end streamid.ID, count int6
 		}
 		return count < 1 || int64(list.N) < count, nil
 	})
-	keepList(tx, &list)
 	return SizedReply(tx, list.Reply(), err)
 }

@@ -56,6 +56,14 @@ func readRoom(tx *store.Tx) int {
 	return tx.ShareOfRoom(protocol.MaxReadBytes)
 }
 
+// listRoom is readRoom for a reply of plain lists.
+func listRoom(tx *store.Tx) int {
+	if tx.Lists != nil {
+		return tx.ListRoom(protocol.MaxReadBytes)
+	}
+	return readRoom(tx)
+}
+
 // readSize returns the lower of MAXSIZE and _ROOM, or zero if a has neither.
 func readSize(a *command.Read) int64 {
 	return min(cmp.Or(a.MaxSize, a.Room), cmp.Or(a.Room, a.MaxSize))
@@ -80,7 +88,7 @@ func ServeXRead(tx *store.Tx, a *command.Read) (resp.Value, error) {
 		return keyspace.Refused(refusal, err)
 	}
 	// At least one entry is answered, because a null reply would say that there is none.
-	limit := protocol.ReadLimit{MaxCount: a.MaxCount, MaxSize: readSize(a), Memory: max(readRoom(tx)-1, 0)}
+	limit := protocol.ReadLimit{MaxCount: a.MaxCount, MaxSize: readSize(a), Memory: max(listRoom(tx)-1, 0)}
 	order := orderOfReads(tx, a, reads)
 	err = order.Each(&limit, func(i int) error {
 		r := &reads[i]
@@ -92,12 +100,11 @@ func ServeXRead(tx *store.Tx, a *command.Read) (resp.Value, error) {
 		return listEntries(tx, r, a.Count, &limit)
 	})
 	if err != nil {
-		return resp.Value{}, err
+		return SizedReply(tx, resp.Value{}, err)
 	}
 	var reply []resp.Value
 	for i := range reads {
 		if r := &reads[i]; r.begun {
-			keepList(tx, &r.list)
 			tx.Served(a.Keys[i], len(a.Keys))
 			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), r.list.Reply())
 		}

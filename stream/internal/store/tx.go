@@ -73,7 +73,6 @@ type Tx struct {
 
 	changedGaps map[string]Gaps // by key, until Tx.storeGaps; nil: none
 
-	ListBuf    []byte     // for the next entries.entryList of a read; nil: it is taken, or there is none
 	closedIter *EntryIter // for the next Tx.EntryIter; nil: it is taken, or there is none
 	unsettled  []*Head    // heads to settle when the command ends; see Tx.Unsettle
 	emptied    [][]byte   // keys of holes to delete when the command ends; see Tx.dropEmptied
@@ -87,7 +86,6 @@ type Tx struct {
 type Notes struct {
 	// Decoded counts the groups and consumers that the reads have decoded, as State.decoded does.
 	Decoded int
-	ListBuf []byte // memory of a list of entries, which the next command may use; see entries.keepList
 }
 
 // Reset prepares tx for a new call, and keeps only its buffers. A write has a State. A read may have the notes of its view.
@@ -104,9 +102,7 @@ func (tx *Tx) Reset(s *State, n *Notes) {
 		tx.UseCaches(s)
 		tx.unsettled, tx.loosened, tx.searches, tx.Ruled = unsettled[:0], loosened[:0], searches[:0], ruled[:0]
 	}
-	if n != nil {
-		tx.Notes, tx.ListBuf, n.ListBuf = n, n.ListBuf, nil
-	}
+	tx.Notes = n
 }
 
 // UseCaches lets a read see the keys and groups that s has in memory. Only the owner of s may call it.
