@@ -19,9 +19,14 @@ type bench struct {
 	dir     string
 	began   time.Time
 	systems []*system // Millrace is the first
+
+	histories []*history // at most one for each system and number of nodes
 }
 
 func (b *bench) close() {
+	for _, h := range b.histories {
+		h.close()
+	}
 	for _, s := range b.systems {
 		s.close()
 	}
@@ -215,6 +220,9 @@ func (b *bench) settleWithin(ctx context.Context, limit time.Duration, pids ...i
 	pids = slices.Clone(pids)
 	for _, s := range b.systems {
 		pids = append(pids, s.pids...)
+	}
+	for _, h := range b.histories {
+		pids = append(pids, h.pids...)
 	}
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
 		before, began := used(pids), time.Now()

@@ -14,6 +14,8 @@
 //
 // The rows of steady.go and app.go measure streams in their steady state: at their cap, or created and deleted all the time.
 //
+// The rows of history.go replay streams that exceed the block cache. They have servers of their own, and rows of the same shape share one fill.
+//
 // The rows of asynq.go and bull.go measure whole jobs of a framework. A turn fails unless each of its jobs was done exactly once.
 //
 // The rows of failover.go kill or suspend a leader, and measure how long writes stop. Redis gets sentinels for them.
@@ -24,5 +26,5 @@
 //
 // The load generator shares the processors with the servers. So it builds requests before
 // the clock starts and then renews only their values. It parses only the replies that the
-// next request depends on.
+// next request depends on, and those of a replay.
 package main

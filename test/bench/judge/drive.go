@@ -27,7 +27,7 @@ type sample struct {
 	CPUUS float64 `json:"cpu_us,omitempty"` // processor time of all server processes for each operation, with KernelUS
 	// KernelUS is the part of CPUUS that the kernel's threads have used.
 	KernelUS float64 `json:"kernel_us,omitempty"`
-	// Rate is the number of operations in a second. Only the rows whose Value is CPUUS have it.
+	// Rate is the number of operations in a second. Only the rows whose Value is CPUUS have it, and row history-appends for its replay.
 	Rate float64 `json:"rate,omitempty"`
 	// Fsyncs is the p50 in bare fsyncs of the same turn. Only row alone has it.
 	Fsyncs float64 `json:"fsyncs,omitempty"`

@@ -99,6 +99,18 @@ func delivered(ids [][]byte, reply []byte, each func(value []byte)) ([][]byte, e
 		return ids, errMalformed
 	}
 	t.Bulk()
+	if t.Bad || len(t.B) == 0 {
+		return ids, errMalformed
+	}
+	return listed(ids, t.B, each)
+}
+
+// listed is delivered for a list of entries, such as the reply to XRANGE.
+func listed(ids [][]byte, reply []byte, each func(value []byte)) ([][]byte, error) {
+	if reply[0] != '*' {
+		return ids, fmt.Errorf("the server answered %s", bytes.TrimSpace(reply))
+	}
+	t := wire.Tokens{B: reply}
 	for range t.Array() {
 		t.Array()
 		// Reuse the memory of an ID that an earlier call has appended.

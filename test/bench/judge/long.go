@@ -49,8 +49,8 @@ func longRow(key, title string, l longLoad) row {
 }
 
 // startLike starts new servers of the same kind and binary as a running system, with their files below dir.
-// The caller closes the result unless it is nil, also after an error.
-func (b *bench) startLike(ctx context.Context, like *system, dir string, single bool) (*system, error) {
+// Nodes of Millrace also get args. The caller closes the result unless it is nil, also after an error.
+func (b *bench) startLike(ctx context.Context, like *system, dir string, single bool, args ...string) (*system, error) {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (b *bench) startLike(ctx context.Context, like *system, dir string, single 
 	if single {
 		nodes = 1
 	}
-	s, err := startMillrace(filepath.Join(dir, "nodes"), nodes, like.privileged, b.serverArgs()...)
+	s, err := startMillrace(filepath.Join(dir, "nodes"), nodes, like.privileged, append(b.serverArgs(), args...)...)
 	if err != nil {
 		return nil, err
 	}

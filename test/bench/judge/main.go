@@ -22,6 +22,7 @@ type options struct {
 	memory   int64         // bytes of entries that row memory writes
 	long     time.Duration // of the only turn of each long row
 	replay   int64         // bytes of the stream that row replay reads
+	history  int64         // bytes of the values that a row of history.go reads
 	waiting  int           // jobs that wait in row bullmq-waiting
 	profiles string        // directory for CPU profiles; empty for none
 	only     string        // keys of rows
@@ -49,9 +50,10 @@ func main() {
 	flag.Int64Var(&o.memory, "memory-bytes", 5<<30, "bytes of entries that row memory writes")
 	flag.DurationVar(&o.long, "long", time.Minute, "length of the only turn of the rows 1k, 1k-single, 1k-hot, 16k and replay, of both loads of row tier-xadd, of the stall of row tier-stall, and of all three clusters of the rows nodes and nodes-deep")
 	flag.Int64Var(&o.replay, "replay-bytes", 1<<30, "bytes of the stream that row replay reads; a node has 512 MiB of memory. Row tier-size has as many cold bytes, and row tier-scan a quarter")
+	flag.Int64Var(&o.history, "history-bytes", 256<<20, "bytes of the values that the rows history-* read; a node has twice as much memory. Row history-appends reads ten times as many, and its node has this much memory. No node has less than 64 MiB")
 	flag.IntVar(&o.waiting, "waiting", 1_000_000, "jobs that wait in row bullmq-waiting")
 	flag.StringVar(&o.profiles, "profiles", "", "`directory` for a CPU profile of each node of Millrace in each row, from its last turn")
-	flag.StringVar(&o.only, "only", "", "rows, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")
+	flag.StringVar(&o.only, "only", "", "rows or patterns such as history-*, separated by commas: "+strings.Join(rowKeys(), ", ")+" (default all)")
 	flag.StringVar(&o.peers, "peers", strings.Join(systemKeys, ","), "systems to compare with Millrace")
 	flag.StringVar(&o.server, "server", "", "`binary` of Millrace (default built from this tree)")
 	flag.StringVar(&o.before, "before", "", "another `binary` of Millrace, such as one without a change, which takes part as a system of its own; several are separated by commas")
@@ -68,7 +70,7 @@ func main() {
 	flag.Parse()
 	if o.quick {
 		o.rounds, o.duration, o.memory = 1, 1500*time.Millisecond, 256<<20
-		o.long, o.replay = 3*time.Second, 16<<20
+		o.long, o.replay, o.history = 3*time.Second, 16<<20, 64<<20
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -33,20 +33,25 @@ func natsWriterAt(ctx context.Context, addr, stream string, depth, size int) (la
 	values := wire.NewNoise()
 	return lane{close: c.close, step: func() (int, error) {
 		renew(values, batch, ends, size)
-		if err := c.send(batch); err != nil {
-			return 0, err
-		}
-		for range depth {
-			m, err := c.next()
-			if err != nil {
-				return 0, err
-			}
-			if !bytes.HasPrefix(m.body, []byte(`{"stream":`)) {
-				return 0, fmt.Errorf("a message was answered with %q", m.body)
-			}
-		}
-		return depth, nil
+		return depth, c.store(batch, depth)
 	}}, nil
+}
+
+// store sends a batch of n messages for streams, and waits for the confirmations of all.
+func (c *natsConn) store(batch []byte, n int) error {
+	if err := c.send(batch); err != nil {
+		return err
+	}
+	for range n {
+		m, err := c.next()
+		if err != nil {
+			return err
+		}
+		if !bytes.HasPrefix(m.body, []byte(`{"stream":`)) {
+			return fmt.Errorf("a message was answered with %q", m.body)
+		}
+	}
+	return nil
 }
 
 // natsWriters returns connections that each publish to one of the streams.

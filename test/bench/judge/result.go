@@ -117,7 +117,7 @@ func (r *result) write(w io.Writer, out string) error {
 		fmt.Fprintln(w, "Processor time lacks the kernel's threads, because they cannot be seen here.")
 	}
 	fmt.Fprintf(w, "\n## Figures\n\n%s", r.figures())
-	fmt.Fprint(w, r.longTable(), r.pairTable(), r.coldTable(), r.clusterTable())
+	fmt.Fprint(w, r.longTable(), r.historyTable(), r.pairTable(), r.coldTable(), r.clusterTable())
 	fmt.Fprintf(w, "\n## Latency in ms, p50 / p99\n\n%s", r.latencies())
 	for _, m := range r.Rows {
 		for _, s := range r.Systems {

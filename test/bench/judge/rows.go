@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -142,7 +143,7 @@ func costOf(turn turnFunc) turnFunc {
 
 // rows are in the order in which they run. Idle servers are measured first, because later
 // they may still clean up.
-var rows = []row{
+var rows = append([]row{
 	{
 		key: "idle", title: "no clients: processor use of all servers", unit: "% of a core", less: true,
 		load: everywhere(load{turn: idleTurn}, load{turn: idleTurn}),
@@ -273,7 +274,7 @@ var rows = []row{
 	longRow("1k-hot", "XADD of 1 KiB to one stream, 16 clients, 32 in flight each", longLoad{size: 1 << 10, depth: 32, streams: 1}),
 	longRow("16k", "XADD of 16 KiB, 16 clients, 8 in flight each", longLoad{size: 16 << 10, depth: 8, streams: 16}),
 	longRow("replay", "one consumer replays a large stream beside XADDs of 1 KiB", longLoad{size: 1 << 10, depth: 32, streams: 16, replay: true}),
-}
+}, historyRows()...)
 
 func rowKeys() []string {
 	var keys []string
@@ -283,7 +284,13 @@ func rowKeys() []string {
 	return keys
 }
 
-// chosenRows returns the rows with the given keys, separated by commas, or all.
+// matches reports whether the key of the row fits a pattern of path.Match. A malformed pattern fits none.
+func (r *row) matches(pattern string) bool {
+	ok, _ := path.Match(pattern, r.key)
+	return ok
+}
+
+// chosenRows returns the rows with the given keys or patterns, separated by commas, or all.
 func chosenRows(only string, quick, single bool) ([]*row, error) {
 	var chosen []*row
 	keys := list(only)
@@ -293,13 +300,14 @@ func chosenRows(only string, quick, single bool) ([]*row, error) {
 		if named && impossible {
 			return nil, fmt.Errorf("row %s needs several nodes, so it cannot run with -single", r.key)
 		}
-		byDefault := len(keys) == 0 && !impossible && !(quick && r.slow)
-		if named || byDefault {
+		matched := slices.ContainsFunc(keys, r.matches)
+		byDefault := len(keys) == 0 && !(quick && r.slow)
+		if !impossible && (matched || byDefault) {
 			chosen = append(chosen, r)
 		}
 	}
 	for _, k := range keys {
-		if !slices.Contains(rowKeys(), k) {
+		if !slices.ContainsFunc(rows, func(r row) bool { return r.matches(k) }) {
 			return nil, fmt.Errorf("there is no row %q, only %s", k, strings.Join(rowKeys(), ", "))
 		}
 	}
