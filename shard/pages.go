@@ -14,8 +14,12 @@ import (
 //   - If the node allows it, the read goes on, and has read nothing twice.
 //   - Otherwise it drops its list, and runs again among the [LargeReads], which wait for memory.
 
-// pageShare says how much of the clients' memory the pages may take while they are being made: one part in so many.
-const pageShare = 8
+const (
+	// pageShare says how much of the clients' memory the pages may take while they are being made: one part in so many.
+	pageShare = 8
+	// freeBytes are what a read may take without asking, in buffers of up to sizes.Bulk. An XREAD has a list for each stream.
+	freeBytes = 4 * sizes.Bulk
+)
 
 // A replyMaker makes the replies of the reads that one goroutine runs, one at a time.
 type replyMaker struct {
@@ -35,20 +39,31 @@ func (l *LargeReads) newMaker(most int, hasTurn bool) *replyMaker {
 }
 
 // Allow implements replybuf.Limit.
-func (m *replyMaker) Allow(bytes int) bool {
-	if bytes <= max(sizes.Bulk, m.counted) {
+func (m *replyMaker) Allow(bytes, lent int) bool {
+	all := bytes + lent
+	isSmall := bytes <= sizes.Bulk && all <= freeBytes
+	if isSmall || all <= m.counted {
 		return true
 	}
-	l, more := m.node, int64(bytes-m.counted)
-	fits := l.making.Add(more) <= l.clients.Limit()/pageShare && bytes <= replybuf.MostBytes
-	mustWait := l.busy() || l.throttle.On()
-	if m.hasTurn || fits && !mustWait {
-		m.counted = bytes
+	l, more := m.node, int64(all-m.counted)
+	making := l.making.Add(more)
+	fits := making <= l.clients.Limit()/pageShare && bytes <= replybuf.MostBytes
+	if m.hasTurn || (fits && !l.takeTurns()) {
+		m.counted = all
 		return true
 	}
 	l.making.Add(-more)
 	return false
 }
+
+// mustQueue reports whether the present reply, which takes so many bytes of memory, has to be made again among the large reads.
+func (m *replyMaker) mustQueue(taken int) bool {
+	const most = sizes.Bulk / 2 // beyond it, a reply that is no list may have ended early
+	return taken-m.Lent() > most || (taken > most && m.node.takeTurns())
+}
+
+// takeTurns reports whether even pages wait for their turn, because memory is scarce or large replies have a rate.
+func (l *LargeReads) takeTurns() bool { return l.busy() || l.throttle.On() }
 
 // settle ends the present reply. If it was encoded, its memory now counts for whoever has got it.
 func (m *replyMaker) settle() {

@@ -371,8 +371,7 @@ func (r *reads) runRead(p *pendingRead, v kv.Reader, nowMS int64, maker *replyMa
 }
 
 // runCommands runs the commands of c in order, until they have taken Timing.Reading or answered sizes.Batch. fits is false if
-// the first reply needs too much of sizes.Bulk beside its lists, or if the node has no room for these. That reply is dropped,
-// and the read runs again among the large reads of the node.
+// the first reply was dropped, and must be made again among the large reads of the node.
 func (r *reads) runCommands(v kv.Reader, nowMS int64, c *call.Call, maker *replyMaker) (res call.Result, fits bool) {
 	laps := r.watch.laps()
 	until := laps.atNS + int64(r.cfg.Timing.Reading)
@@ -384,7 +383,7 @@ func (r *reads) runCommands(v kv.Reader, nowMS int64, c *call.Call, maker *reply
 		rest = rest[len(cmds):]
 		val, taken, err := r.views.read(v, nowMS, cmds, c.Multi, sizes.Bulk, &maker.Builder)
 		timing.Report(c.Tag, len(ends), laps.next())
-		tooLarge := taken-maker.Lent() > sizes.Bulk/2 // an XREAD with a filter may have ended its reply early
+		tooLarge := maker.mustQueue(taken)
 		if len(ends) > 0 && (missIn(err) != nil || tooLarge) {
 			break // it comes again as the first of a call
 		}

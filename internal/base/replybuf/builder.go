@@ -17,8 +17,8 @@ const (
 
 // A Limit bounds the memory of a Builder.
 type Limit interface {
-	// Allow reports whether the Builder may have so many bytes in all. It is asked before each Buffer.
-	Allow(bytes int) bool
+	// Allow reports whether the Builder may take a further Buffer of so many bytes, beside those that it has lent.
+	Allow(bytes, lent int) bool
 }
 
 // A Builder makes one reply at a time in reused memory. One goroutine owns it, and the zero value is ready.
@@ -41,7 +41,7 @@ func (b *Builder) Grow(list []byte, need, likely int) (_ []byte, ok bool) {
 	}
 	kept := headBytes + len(list)
 	for more := likely; ; more = max(more/2, need) {
-		if b.Limit == nil || b.Limit.Allow(b.bytes+kept+more) {
+		if b.Limit == nil || b.Limit.Allow(kept+more, b.bytes) {
 			return append(b.lend(kept + more)[headBytes:headBytes], list...), true
 		}
 		// Smaller steps would copy the list so often that its time grew with the square of its length.

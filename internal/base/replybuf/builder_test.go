@@ -14,7 +14,7 @@ func (t *taker) Take(b *Buffer) { t.b = b }
 
 type limit int
 
-func (l limit) Allow(bytes int) bool { return bytes <= int(l) }
+func (l limit) Allow(bytes, lent int) bool { return bytes+lent <= int(l) }
 
 func TestClasses(t *testing.T) {
 	lastClass, lastSize := 0, leastBytes
