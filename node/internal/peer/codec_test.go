@@ -460,7 +460,7 @@ func TestSendQueue(t *testing.T) {
 	q.cut()
 	q.cut()
 	q.cut()
-	if cap(q.in) > keepBuffer || cap(q.out) > keepBuffer {
-		t.Errorf("a large buffer was kept: %d, %d", cap(q.in), cap(q.out))
+	if cap(q.in.frames) > keepBuffer || cap(q.out.frames) > keepBuffer {
+		t.Errorf("a large buffer was kept: %d, %d", cap(q.in.frames), cap(q.out.frames))
 	}
 }

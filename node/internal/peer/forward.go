@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/protocol/call"
 )
 
@@ -18,13 +19,13 @@ func (c *conn) submit(calls []*call.Call) {
 		err  error
 	}
 	var out []refused
-	var large map[*call.Call][]byte // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
+	var large map[*call.Call]frameBuffer // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
 	for _, cl := range calls {
 		if f := callFrame(cl); f.size > partSize && f.size <= maxCallPayload {
 			if large == nil {
-				large = map[*call.Call][]byte{}
+				large = map[*call.Call]frameBuffer{}
 			}
-			large[cl] = f.encode(takeBuffer(frameSize + f.size))
+			large[cl] = f.encodeAlone()
 		}
 	}
 	c.mu.Lock()
@@ -52,8 +53,8 @@ func callFrame(cl *call.Call) outFrame {
 	return outFrame{typ: typeCall, shard: cl.Shard, size: callSize(cl), payload: func(b []byte) []byte { return appendCall(b, cl) }}
 }
 
-// queueCall queues one call, or returns why it cannot be queued. encoded is its frame, or nil. The caller holds mu.
-func (c *conn) queueCall(cl *call.Call, encoded []byte) error {
+// queueCall queues one call, or returns why it cannot be queued. encoded may have its frame. The caller holds mu.
+func (c *conn) queueCall(cl *call.Call, encoded frameBuffer) error {
 	f := callFrame(cl)
 	if f.size > maxCallPayload {
 		return fmt.Errorf("%w: %d bytes", call.ErrTooLarge, f.size)
@@ -114,6 +115,11 @@ func (c *conn) onReply(f frame) error {
 	}
 	c.answerLeave()
 	c.mu.Unlock()
+	taker, wantsBuffer := cl.Tag.(replybuf.Taker)
+	if arrived := f.payload; wantsBuffer && !f.owned && len(arrived) > arenaBytes/8 {
+		f.own(len(arrived))
+		f.payload = append(f.payload, arrived...)
+	}
 	var res call.Result
 	var err error
 	payload := takeRunTimes(f.payload, cl)
@@ -124,6 +130,9 @@ func (c *conn) onReply(f frame) error {
 	}
 	if err != nil {
 		res = call.Result{Err: brokenCall(cl.Kind, false)}
+	}
+	if wantsBuffer && f.memory != nil && res.Err == nil {
+		taker.Take(f.memory)
 	}
 	cl.Done(res)
 	return err
@@ -160,15 +169,16 @@ func (c *conn) onCall(f frame) error {
 		payload = c.bytes.copy(payload)
 	}
 	in := &struct { // one allocation for both
-		call  call.Call
-		times runTimes
+		call call.Call
+		tag  incomingTag
 	}{call: call.Call{Shard: f.shard}}
 	cl := &in.call
 	if err := decodeCall(cl, payload, words); err != nil {
 		return err
 	}
+	cl.Tag = &in.tag
 	if !stays {
-		in.times.watch(cl)
+		in.tag.watch(cl)
 	}
 	request := f.request
 	c.mu.Lock()
@@ -192,7 +202,7 @@ func (c *conn) onCall(f frame) error {
 		c.inCalls++
 	}
 	c.mu.Unlock()
-	cl.Done = func(res call.Result) { c.answer(cl, request, &res) }
+	cl.Done = func(res call.Result) { c.answer(cl, &in.tag, request, &res) }
 	if len(c.arrived) == maxTogether || len(c.arrived) > 0 && c.arrived[0].Shard != cl.Shard {
 		c.handOver()
 	}
@@ -228,11 +238,12 @@ func (c *conn) fits(kind call.Kind, size int) bool {
 }
 
 // answer sends the handler's answer to the other node.
-func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
-	f := withRunTimes(replyFrame(cl.Shard, request, res), cl, res)
-	var large []byte // encoded before c is locked, because to copy up to 128 MiB would keep heartbeats waiting
-	if f.size > partSize && len(res.Reply) < maxReplyPayload {
-		large = f.encode(takeBuffer(frameSize + f.size))
+func (c *conn) answer(cl *call.Call, tag *incomingTag, request uint64, res *call.Result) {
+	defer tag.releaseReply()
+	f := tag.prefix(replyFrame(cl.Shard, request, res), res)
+	large := tag.frameInPlace(cl, res)
+	if large.memory == nil && f.size > partSize && len(res.Reply) < maxReplyPayload {
+		large = f.encodeAlone() // before c is locked, because to copy up to 128 MiB would keep heartbeats waiting
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,7 +265,8 @@ func (c *conn) answer(cl *call.Call, request uint64, res *call.Result) {
 			err = call.ErrTooLarge
 		}
 		f = replyFrame(cl.Shard, request, &call.Result{Err: fmt.Errorf("%w: a reply of %d bytes did not fit the connection", err, len(res.Reply))})
-		large = nil
+		large.release()
+		large = frameBuffer{}
 	}
 	c.sendEncoded(callQueue, f, large)
 }

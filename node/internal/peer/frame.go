@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/base/wire"
 	"millrace/shard/witness"
@@ -141,6 +142,7 @@ type frame struct {
 	request uint64
 	payload []byte
 	owned   bool
+	memory  *replybuf.Buffer // of an owned payload, if that is a reply
 }
 
 // appendHead writes the length and the head of a frame with so many bytes of payload.
@@ -221,7 +223,8 @@ func (fr *frameReader) next() (frame, error) {
 		return f, nil
 	}
 	fr.r += frameSize
-	f.payload, f.owned = make([]byte, n), true // at most maxInstall, because larger frames have parts
+	f.own(n) // at most maxInstall, because larger frames have parts
+	f.payload = f.payload[:n]
 	return f, fr.read(f.payload)
 }
 
@@ -269,9 +272,9 @@ func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 		if room > maxAppendBytes && have < room/16 {
 			room = max(2*have, have+n)
 		}
-		grown := make([]byte, have, room)
-		wire.Copy(grown, p.payload)
-		p.payload = grown
+		arrived := p.payload
+		p.own(room)
+		wire.Copy(p.payload[:have], arrived)
 	}
 	p.payload = p.payload[:have+n]
 	if err := fr.read(p.payload[have:]); err != nil {
@@ -281,7 +284,6 @@ func (fr *frameReader) part(p *partedFrame, n int) (frame, error) {
 		return frame{typ: typePart}, nil
 	}
 	f := p.frame
-	f.owned = true
 	*p = partedFrame{}
 	return f, nil
 }

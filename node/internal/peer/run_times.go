@@ -13,32 +13,31 @@ import (
 //
 //	| 254 | n u32 | n × micros u32 | the reply, with its own code |
 
-// runTimes is the timing.Recorder of a call from another node.
+// runTimes is the timing.Recorder of a call from another node. The zero value records nothing.
 type runTimes struct {
 	micros []atomic.Uint32  // by reply
 	one    [1]atomic.Uint32 // the array under micros for a single reply
 }
 
-// watch makes t the recorder of c.
+// watch makes t record the times of c.
 func (t *runTimes) watch(c *call.Call) {
 	t.micros = t.one[:]
 	if n := len(c.Cmds); n > 1 && !c.Multi {
 		t.micros = make([]atomic.Uint32, n)
 	}
-	c.Tag = t
 }
 
 // Ran implements timing.Recorder.
-func (t *runTimes) Ran(i int, micros uint32) { t.micros[i].Add(micros) }
-
-// withRunTimes returns the frame of a reply to c with the times that were recorded for c, if it has room for them.
-func withRunTimes(f outFrame, c *call.Call, res *call.Result) outFrame {
-	t, ok := c.Tag.(*runTimes)
-	if !ok {
-		return f
+func (t *runTimes) Ran(i int, micros uint32) {
+	if i < len(t.micros) {
+		t.micros[i].Add(micros)
 	}
+}
+
+// prefix returns f, which is the frame of the reply res, with the recorded times if it has room for them.
+func (t *runTimes) prefix(f outFrame, res *call.Result) outFrame {
 	size := f.size + 1 + 4 + 4*len(t.micros)
-	if size > maxReplyPayload {
+	if len(t.micros) == 0 || size > maxReplyPayload {
 		return f
 	}
 	return outFrame{typ: f.typ, shard: f.shard, request: f.request, size: size,

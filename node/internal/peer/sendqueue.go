@@ -37,8 +37,8 @@ const keepBuffer = sizes.Burst
 // in filled. After that, in and out change places. The connection's mutex guards all of it
 // except the bytes that cut has returned.
 type sendQueue struct {
-	in, out []byte
-	filled  [][]byte
+	in, out frameBuffer
+	filled  []frameBuffer
 	off     int    // out[:off] was handed to the socket
 	left    int    // bytes of a frame in out whose first part was handed to the socket
 	channel uint32 // of that frame's parts
@@ -54,41 +54,43 @@ func (q *sendQueue) waiting() int { return int(q.total - q.handed) }
 // append encodes f at the end of the queue. Only a small buffer grows, so that a long queue is never copied.
 func (q *sendQueue) append(f *outFrame) {
 	keep := max(keepBuffer, q.wide)
-	if len(q.in)+frameSize+f.size > max(cap(q.in), keep) {
-		q.startBuffer(takeBuffer(max(frameSize+f.size, keep)))
-	} else if need := len(q.in) + frameSize + f.size; need > cap(q.in) {
-		grown := append(takeBuffer(max(need, min(2*cap(q.in), keep), 4<<10)), q.in...)
-		releaseBuffer(q.in)
+	need := len(q.in.frames) + frameSize + f.size
+	if room := cap(q.in.frames); need > max(room, keep) {
+		q.startBuffer(newFrameBuffer(max(frameSize+f.size, keep)))
+	} else if need > room {
+		grown := newFrameBuffer(max(need, min(2*room, keep), 4<<10))
+		grown.frames = append(grown.frames, q.in.frames...)
+		q.in.release()
 		q.in = grown
 	}
-	start := len(q.in)
-	q.in = f.encode(q.in)
-	q.total += uint64(len(q.in) - start)
+	start := len(q.in.frames)
+	q.in.frames = f.encode(q.in.frames)
+	q.total += uint64(len(q.in.frames) - start)
 }
 
 // startBuffer makes b, which may hold whole frames, the last buffer of the queue.
-func (q *sendQueue) startBuffer(b []byte) {
-	if len(q.in) > 0 {
+func (q *sendQueue) startBuffer(b frameBuffer) {
+	if len(q.in.frames) > 0 {
 		q.filled = append(q.filled, q.in)
 	} else {
-		releaseBuffer(q.in)
+		q.in.release()
 	}
 	q.in = b
-	q.total += uint64(len(b))
+	q.total += uint64(len(b.frames))
 }
 
 // cut takes the next whole frames, as many as fit in a burst, or the next part of a large frame. The head
 // of a further part replaces the last bytes of the part before, which were sent. The bytes are valid until the next cut.
 func (q *sendQueue) cut() []byte {
-	if q.off == len(q.out) {
+	if q.off == len(q.out.frames) {
 		q.nextBuffer()
 	}
-	b, n := q.out[q.off:], 0
+	b, n := q.out.frames[q.off:], 0
 	switch {
 	case q.left > 0:
 		n = min(q.left, partSize)
 		q.left -= n
-		b = q.out[q.off-frameSize : q.off+n]
+		b = q.out.frames[q.off-frameSize : q.off+n]
 		appendHead(b[:0], typePart, q.channel, 0, n)
 	case len(b) <= max(burst, q.wide):
 		n = len(b)
@@ -111,16 +113,17 @@ func (q *sendQueue) cut() []byte {
 func (q *sendQueue) nextBuffer() {
 	q.off = 0
 	if len(q.filled) > 0 {
-		releaseBuffer(q.out)
+		q.out.release()
 		q.out = q.filled[0]
 		q.filled = slices.Delete(q.filled, 0, 1)
 		return
 	}
-	if cap(q.out) > max(keepBuffer, q.wide) {
-		releaseBuffer(q.out)
-		q.out = takeBuffer(keepBuffer)
+	if cap(q.out.frames) > max(keepBuffer, q.wide) {
+		q.out.release()
+		q.out = newFrameBuffer(keepBuffer)
 	}
-	q.in, q.out = q.out[:0], q.in
+	q.out.frames = q.out.frames[:0]
+	q.in, q.out = q.out, q.in
 }
 
 // outFrame is a frame to be sent.
@@ -182,13 +185,13 @@ func (c *conn) sendRaft(f outFrame) {
 	}
 }
 
-// sendEncoded is send for a large frame that was encoded before its request number was known. If encoded is nil, f is encoded now.
-func (c *conn) sendEncoded(queue int, f outFrame, encoded []byte) {
-	if encoded == nil {
+// sendEncoded is send for a large frame that was encoded before its request number was known. If encoded is the zero value, f is encoded now.
+func (c *conn) sendEncoded(queue int, f outFrame, encoded frameBuffer) {
+	if encoded.memory == nil {
 		c.send(queue, f)
 		return
 	}
-	appendHead(encoded[:0], f.typ, f.shard, f.request, len(encoded)-frameSize)
+	appendHead(encoded.frames[:0], f.typ, f.shard, f.request, len(encoded.frames)-frameSize)
 	c.queues[queue].startBuffer(encoded)
 	c.queued(queue, f.lazy)
 }

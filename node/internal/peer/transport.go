@@ -247,9 +247,9 @@ func (t *Transport) ask(id raft.ServerID, f outFrame, resp any) error {
 // sendRPC sends or queues the frame of an RPC, and returns its request number.
 func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 	queue := raftQueue
-	var large []byte // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
+	var large frameBuffer // encoded before c is locked, because to copy megabytes would keep heartbeats waiting
 	if hasParts(f.typ, f.size) {
-		queue, large = appendQueue, f.encode(takeBuffer(frameSize+f.size))
+		queue, large = appendQueue, f.encodeAlone()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -260,7 +260,7 @@ func (c *conn) sendRPC(f outFrame, w *pendingRPC) (uint64, error) {
 		return 0, fmt.Errorf("%w: %d", ErrQueueFull, c.queues[queue].waiting())
 	}
 	f.request = c.pending.add(pendingRequest{rpc: w})
-	if large != nil {
+	if large.memory != nil {
 		c.sendEncoded(queue, f, large)
 	} else {
 		c.sendRaft(f)
