@@ -171,6 +171,29 @@ func testFirstLook(t *testing.T) {
 	}
 }
 
+// A blocking read that finds a page at once gives its Buffer to the call.
+func TestFirstLookGivesBuffer(t *testing.T) { onFakeClock(t, testFirstLookGivesBuffer) }
+
+func testFirstLookGivesBuffer(t *testing.T) {
+	c := newStreamCluster(t, "a")
+	c.startAll()
+	l := c.leader()
+	for range 10 {
+		l.mustDo(t, call.Write, "XADD", "s", "*", "f", strings.Repeat("x", 10<<10))
+	}
+	read, done := newCall(call.Block, l.shard.lead.leads(), "XREAD", "BLOCK", "0", "STREAMS", "s", "0")
+	var memory replyMemory
+	read.Tag = &memory
+	l.shard.Submit(read)
+	res := <-done
+	if res.Err != nil || memory.buf == nil {
+		t.Fatalf("the call has got no buffer: %v", res.Err)
+	}
+	if _, ok := memory.buf.Widen(res.Reply, replybuf.FrameBytes); !ok {
+		t.Error("the reply is not in the buffer")
+	}
+}
+
 // countedReads is a state that counts its reads.
 type countedReads struct {
 	streamMachine

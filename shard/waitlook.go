@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
@@ -20,7 +21,14 @@ type verdict struct {
 	err     error  // may be a *cold.Miss
 	first   bool   // the command was run for the first time
 	pins    *pins  // the blocks of the look; judgeLocked passes them on or releases them
+	memory  replyMemory
 }
+
+// replyMemory keeps the Buffer of a verdict's reply. The call gets it only with its answer, because the call may end during the look.
+type replyMemory struct{ buf *replybuf.Buffer }
+
+// Take implements replybuf.Taker.
+func (m *replyMemory) Take(b *replybuf.Buffer) { m.buf = b }
 
 // look looks at waiters, all on one view.
 //
@@ -69,7 +77,7 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 // postponeLarge drops a large reply that has to wait for its turn.
 func (w *waits) postponeLarge(v *verdict) {
 	if len(v.reply) > sizes.Large && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
-		v.reply, v.later = nil, true
+		v.reply, v.memory, v.later = nil, replyMemory{}, true
 	}
 }
 
@@ -93,7 +101,9 @@ func (w *waits) lookByReading(v kv.Reader, nowMS int64, wt *waiter, first bool) 
 		val, out.err = w.views.readWaited(v, nowMS, wt.blocked, &maker.Builder)
 	}
 	if out.ready = out.err == nil && !val.IsNull(); out.ready {
-		out.reply = maker.Encode(nil, val, int(wt.call.Proto))
+		var memory replyMemory
+		out.reply = maker.Encode(&memory, val, int(wt.call.Proto))
+		out.memory = memory
 		w.meter.call(wt.call.Cmds)
 	}
 	return out
@@ -124,6 +134,9 @@ func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 	case wt.call.Kind == call.Wait:
 		w.finishLocked(out, wt, resp.AppendValue(nil, resp.OK, int(wt.call.Proto)), nil)
 	default:
+		if taker, ok := wt.call.Tag.(replybuf.Taker); ok && v.memory.buf != nil {
+			taker.Take(v.memory.buf)
+		}
 		w.finishLocked(out, wt, v.reply, nil)
 	}
 	v.pins.release()
