@@ -275,6 +275,9 @@ func (b *blockedRead) startJobs(until int64) {
 		return
 	}
 	p := b.q.c.pipe
+	if !b.Grouped { // the pages of earlier rounds must not pile up
+		delete(p.buffers, b.q)
+	}
 	p.start(b.jobs, b.limits(b.end))
 	b.since = b.r.now()
 	b.waitUntil(until)

@@ -116,6 +116,10 @@ func testReusedBuffers(t *testing.T) {
 	if backend.takers.Load() == 0 {
 		t.Error("no call has asked for a buffer")
 	}
+	g.wantNoHolds(t)
+}
+
+func (g *rig) wantNoHolds(t *testing.T) {
 	for _, c := range g.r.clients() {
 		c.pipe.locked(func() {
 			if n := len(c.pipe.buffers); n > 0 && c.pipe.head == nil {
@@ -123,6 +127,61 @@ func testReusedBuffers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The same holds for entries that a blocking read has found, and for those that are merged from shards or partitions.
+func TestReusedPages(t *testing.T) { onFakeClock(t, testReusedPages) }
+
+func testReusedPages(t *testing.T) {
+	const clients, entries, rounds = 3, 12, 10
+	backend := &buffering{cluster: newCluster(t, 3)}
+	g := startRig(t, backend.cluster, 0, func(c *Config) { c.Backend = carrier{backend} })
+	var all sync.WaitGroup
+	for n := range clients {
+		c, own := g.dial(), strings.NewReplacer("#", fmt.Sprint(n))
+		value := strings.Repeat(string(rune('A'+n)), 5000)
+		c.want(own.Replace("XPART CREATE p# 6 BY k"), "+OK")
+		for i := range entries {
+			for _, name := range []string{"p#", "{a}#", "{b}#", "{c}#"} {
+				c.do(fmt.Sprintf("XADD %s * k %d v %s", own.Replace(name), i, value))
+			}
+		}
+		reads := []struct {
+			line    string
+			streams int
+		}{
+			{"XREAD BLOCK 0 STREAMS {a}# 0", 1},
+			{"XREAD STREAMS {a}# {b}# {c}# 0 0 0", 3},
+			{"XREAD BLOCK 0 STREAMS {a}# {b}# {c}# 0 0 0", 3},
+			{"XRANGE p# - +", 1},
+			{"XREVRANGE p# + -", 1},
+			{"XREAD STREAMS p# 0", 1},
+			{"XREAD BLOCK 0 STREAMS {a}# p# {b}# 0 0 0", 3},
+		}
+		for _, r := range reads {
+			before := backend.takers.Load()
+			if c.do(own.Replace(r.line)); backend.takers.Load() == before {
+				t.Errorf("%s has not asked for a buffer", r.line)
+			}
+		}
+		leaver := g.dial()
+		all.Go(func() {
+			for _, r := range reads {
+				leaver.send(own.Replace(r.line))
+			}
+			leaver.nc.Close()
+			for i := range rounds * len(reads) {
+				r := reads[i%len(reads)]
+				c.send(own.Replace(r.line))
+				v, err := c.read()
+				if got := bytes.Count(resp.Encode(v, 2), []byte(value)); err != nil || got != r.streams*entries {
+					t.Errorf("client %d, %s: got %d of its values, %v", n, r.line, got, err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	g.wantNoHolds(t)
 }
 
 // A backend of another program may keep the replies that pass through it.

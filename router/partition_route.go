@@ -105,7 +105,9 @@ func (c *conn) toPartition(q *request, wrapped [][]byte, key int) {
 
 // runMerged runs a command over several partitions in the writer.
 func (q *request) runMerged(run merged.Func, l *partition.Layout, argv [][]byte) ([]byte, error) {
-	reply, err := run(&merged.Request{Cluster: requestCluster{q, forever}, Layout: l, Argv: argv, Proto: q.proto, MaxReplyBytes: q.c.r.outputHard()})
+	reply, err := run(&merged.Request{
+		Cluster: requestCluster{q, forever}, Layout: l, Argv: argv, Proto: q.proto, MaxReplyBytes: q.c.r.outputHard(), Concat: q.concat,
+	})
 	if errors.Is(err, call.ErrMoved) && !errors.Is(err, call.ErrInDoubt) {
 		return nil, rerouted(l.Name)
 	}

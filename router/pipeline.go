@@ -54,7 +54,7 @@ type pipeline struct {
 	dead       bool               // nothing is sent any more
 	calls      *dispatch.Pipeline // takes the jobs of the requests to their shards
 
-	buffers map[*request]*replybuf.Buffer // the holds of requests in the list; guarded by mu; see buffers.go
+	buffers map[*request][]*replybuf.Buffer // the holds of requests in the list; guarded by mu; see buffers.go
 }
 
 func newPipeline(b *budget, sock *socket.Socket, d *dispatch.Dispatcher, authed bool) *pipeline {

@@ -89,14 +89,18 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 			}
 		}
 		done = p.takeDone(done[:0])
-		held := p.takeBuffers(out.held[:0], done)
+		held := out.held[:0]
+		for _, q := range done {
+			if q.join == nil {
+				held = p.takeBuffer(held, q, q.reply)
+			}
+		}
 		w.routes.reopen(false)
 		p.mu.Unlock()
 		if len(done) == 0 {
 			continue
 		}
-		out = w.render(done, out.parts[:0])
-		out.held = held
+		out = w.render(done, output{parts: out.parts[:0], held: held})
 		clear(done)
 		if !deliver(&out) {
 			return false
@@ -106,14 +110,14 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 	}
 }
 
-// render returns the replies of done, which it appends to parts.
-func (w *writer) render(done []*request, parts [][]byte) output {
-	o := output{parts: parts}
+// render returns o with the replies of done.
+func (w *writer) render(done []*request, o output) output {
 	for _, q := range done {
 		o.freed += q.outBytes()
 		reply := q.reply
 		if q.join != nil {
 			reply = q.joined()
+			w.pipe.locked(func() { o.held = w.pipe.takeBuffer(o.held, q, reply) })
 		}
 		if !q.pushed {
 			w.observe(q, reply)

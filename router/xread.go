@@ -182,7 +182,7 @@ func (x *xread) calls(kind call.Kind, block bool) []fanout.Call {
 // each key, in the order of the arguments, or the null array if there are none.
 func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, error) {
 	found := make([][]byte, len(x.Keys))
-	n, size := 0, 0
+	n := 0
 	for p := range parts {
 		reply, err := answer(p)
 		if err != nil {
@@ -202,17 +202,13 @@ func (x *xread) merge(parts int, answer func(p int) ([]byte, error)) ([]byte, er
 				return nil, fanout.ErrShape
 			}
 			found[at[0]], at = pair, at[1:]
-			n, size = n+1, size+len(pair)
+			n++
 		}
 	}
 	if n == 0 {
 		return x.null(), nil
 	}
-	out := appendStreams(make([]byte, 0, size+16), n, x.q.proto)
-	for _, raw := range found {
-		out = append(out, raw...)
-	}
-	return out, nil
+	return x.q.concat(appendStreams(nil, n, x.q.proto), found), nil
 }
 
 // null returns the reply to a read that has found nothing.

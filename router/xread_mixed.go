@@ -94,6 +94,7 @@ func (m *mixedRead) read() ([]byte, error) {
 			}
 		}
 		m.pass.ready = shardOfKey{}
+		m.q.c.pipe.locked(func() { delete(m.q.c.pipe.buffers, m.q) }) // the pages of earlier tries must not pile up
 	}
 }
 
@@ -230,7 +231,7 @@ func (m *mixedRead) readEachSpan(spans []span) ([]byte, error) {
 	}
 	switch {
 	case found > 0:
-		return slices.Concat(slices.Insert(pairs, 0, appendStreams(nil, found, m.q.proto))...), nil
+		return m.q.concat(appendStreams(nil, found, m.q.proto), pairs), nil
 	case first != nil:
 		return nil, first
 	}
@@ -248,8 +249,8 @@ func (m *mixedRead) readSpan(s span, a command.Read) ([]byte, error) {
 		switch m.held[i] = found.Held; {
 		case err != nil:
 			return nil, m.errorOf(err)
-		case found.N > 0:
-			return oneStream(m.Keys[i], found.N, m.q.proto, found.Entries), nil
+		case len(found.Entries) > 0:
+			return m.q.concat(oneStream(m.Keys[i], len(found.Entries), m.q.proto), found.Entries), nil
 		}
 		m.IDs[i] = found.After.Append(nil)
 		return m.null(), nil

@@ -25,7 +25,7 @@ func (r *bufferedRead) Take(b *replybuf.Buffer) { r.buf = b }
 
 // wantsBuffer reports whether the attempt that begins with j asks for a buffer.
 func (d *Dispatcher) wantsBuffer(j *Job) bool {
-	if j.Kind != call.Read {
+	if j.Kind != call.Read && j.Kind != call.Block {
 		return false
 	}
 	_, safe := d.cfg.Backend.(replybuf.Carrier)

@@ -106,14 +106,15 @@ func (r *Request) streamInfo(a protocol.StreamInfoArgs) (resp.Value, error) {
 		if err != nil {
 			return resp.Value{}, err
 		}
-		entries, err := (&scan{r: r, to: last, count: a.Count}).list()
+		rows, err := (&scan{r: r, to: last, count: a.Count}).rows()
+		entries := resp.Encoded(len(rows), slices.Concat(rows...))
 		return resp.Map(slices.Concat(info.Elems[:len(info.Elems)-2],
 			[]resp.Value{resp.BulkString("entries"), entries, resp.BulkString("groups"), groups})...), err
 	}
 	for i, name := range []string{"first-entry", "last-entry"} {
 		s, entry := scan{r: r, query: protocol.PageQuery{Reverse: i == 1}, to: last, count: 1}, resp.Null()
 		err := s.run(func(_ protocol.PageRow, data []byte) bool {
-			entry = resp.Raw(slices.Clone(data))
+			entry = resp.Raw(data)
 			return false
 		})
 		if err != nil {

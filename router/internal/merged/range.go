@@ -1,6 +1,8 @@
 package merged
 
 import (
+	"slices"
+
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/stream/protocol"
@@ -25,8 +27,7 @@ func xrange(r *Request, reverse bool) ([]byte, error) {
 		return resp.Encode(resp.NullArray(), int(r.Proto)), err
 	}
 	s := scan{r: r, query: protocol.PageQuery{Reverse: reverse}, from: start, to: end, count: max(count, 0)}
-	list, err := s.list()
-	return resp.Encode(list, int(r.Proto)), err
+	return s.reply()
 }
 
 // xschedList answers XSCHED LIST. A ticket is no cursor, because a later XADD may name an earlier time, so nothing is closed.
@@ -44,26 +45,33 @@ func xschedList(r *Request) ([]byte, error) {
 			s.from = a.Ticket
 		}
 	}
-	list, err := s.list()
-	return resp.Encode(list, int(r.Proto)), err
+	return s.reply()
 }
 
-// list runs the scan and returns its rows as an array. It refuses one that is too large, because the client would take
-// a shorter one for complete.
-func (s *scan) list() (resp.Value, error) {
-	var rows []byte
-	n, room, fits := 0, s.r.replyRoom(protocol.MaxRangeBytes), true
+// reply runs the scan and returns its rows as an encoded array.
+func (s *scan) reply() ([]byte, error) {
+	rows, err := s.rows()
+	if err != nil {
+		return nil, err
+	}
+	head := resp.AppendArrayLen(nil, len(rows))
+	if s.r.Concat == nil {
+		return slices.Concat(slices.Insert(rows, 0, head)...), nil
+	}
+	return s.r.Concat(head, rows), nil
+}
+
+// rows runs the scan and returns its rows, where they lie in the pages. It refuses too many, because the client would take
+// a shorter array for complete.
+func (s *scan) rows() ([][]byte, error) {
+	var rows [][]byte
+	size, room := 0, s.r.replyRoom(protocol.MaxRangeBytes)
 	err := s.run(func(_ protocol.PageRow, data []byte) bool {
-		if fits = len(rows)+len(data) <= room; fits {
-			rows, n = append(rows, data...), n+1
-		}
-		return fits && int64(n) != s.count
+		rows, size = s.collect(rows, data), size+len(data)
+		return size <= room && int64(len(rows)) != s.count
 	})
-	if err == nil && !fits {
+	if err == nil && size > room {
 		err = errNoRoom(room)
 	}
-	if err != nil {
-		return resp.Value{}, err
-	}
-	return resp.Encoded(n, rows), nil
+	return rows, err
 }

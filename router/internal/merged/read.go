@@ -12,10 +12,9 @@ import (
 
 // Found is the result of an XREAD on one partitioned stream.
 type Found struct {
-	// Entries holds N entries, encoded in the protocol version of the request.
-	Entries []byte
-	N       int
-	// After is the ID after which a call waits if N is zero. It stands for "$", and lies behind entries that have missed the filter.
+	// Entries are encoded in the protocol version of the request. They lie in the answers of the shards.
+	Entries [][]byte
+	// After is the ID after which a call waits if there are none. It stands for "$", and lies behind entries that have missed the filter.
 	After streamid.ID
 	// Held says that a mirror's copy has entries after After that are not readable yet. They would end a wait at once.
 	Held bool
@@ -44,15 +43,16 @@ func Read(r *Request, a *command.Read, id []byte) (Found, error) {
 		room = int(min(a.MaxSize-int64(around), int64(room)))
 		s.bytes = 2*max(room, 0) + 64<<10
 	}
-	f, units := Found{After: after}, protocol.FilterUnits
+	f, units, size := Found{After: after}, protocol.FilterUnits, 0
 	err := s.run(func(row protocol.PageRow, data []byte) bool {
 		if units -= row.Units; row.Size == 0 && units <= 0 && !s.query.Reverse { // [id, null] tells the reader where to go on
 			data = resp.Encode(resp.Array(resp.BulkString(row.ID.String()), resp.NullArray()), int(r.Proto))
 		}
 		if f.After = row.ID; len(data) > 0 {
-			f.Entries, f.N = append(f.Entries, data...), f.N+1
+			f.Entries, size = s.collect(f.Entries, data), size+len(data)
 		}
-		return !s.query.Reverse && units > 0 && (f.N == 0 || int64(f.N) != s.count && len(f.Entries) < room)
+		isFull := len(f.Entries) > 0 && (int64(len(f.Entries)) == s.count || size >= room)
+		return !s.query.Reverse && units > 0 && !isFull
 	})
 	f.Held = s.ends.held() && f.After.Less(s.ends.greatest)
 	return f, err

@@ -15,6 +15,8 @@ type Request struct {
 	Proto   uint8
 	// MaxReplyBytes is the client's output limit. It bounds the memory of the request too.
 	MaxReplyBytes int
+	// Concat returns a copy of head and pieces, which is the reply. If it is nil, the reply gets new memory.
+	Concat func(head []byte, pieces [][]byte) []byte
 }
 
 // Func returns the encoded reply to a request. The errors are those of fanout.Failure. A *partition.Redirect

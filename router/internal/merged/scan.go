@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"fmt"
+	"math"
 	"slices"
 
 	"millrace/router/fanout"
@@ -46,7 +47,7 @@ type scan struct {
 type cursor struct {
 	partition int
 	rows      []protocol.PageRow // read and not yet visited
-	data      []byte             // of rows
+	data      [][]byte           // of rows, in the pages that they came in; none is empty
 	closed    streamid.ID        // the partition gets no more entries up to here
 	growth    int                // the size of its next page, in shares
 
@@ -64,7 +65,20 @@ func (c *cursor) head() streamid.ID {
 	return c.next
 }
 
-// A visitor takes a row and its bytes, which are valid during the call. It returns false to end the scan.
+// pop removes the first row, and returns it with its bytes.
+func (c *cursor) pop() (row protocol.PageRow, data []byte) {
+	row, c.rows = c.rows[0], c.rows[1:]
+	if row.Size == 0 {
+		return row, nil
+	}
+	data, c.data[0] = c.data[0][:row.Size:row.Size], c.data[0][row.Size:]
+	if len(c.data[0]) == 0 {
+		c.data = c.data[1:]
+	}
+	return row, data
+}
+
+// A visitor takes a row and its bytes, which it may keep for the reply. It returns false to end the scan.
 type visitor func(row protocol.PageRow, data []byte) bool
 
 func (s *scan) run(visit visitor) error {
@@ -92,8 +106,11 @@ func (s *scan) begin() error {
 	n := s.r.Layout.Holders()
 	s.share = protocol.PageSpan{Count: scanRows / n, Units: protocol.FilterUnits / n}
 	if s.count > 0 && s.count < scanRows {
+		// Rows that the reply does not take are read in vain. If the entries are spread by chance, a partition
+		// hardly ever has four standard deviations more than the mean.
 		mean := int(s.count) / n
-		s.share.Count = min(mean+mean/2+2, s.share.Count)
+		spare := min(mean/2, int(4*math.Sqrt(float64(mean))))
+		s.share.Count = min(mean+spare+2, s.share.Count)
 	}
 	for p := range n {
 		c := &cursor{partition: p, growth: 1, more: true, next: s.from}
@@ -159,12 +176,12 @@ func (s *scan) merge(visit visitor) (done, open bool) {
 		case safe.Less(id) || len(c.rows) == 0:
 			return false, safe.Less(id)
 		}
-		row := c.rows[0]
-		if !visit(row, c.data[:row.Size]) {
+		row, data := c.pop()
+		if !visit(row, data) {
 			return true, false
 		}
 		s.taken += int64(min(row.Size, 1))
-		if c.rows, c.data = c.rows[1:], c.data[row.Size:]; len(c.rows) == 0 {
+		if len(c.rows) == 0 {
 			c.rows, c.data, c.growth = nil, nil, min(c.growth*pageGrowth, maxGrowth)
 		}
 		if exhausted(c) {
@@ -258,7 +275,9 @@ func (s *scan) left() int {
 func (s *scan) read(cursors []*cursor) error {
 	free := min(s.r.replyRoom(protocol.MaxRangeBytes)/4, cmp.Or(s.bytes, scanBytes), scanBytes)
 	for _, c := range s.cursors {
-		free -= len(c.data)
+		for _, page := range c.data {
+			free -= len(page)
+		}
 	}
 	spans := make(map[int]protocol.PageSpan, len(cursors))
 	for i, c := range cursors {
@@ -279,17 +298,36 @@ func (s *scan) read(cursors []*cursor) error {
 	return s.r.readPages(s.query, spans, s.add)
 }
 
-// add appends a page to the rows of its partition. It copies the bytes, so that a cursor does not keep a shard's whole reply.
+// add appends a page to the rows of its partition.
 func (s *scan) add(p int, page *protocol.Page) {
 	if s.ends.pages < len(s.cursors) {
 		s.ends.add(page)
 	}
 	c := s.cursors[p]
-	c.rows, c.data = append(c.rows, page.Rows...), slices.Concat(c.data, page.Data)
+	if len(c.rows) == 0 {
+		c.rows = page.Rows
+	} else {
+		c.rows = append(c.rows, page.Rows...)
+	}
+	if len(page.Data) > 0 {
+		c.data = append(c.data, page.Data)
+	}
 	c.more, c.next, c.nextBytes, c.reread = page.More, page.Next, page.NextBytes, false
 	if closed := closedUpTo(page); c.closed.Less(closed) {
 		c.closed = closed
 	}
+}
+
+// collect appends the bytes of a row to those of a reply. The first row makes room for all that were read with it.
+func (s *scan) collect(rows [][]byte, data []byte) [][]byte {
+	if rows == nil {
+		n := 1
+		for _, c := range s.cursors {
+			n += len(c.rows)
+		}
+		rows = make([][]byte, 0, min(n, s.left()))
+	}
+	return append(rows, data)
 }
 
 // compare orders IDs in the direction of the scan.

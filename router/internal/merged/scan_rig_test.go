@@ -3,6 +3,7 @@ package merged
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -134,7 +135,7 @@ func readAsReply(r *Request) ([]byte, error) {
 		return nil, fanout.Refusal(refusal.Str)
 	}
 	f, err := Read(r, &a, a.IDs[0])
-	return resp.Encode(resp.Encoded(f.N, f.Entries), int(r.Proto)), err
+	return resp.Encode(resp.Encoded(len(f.Entries), slices.Concat(f.Entries...)), int(r.Proto)), err
 }
 
 func entryIDsOf(list resp.Value) (ids []streamid.ID) {

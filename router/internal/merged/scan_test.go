@@ -259,7 +259,7 @@ func TestReadersOfACopyStopAtTheLowestWatermark(t *testing.T) {
 		t.Errorf("got %v and %v, want %v", forward, backward, want)
 	}
 	f, err := Read(&Request{Cluster: r, Layout: r.layout}, &command.Read{}, lowest.Append(nil))
-	if err != nil || f.N > 0 || !f.Held || r.writes > 0 {
+	if err != nil || len(f.Entries) > 0 || !f.Held || r.writes > 0 {
 		t.Errorf("got %+v, %v after %d writes", f, err, r.writes)
 	}
 }

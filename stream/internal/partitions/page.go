@@ -38,7 +38,7 @@ func runXPage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return *refusal, nil
 		}
 	}
-	out, size := make([]resp.Value, 0, 2*len(keys)), entries.ReplySize(tx)
+	out, size := make([]resp.Value, 0, 2*len(keys)), store.ReplySize{Left: tx.ListRoom(keyspace.MaxReplyMemory)}
 	for i, key := range keys {
 		h, err := tx.Head(key)
 		if err != nil || !h.IsPartition() {
@@ -64,10 +64,11 @@ func runXPage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // pageWriter makes the pages of one _XPAGE.
 type pageWriter struct {
 	protocol.Page
-	tx     *store.Tx
-	query  *protocol.PageQuery
-	filter *filter.Filter
-	left   protocol.PageSpan // what the page may still take
+	tx      *store.Tx
+	query   *protocol.PageQuery
+	filter  *filter.Filter
+	left    protocol.PageSpan // what the page may still take
+	encoded []byte            // the latest row of addValue
 }
 
 // fill makes the page of h.
@@ -138,10 +139,16 @@ func (w *pageWriter) addEntry(id streamid.ID, raw []byte) (more bool, err error)
 		return true, nil
 	case w.query.Fields != nil:
 		v, err := entries.Reply(id, raw)
-		return err == nil && w.addValue(row, protocol.Project(v, w.query.Fields)), err
+		if err != nil {
+			return false, err
+		}
+		return w.addValue(row, protocol.Project(v, w.query.Fields))
 	}
 	if row.Size = entryReplyLen(id, raw); !w.admits(id, row.Size) {
 		return false, nil
+	}
+	if err := w.reserve(row.Size); err != nil {
+		return false, err
 	}
 	w.Data, err = entries.AppendEntryReply(resp.AppendArrayLen(w.Data, 2), id, raw)
 	w.note(row)
@@ -157,18 +164,45 @@ func (w *pageWriter) addScheduled(ticket streamid.ID, record []byte) (more bool,
 		return false, err
 	}
 	v, err := entries.ScheduledRow(w.tx, ticket, s, w.query.Full)
-	return err == nil && w.addValue(protocol.PageRow{ID: ticket}, v), err
+	if err != nil {
+		return false, err
+	}
+	return w.addValue(protocol.PageRow{ID: ticket}, v)
 }
 
 // addValue adds v as a row, and reports whether it had room.
-func (w *pageWriter) addValue(row protocol.PageRow, v resp.Value) bool {
-	b := resp.AppendValue(w.Data, v, int(w.query.Proto))
-	if row.Size = len(b) - len(w.Data); !w.admits(row.ID, row.Size) {
-		return false
+func (w *pageWriter) addValue(row protocol.PageRow, v resp.Value) (more bool, err error) {
+	w.encoded = resp.AppendValue(w.encoded[:0], v, int(w.query.Proto))
+	if row.Size = len(w.encoded); !w.admits(row.ID, row.Size) {
+		return false, nil
 	}
-	w.Data = b
+	if err := w.reserve(row.Size); err != nil {
+		return false, err
+	}
+	w.Data = append(w.Data, w.encoded...)
 	w.note(row)
-	return true
+	return true, nil
+}
+
+// firstPageBytes bounds the memory that a page reserves with its first row, because a reader at the end of a stream finds few.
+const firstPageBytes = 16 << 10
+
+// reserve makes room in Data for a row of so many bytes that the page admits, and for those that are likely to follow.
+// It returns keyspace.ErrReplySize if there is no memory.
+func (w *pageWriter) reserve(size int) error {
+	if cap(w.Data)-len(w.Data) >= size {
+		return nil
+	}
+	rows := int(min(uint64(w.left.Count), w.Length))
+	likely := min(max(rows*(size+size/32), len(w.Data)/2), w.left.Bytes)
+	if len(w.Data) == 0 {
+		likely = min(likely, firstPageBytes)
+	}
+	var ok bool
+	if w.Data, ok = w.tx.Lists.Grow(w.Data, size, likely); !ok {
+		return keyspace.ErrReplySize
+	}
+	return nil
 }
 
 // entryReplyLen returns the size of the reply [id, [field, value, …]] for the entry with the record raw.
