@@ -111,8 +111,8 @@ func testLargeEntriesWake(t *testing.T) {
 	answered(large, 300<<10)
 }
 
-// TestFirstLook lets many clients ask for a large entry with XREAD BLOCK. Their replies wait for their turn among the large
-// reads of the node, and nothing is read for those that have left.
+// TestFirstLook lets clients ask for large entries with XREAD BLOCK. A reply that exceeds the node's room for pages waits for
+// its turn among the large reads, and nothing is read for a client that has left.
 func TestFirstLook(t *testing.T) { onFakeClock(t, testFirstLook) }
 
 func testFirstLook(t *testing.T) {
@@ -127,7 +127,8 @@ func testFirstLook(t *testing.T) {
 	}
 	c.startAll()
 	l := c.leader()
-	l.mustDo(t, call.Write, "XADD", "large", "*", "f", strings.Repeat("x", 300<<10))
+	l.mustDo(t, call.Write, "XADD", "large", "*", "f", strings.Repeat("x", 8<<20/pageShare))
+	l.mustDo(t, call.Write, "XADD", "page", "*", "f", strings.Repeat("x", 300<<10))
 	l.mustDo(t, call.Write, "XADD", "small", "*", "f", "v")
 	release := make(chan struct{})
 	large.pool.run(func() { <-release })
@@ -136,13 +137,17 @@ func testFirstLook(t *testing.T) {
 	if got, err := await(t, done); err != nil || !strings.Contains(got, "small") {
 		t.Errorf("a small reply: %.100q, %v", got, err)
 	}
+	_, done = l.block(0, "XREAD", "BLOCK", "0", "STREAMS", "page", "0")
+	if got, err := await(t, done); err != nil || len(got) < 300<<10 {
+		t.Errorf("a page: %.100q, %v", got, err)
+	}
 	select {
 	case res := <-waits:
 		t.Errorf("a large reply did not wait for its turn: %.100q, %v", res.Reply, res.Err)
 	default:
 	}
 	close(release)
-	if got, err := await(t, waits); err != nil || len(got) < 300<<10 {
+	if got, err := await(t, waits); err != nil || len(got) < 8<<20/pageShare {
 		t.Errorf("a large reply: %.100q, %v", got, err)
 	}
 

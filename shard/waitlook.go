@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"millrace/internal/base/replybuf"
 	"millrace/internal/base/sizes"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
@@ -23,12 +22,6 @@ type verdict struct {
 	pins    *pins  // the blocks of the look; judgeLocked passes them on or releases them
 	memory  replyMemory
 }
-
-// replyMemory keeps the Buffer of a verdict's reply. The call gets it only with its answer, because the call may end during the look.
-type replyMemory struct{ buf *replybuf.Buffer }
-
-// Take implements replybuf.Taker.
-func (m *replyMemory) Take(b *replybuf.Buffer) { m.buf = b }
 
 // look looks at waiters, all on one view.
 //
@@ -76,7 +69,7 @@ func (w *waits) look(list []*waiter, first bool) []verdict {
 
 // postponeLarge drops a large reply that has to wait for its turn.
 func (w *waits) postponeLarge(v *verdict) {
-	if len(v.reply) > sizes.Large && (w.cfg.LargeReads.busy() || w.cfg.LargeReads.throttle.On()) {
+	if len(v.reply) > sizes.Large && w.cfg.LargeReads.takeTurns() {
 		v.reply, v.memory, v.later = nil, replyMemory{}, true
 	}
 }
@@ -134,9 +127,7 @@ func (w *waits) judgeLocked(out *finished, wt *waiter, v verdict) {
 	case wt.call.Kind == call.Wait:
 		w.finishLocked(out, wt, resp.AppendValue(nil, resp.OK, int(wt.call.Proto)), nil)
 	default:
-		if taker, ok := wt.call.Tag.(replybuf.Taker); ok && v.memory.buf != nil {
-			taker.Take(v.memory.buf)
-		}
+		v.memory.passTo(wt.call)
 		w.finishLocked(out, wt, v.reply, nil)
 	}
 	v.pins.release()
