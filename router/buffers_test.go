@@ -195,3 +195,29 @@ func testNoBuffersForOtherBackends(t *testing.T) {
 		t.Error("a call has asked for a buffer")
 	}
 }
+
+// Of the writes, only a group's read of new entries asks for a buffer.
+func TestGroupReadsInBuffers(t *testing.T) { onFakeClock(t, testGroupReadsInBuffers) }
+
+func testGroupReadsInBuffers(t *testing.T) {
+	backend := &buffering{cluster: newCluster(t, 1)}
+	c := startRig(t, backend.cluster, 0, func(c *Config) { c.Backend = carrier{backend} }).dial()
+	c.want("XGROUP CREATE s g 0 MKSTREAM", "+OK")
+	values := []string{strings.Repeat("a", 9000), strings.Repeat("b", 9000)}
+	for _, value := range values {
+		c.do("XADD s * f " + value)
+	}
+	if n := backend.takers.Load(); n > 0 {
+		t.Errorf("%d other writes have asked for a buffer", n)
+	}
+	const read = "XREADGROUP GROUP g c COUNT 1 STREAMS s >"
+	c.send(read, read)
+	for _, value := range values {
+		if v, err := c.read(); err != nil || !bytes.Contains(resp.Encode(v, 2), []byte(value)) {
+			t.Errorf("got %.60s, %v", show(v), err)
+		}
+	}
+	if backend.takers.Load() == 0 {
+		t.Error("no XREADGROUP has asked for a buffer")
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"millrace/internal/base/mutant"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/base/timing"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/growth"
@@ -63,8 +64,9 @@ type applier struct {
 	halted atomic.Bool
 	still  bool // the replica does not run, and its log must not change
 
-	answers []answer       // of the batch; reused
-	memory  format.Decoder // of the record that runs
+	answers []answer         // of the batch; reused
+	memory  format.Decoder   // of the record that runs
+	lists   replybuf.Builder // of the reply to the call that runs
 }
 
 const (
@@ -76,6 +78,8 @@ const (
 	// dearCost is the number of units above which a call is dear: the other calls of its
 	// lane have to let those of other lanes pass when a record was too expensive.
 	dearCost = maxRecordCost >> 6
+	// smallLists is the memory of lists up to which a reply is cheaper to copy beside the others of its record than into a buffer.
+	smallLists = 8 << 10
 )
 
 // answer is the replies of one record, given once the batch is committed.
@@ -89,6 +93,21 @@ type answer struct {
 	long     bool         // the last call that ran has cost more than maxRecordCost by itself
 
 	misses map[int]*cold.Miss // by call: the blocks for lack of which it was refused
+
+	memory map[int]replyMemory // by call: where its reply lies, if that is large
+}
+
+// encode returns v as the reply to call i, in memory that it shares with no other reply. It resets lists.
+func (ans *answer) encode(i int, v resp.Value, lists *replybuf.Builder) []byte {
+	var memory replyMemory
+	reply := lists.Encode(&memory, v, int(ans.proposal.calls[i].call.Proto))
+	if memory.buf != nil {
+		if ans.memory == nil {
+			ans.memory = make(map[int]replyMemory)
+		}
+		ans.memory[i] = memory
+	}
+	return reply
 }
 
 // cut reports whether some of the record's calls were not run.
@@ -394,6 +413,7 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 	var ans answer
 	var buf []byte
 	var laps laps
+	defer a.lists.Reset()
 	if ours != nil {
 		laps = a.watch.laps()
 		ans = answer{proposal: ours, replies: make([][]byte, len(r.Calls))}
@@ -426,6 +446,9 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			if ans.values == nil {
 				ans.values = make([]resp.Value, len(r.Calls))
 			}
+			if a.lists.Lent() > 0 && !v.IsNull() { // the next call reuses the lists
+				v = resp.Raw(ans.encode(ran, v, &a.lists))
+			}
 			ans.values[ran] = v
 			continue
 		}
@@ -434,9 +457,11 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 			tag.Report = a.cfg.Machine.Growth()
 		}
 		if spent > dearCost {
-			// Its reply may be large. Beside others in buf it would stay as long as they do.
 			ans.dear = append(ans.dear, q.call.Lane)
-			ans.replies[ran] = resp.Encode(v, int(q.call.Proto))
+		}
+		if spent > dearCost || a.lists.Lent() > smallLists {
+			// Its reply may be large. Beside others in buf it would stay as long as they do.
+			ans.replies[ran] = ans.encode(ran, v, &a.lists)
 			timing.Report(q.call.Tag, 0, laps.next())
 			continue
 		}
@@ -452,8 +477,9 @@ func (a *applier) runCalls(kv kv.Batch, at format.Position, r *Record, ours *pro
 }
 
 // runCall runs one call, and returns its reply and its cost. follows says that no client of
-// this replica waits for it.
+// this replica waits for it. The reply is valid until a.lists is reset, as by the next call.
 func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follows bool) (v resp.Value, cost int, err error) {
+	a.lists.Reset()
 	if c.Ends {
 		v, err = a.endLog(kv, at, c.Commands[0])
 		return v, 0, err
@@ -464,6 +490,8 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 	a.cfg.Machine.SetMemoryHalvings(c.Halvings)
 	a.cfg.Machine.SetTrial(c.Trial)
 	a.cfg.Machine.LimitGrowth(c.Growth)
+	wanted := !follows || c.Proto != 0 // every replica keeps the reply to a call with a request ID
+	a.cfg.Machine.ExpectReply(wanted, &a.lists)
 	replies, refusal, err := a.cfg.Machine.Apply(kv, at.ClockMS, c.Commands)
 	if err != nil {
 		return v, 0, err
@@ -472,7 +500,7 @@ func (a *applier) runCall(kv kv.Batch, at format.Position, c *format.Call, follo
 		return v, 0, fmt.Errorf("%d replies for %d commands", len(replies), len(c.Commands))
 	}
 	cost = a.cfg.Machine.Spent()
-	if !follows || c.Proto != 0 {
+	if wanted {
 		v = replyOf(c.Multi, replies, refusal)
 	}
 	return v, cost, nil
@@ -501,8 +529,9 @@ func (a *applier) giveAnswers(startNS int64) {
 			case ans.misses[j] != nil:
 				a.observer.missed(q, ans.misses[j])
 			case q.waiter != nil:
-				q.waiter.ran(ans.values[j], nil)
+				q.waiter.ran(ans.values[j], ans.memory[j], nil)
 			default:
+				ans.memory[j].passTo(q.call)
 				q.call.Done(call.Result{Reply: ans.replies[j]})
 			}
 		}

@@ -31,7 +31,7 @@ func timeoutOf(c *call.Call) time.Duration { return time.Duration(c.TimeoutMS) *
 // refuse answers q with an error.
 func (q *queued) refuse(err error) {
 	if q.waiter != nil {
-		q.waiter.ran(resp.Value{}, err)
+		q.waiter.ran(resp.Value{}, replyMemory{}, err)
 		return
 	}
 	q.call.Done(call.Result{Err: err})

@@ -30,7 +30,7 @@ type Machine interface {
 
 // Executor is the part of a Machine that applies records. The applier calls it in this order:
 //
-//	for each record:  SetLevel, BeginRecord, Apply for each call, EndRecord, Published, Marked
+//	for each record:  SetLevel, BeginRecord, ExpectReply and Apply for each call, EndRecord, Published, Marked
 //	for each batch:   Flush, Committed, Touched
 type Executor interface {
 	// SetLevel is called before the calls of each record, with the record's level. A new leader that has yet to
@@ -41,6 +41,9 @@ type Executor interface {
 	BeginRecord()
 	// EndRecord is called after them, and writes into b what they share.
 	EndRecord(b kv.Batch) error
+	// ExpectReply is called before each Apply, and says whether this replica uses the replies. If not, they may lack their
+	// contents. Otherwise they may lie in lists, and are valid until that is reset. No stored byte and no unit may depend on either.
+	ExpectReply(wanted bool, lists *replybuf.Builder)
 	// Apply runs one call's commands at nowMS, which never goes back, and returns one
 	// reply for each command, or the refusal of the whole call, which then has changed
 	// nothing. It must be deterministic. An error halts the shard: the disk failed, or the

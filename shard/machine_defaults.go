@@ -2,6 +2,7 @@ package shard
 
 import (
 	"errors"
+	"millrace/internal/base/replybuf"
 
 	"millrace/internal/format/cold"
 	"millrace/internal/format/growth"
@@ -19,6 +20,9 @@ func (Defaults) SetLevel(uint8) {}
 
 // BeginRecord does nothing.
 func (Defaults) BeginRecord() {}
+
+// ExpectReply does nothing, so every replica makes whole replies.
+func (Defaults) ExpectReply(bool, *replybuf.Builder) {}
 
 // EndRecord writes nothing.
 func (Defaults) EndRecord(kv.Batch) error { return nil }

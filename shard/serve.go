@@ -205,7 +205,7 @@ func (w *waits) readyLocked(wt *waiter) {
 
 // ran takes the result of a waiter's command. A waiter that has found nothing stays in its
 // place, unless there is a reason to answer it now.
-func (w *waits) ran(wt *waiter, v resp.Value, err error) {
+func (w *waits) ran(wt *waiter, v resp.Value, memory replyMemory, err error) {
 	var out finished
 	w.mu.Lock()
 	switch {
@@ -213,7 +213,8 @@ func (w *waits) ran(wt *waiter, v resp.Value, err error) {
 	case err != nil:
 		w.finishLocked(&out, wt, nil, err)
 	case !v.IsNull() && !wt.ignores(v):
-		w.finishLocked(&out, wt, resp.AppendValue(nil, v, int(wt.call.Proto)), nil)
+		memory.passTo(wt.call)
+		w.finishLocked(&out, wt, resp.Encode(v, int(wt.call.Proto)), nil)
 		if wt.aged { // there may be more for others: the pass has ended at maxAged
 			w.passAllLocked(wt.queues)
 		}

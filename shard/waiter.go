@@ -80,4 +80,6 @@ func (wt *waiter) null() []byte {
 }
 
 // ran takes the result of the waiter's command from the applier, or a refusal from the proposer.
-func (wt *waiter) ran(v resp.Value, err error) { wt.waits.ran(wt, v, err) }
+func (wt *waiter) ran(v resp.Value, memory replyMemory, err error) {
+	wt.waits.ran(wt, v, memory, err)
+}

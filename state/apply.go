@@ -10,6 +10,7 @@ import (
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/format/growth"
 	"millrace/internal/format/ownerror"
 	"millrace/internal/format/partition"
@@ -109,6 +110,13 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	return replies, nil, err
 }
 
+// ExpectReply says whether anybody gets the replies of the next calls of Apply. If not, they have their true sizes but may lack their
+// contents. Otherwise their entries may lie in lists, which may be nil and must have no Limit. Neither changes a stored byte or a unit.
+// A new State makes whole replies in memory of their own.
+func (s *State) ExpectReply(wanted bool, lists *replybuf.Builder) {
+	s.unanswered, s.lists = !wanted, lists
+}
+
 // Spent returns the units that the last call of Apply has spent, with those for the blocks that it has read; see keyspace/budget.go.
 func (s *State) Spent() int { return s.tx.Spent + s.tx.BlockUnits() }
 
@@ -195,7 +203,9 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		if in.DB != 0 && tx.state.useDatabase != nil {
 			tx.state.useDatabase(in.DB)
 		}
+		tx.placeReply(in.Cmd)
 		v, ran, err := tx.run(&in)
+		tx.Unanswered, tx.Lists = false, nil
 		switch {
 		case tx.IsMiss(err):
 			return nil, tx.CompleteMiss(in.Cmd, in.Args)
@@ -218,6 +228,14 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		}
 	}
 	return replies, nil
+}
+
+// placeReply passes ExpectReply on to the command c of the call, if that is an XREADGROUP. A script must not get it, because it looks
+// at the replies of its commands. Neither must an XRANGE or an XREAD, because they have another bound if they have lists.
+func (tx *call) placeReply(c *keyspace.Command) {
+	if stream.IsGroupRead(c) {
+		tx.Unanswered, tx.Lists = tx.state.unanswered, tx.state.lists
+	}
 }
 
 // undoesExec reports whether the reply to a command of an EXEC is a refusal that Redis does not have. The other commands

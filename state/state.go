@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"millrace/internal/base/level"
+	"millrace/internal/base/replybuf"
 	"millrace/internal/format/changes"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/database"
@@ -47,6 +48,9 @@ type State struct {
 	trial       bool          // see SetTrial
 	growthLimit growth.Limit  // see LimitGrowth
 	growth      growth.Report // see Growth
+
+	unanswered bool              // see ExpectReply
+	lists      *replybuf.Builder // likewise; may be nil
 
 	spendthrift         bool   // see IgnoreBudget
 	maxWork, maxMemory  int    // see LowerBudgets

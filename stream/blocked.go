@@ -29,6 +29,9 @@ type misses struct {
 	upTo   []byte
 }
 
+// IsGroupRead reports whether c, which may be nil, is XREADGROUP.
+func IsGroupRead(c *keyspace.Command) bool { return c == &groups.XReadGroup }
+
 // Parse reads the arguments of a call. It leaves b empty if the call is no XREAD or XREADGROUP.
 func (b *Blocked) Parse(in *keyspace.Invocation) {
 	if groups.Blocks(in.Cmd) && in.Malformed == nil {

@@ -23,9 +23,10 @@ type bufferedRead struct {
 // Take implements replybuf.Taker.
 func (r *bufferedRead) Take(b *replybuf.Buffer) { r.buf = b }
 
-// wantsBuffer reports whether the attempt that begins with j asks for a buffer.
-func (d *Dispatcher) wantsBuffer(j *Job) bool {
-	if j.Kind != call.Read && j.Kind != call.Block {
+// wantsBuffer reports whether an attempt asks for a buffer. Of the writes, only the tracked reads of groups do.
+func (d *Dispatcher) wantsBuffer(a *attempt) bool {
+	j := a.jobs[0]
+	if j.Kind != call.Read && j.Kind != call.Block && a.tracked == nil {
 		return false
 	}
 	_, safe := d.cfg.Backend.(replybuf.Carrier)

@@ -245,14 +245,14 @@ func (l *lane) prepare() *call.Call {
 		Shard: l.shard, Term: l.term, Kind: j.Kind, Cmds: cmds, Multi: j.Multi, Proto: j.Proto, Lane: l.id,
 		TimeoutMS: uint32(max(1, min(min(l.giveUpAt(j, 0)-now, int64(cfg.RetryTimeout))/1e6, 1<<31))),
 	}
-	if p.d.wantsBuffer(j) {
+	isSettledOtherwise := l.track(a) || j.isQuestion()
+	if p.d.wantsBuffer(a) {
 		r := &bufferedRead{attempt: a}
 		a.call.Tag, a.call.Done = r, func(res call.Result) { a.done(p, res, r.buf) }
 	} else {
 		a.call.Tag, a.call.Done = a, func(res call.Result) { a.done(p, res, nil) }
 	}
 	a.call.RequestID = j.asksFor()
-	isSettledOtherwise := l.track(a) || j.isQuestion()
 	if j.Kind == call.Write && !isSettledOtherwise && cfg.WantsRequestID != nil && cfg.WantsRequestID(j) {
 		a.call.RequestID = p.d.requests.issue(l.term, now)
 	}

@@ -42,7 +42,7 @@ func (d *Delivery) Submit(node string, calls ...*call.Call) {
 	d.peers.Submit(node, d.local.Tracer.Follow("forward", calls)...)
 }
 
-// KeepsNoReplies implements replybuf.Carrier. So no wrapper of a read's Done may use the reply after it has passed it on.
+// KeepsNoReplies implements replybuf.Carrier. So no wrapper of a call's Done may use the reply after it has passed it on.
 func (d *Delivery) KeepsNoReplies() {}
 
 // Cancel implements call.Nodes.

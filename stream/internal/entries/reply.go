@@ -72,6 +72,25 @@ func AppendEntryReply(b []byte, id streamid.ID, raw []byte) ([]byte, error) {
 	return b, nil
 }
 
+// EntryReplyLen returns the number of bytes that AppendEntryReply appends. It fails for the same entries.
+func EntryReplyLen(id streamid.ID, raw []byte) (int, error) {
+	r := keyspace.NewReader(raw)
+	pairs := r.Uvarint()
+	if pairs > uint64(len(raw)) {
+		return 0, fmt.Errorf("stream: entry %v of %d bytes claims %d fields", id, len(raw), pairs)
+	}
+	n := protocol.BulkLen(protocol.Digits(id.MS) + len("-") + protocol.Digits(id.Seq))
+	n += len("*\r\n") + protocol.Digits(2*pairs)
+	for range 2 * pairs {
+		n += protocol.BulkLen(len(r.Bytes()))
+	}
+	protocol.ReadEnd(&r)
+	if !r.Done() {
+		return 0, fmt.Errorf("stream: entry %v of %d bytes cannot be decoded", id, len(raw))
+	}
+	return n, nil
+}
+
 // ReplySize returns a counter of the memory that the reply of the present command may still take.
 func ReplySize(tx *store.Tx) *store.ReplySize {
 	return &store.ReplySize{Left: tx.Room(keyspace.MaxReplyMemory)}

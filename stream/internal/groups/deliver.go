@@ -1,8 +1,6 @@
 package groups
 
 import (
-	"slices"
-
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
@@ -126,7 +124,7 @@ func fillFresh(tx *store.Tx, r *StreamRead, c *store.Consumer, a *command.Read, 
 			limit.Skips--
 			return limit.Skips > 0, err
 		}
-		if err := take.addNew(id, raw, extra); err != nil {
+		if err := take.addNew(tx, id, raw, extra); err != nil {
 			return false, err
 		}
 		advance(tx, r.H, r.G, id)
@@ -203,57 +201,4 @@ func claimColumns(a *command.Read) int {
 		return 2
 	}
 	return 0
-}
-
-// readTake collects the entries that an XREADGROUP takes from one stream.
-type readTake struct {
-	entries.Take
-	spare   []byte      // unused memory, into which addNew encodes the next entries
-	tracked *StreamRead // lists the entries; nil unless the result is stored
-}
-
-func newReadTake(key []byte, a *command.Read, limit *protocol.ReadLimit) readTake {
-	return readTake{Take: entries.NewTake(key, a, limit)}
-}
-
-// addNew takes an entry that was never delivered, with extra zeros behind its fields. A plain entry is encoded at once, which takes
-// less time and memory than its Values would.
-func (t *readTake) addNew(id streamid.ID, raw []byte, extra int) error {
-	if t.tracked != nil {
-		listNew(t.tracked, id)
-	}
-	if extra > 0 || t.Fields != nil {
-		v, err := entries.ReplyWith(id, raw, extra)
-		if err != nil {
-			return err
-		}
-		for i := range extra {
-			v.Elems[2+i] = resp.Int(0)
-		}
-		t.Add(v)
-		return nil
-	}
-	if need := 64 + len(raw); cap(t.spare) < need {
-		t.spare = make([]byte, 0, max(need, min(need*len(t.Entries), 8<<10))) // so that little is left over
-	}
-	b, err := entries.AppendEntryReply(t.spare, id, raw)
-	if err != nil {
-		return err
-	}
-	t.spare = b[len(b):]
-	t.Add(resp.Encoded(2, slices.Clip(b)))
-	return nil
-}
-
-// addAgain takes a pending entry that comes again. v is its reply.
-func (t *readTake) addAgain(id streamid.ID, v resp.Value) {
-	if t.tracked != nil {
-		s := store.IDSpan{First: id, Last: id, Again: true}
-		if len(v.Elems) > 2 {
-			s.IdleMS = v.Elems[2].Int
-			s.Deliveries = v.Elems[3].Int
-		}
-		t.tracked.Listed.Add(s)
-	}
-	t.Add(v)
 }

@@ -6,13 +6,14 @@
 //
 // The package builds on store, which has the records of groups, consumers and pending entries, and on retention and entries. It
 // imports nothing higher in the stack; package partitions calls it for each partition of a stream. It never reads a clock, waits, or
-// uses the network, so all replicas compute the same state and the same replies. A read with BLOCK answers at once, and the shard
+// uses the network, so all replicas compute the same state and the same replies, or their sizes. A read with BLOCK answers at once, and the shard
 // asks the functions in blocked.go whether to run it again.
 //
 // Follow a delivery through xreadgroup.go and deliver.go, and then read xack.go and claim.go. That covers a group as Redis has it.
 // A command is in the file of its name. The other subjects can be read in any order:
 //
 //	start with          subject
+//	read_take.go        the entries of a reply, and replicas that answer nobody
 //	history.go          the pending entries that a consumer asks for again
 //	recall.go           reads whose reply was lost in a failover
 //	policy.go           changes of a group's rules

@@ -175,7 +175,7 @@ func (w *refilterRead) deliver(id streamid.ID, raw []byte) error {
 			return err
 		}
 	}
-	if err := w.take.addNew(id, raw, claimColumns(w.a)); err != nil || w.a.NoAck {
+	if err := w.take.addNew(w.tx, id, raw, claimColumns(w.a)); err != nil || w.a.NoAck {
 		return err
 	}
 	return deliverNew(w.tx, w.r, w.c, id)

@@ -152,7 +152,7 @@ func (o *orderedRead) takeReadyOf(k *store.BusyKey, entries *store.EntryCursor) 
 	if k.Rank == o.FirstRank {
 		o.FirstRank++
 	}
-	if err := keyspace.FirstError(o.take.addNew(id, raw, o.extra), o.Begin(k)); err != nil {
+	if err := keyspace.FirstError(o.take.addNew(o.Tx, id, raw, o.extra), o.Begin(k)); err != nil {
 		return err
 	}
 	return deliverNew(o.Tx, o.r, o.c, id)
@@ -165,7 +165,7 @@ func (o *orderedRead) takeNew(may func() bool) error {
 		if !ok || err != nil {
 			return err
 		}
-		return keyspace.FirstError(o.take.addNew(id, raw, o.extra), deliverNew(o.Tx, o.r, o.c, id))
+		return keyspace.FirstError(o.take.addNew(o.Tx, id, raw, o.extra), deliverNew(o.Tx, o.r, o.c, id))
 	})
 }
 

@@ -150,6 +150,9 @@ func (r *Run) Find(id streamid.ID) (int, bool) {
 	if n := len(r.IDs); n == 0 || r.IDs[n-1].Less(id) {
 		return n, false
 	}
+	if r.IDs[0] == id { // most entries are acknowledged in their order
+		return 0, true
+	}
 	return slices.BinarySearchFunc(r.IDs, id, streamid.ID.Compare)
 }
 

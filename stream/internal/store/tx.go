@@ -61,6 +61,8 @@ type Tx struct {
 	Waited    bool // whether the command has waited; see stream.Blocked
 	NoSpace   bool // whether the leader has said that the disks are nearly full; see _DUE
 	Mirroring bool // whether a mirror has sent the call; see _MIRRORED
+	// Unanswered says that only the size of the command's reply matters on this replica; see groups/read_take.go.
+	Unanswered bool
 
 	// blockBytes counts the blocks that the call has read to look up entries. All replicas count alike. The bytes are not
 	// taken from the budget, because a call must not be refused for the way in which its entries are stored.
