@@ -14,6 +14,8 @@ import (
 type ColdStore interface {
 	// Fetch returns a decoded block. It waits until ctx ends at most.
 	Fetch(ctx context.Context, ref cold.Ref) (*cold.Block, error)
+	// Decoded returns a block that is in memory, or nil. It does not wait.
+	Decoded(ref cold.Ref) *cold.Block
 	// Stored is Fetch for the bytes that the bucket stores.
 	Stored(ctx context.Context, ref cold.Ref) ([]byte, error)
 	// Prefetch says that blocks will be asked for soon. It does not wait.
@@ -36,6 +38,7 @@ var (
 type noBucket struct{}
 
 func (noBucket) Fetch(context.Context, cold.Ref) (*cold.Block, error) { return nil, errNoBucket }
+func (noBucket) Decoded(cold.Ref) *cold.Block                         { return nil }
 func (noBucket) Stored(context.Context, cold.Ref) ([]byte, error)     { return nil, errNoBucket }
 func (noBucket) Prefetch([]cold.Ref)                                  {}
 

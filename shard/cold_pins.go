@@ -62,22 +62,31 @@ func (p *pins) release() {
 	}
 }
 
-// on returns v, a view of the viewer, with the pinned blocks.
-func (p *pins) on(v kv.Reader) kv.Reader {
-	if p == nil {
+// coldView returns v, a view of the viewer, with the blocks of p and those that the node has in memory. Because of these, the
+// short pages of a reader miss once for each block, and not once each. p may be nil.
+func (vw *viewer) coldView(v kv.Reader, p *pins) kv.Reader {
+	view, isOpen := v.(*writeback.View)
+	_, lacksBucket := vw.cfg.Cold.(noBucket)
+	if lacksBucket || !isOpen {
 		return v
 	}
-	return pinnedView{v.(*writeback.View), p}
+	return coldView{view, p, vw.cfg.Cold}
 }
 
-// pinnedView is a view with the blocks of one read.
-type pinnedView struct {
+// coldView is a view with the cold blocks that are at hand for one read.
+type coldView struct {
 	*writeback.View
-	pins *pins
+	pins  *pins
+	store ColdStore
 }
 
 // ColdBlock implements cold.Source.
-func (v pinnedView) ColdBlock(ref cold.Ref) *cold.Block { return v.pins.blocks[ref] }
+func (v coldView) ColdBlock(ref cold.Ref) *cold.Block {
+	if v.pins != nil && v.pins.blocks[ref] != nil {
+		return v.pins.blocks[ref]
+	}
+	return v.store.Decoded(ref)
+}
 
 // trail recognizes sequential readers by the blocks at which earlier reads may have stopped. So a look at a single
 // entry does not cost megabytes of read-ahead.
@@ -102,10 +111,15 @@ func (t *trail) follow(ref cold.Ref, next []cold.Ref) bool {
 	return found
 }
 
-// pin fetches the blocks that a read has missed, and adds them to p, which may be nil. It also adds blocks that
-// follow, twice as many as the range has read, so that a long one runs a few times only: with 1, 4, 13 … blocks.
+// pin fetches the blocks that a read has missed, and adds them to p, which may be nil. It also adds the blocks that
+// the range will likely reach. If the read cannot tell, or has missed before, it adds at least twice as many as the range has read,
+// so that a long one runs a few times only: with 1, 4, 13 … blocks.
 // A failure of these is no error, because the read may end before them. After an error the pins are released.
 func (vw *viewer) pin(ctx context.Context, p *pins, m *cold.Miss) (*pins, error) {
+	wanted := m.Likely
+	if wanted == 0 || p != nil {
+		wanted = max(wanted, min(2*m.Behind, len(m.Ahead)))
+	}
 	if p == nil {
 		p = &pins{blocks: make(map[cold.Ref]*cold.Block), budget: &vw.cfg.LargeReads.pins}
 	}
@@ -116,7 +130,7 @@ func (vw *viewer) pin(ctx context.Context, p *pins, m *cold.Miss) (*pins, error)
 		}
 	}
 	extra := 0
-	for extra < min(2*m.Behind, len(m.Ahead)) && p.reserve(m.Ahead[extra]) == nil {
+	for extra < wanted && p.reserve(m.Ahead[extra]) == nil {
 		extra++
 	}
 	refs := slices.Concat(m.Need, m.Ahead[:extra])

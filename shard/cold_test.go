@@ -41,6 +41,7 @@ type memBucket struct {
 	waiting    int
 	requests   int
 	prefetched int
+	decoded    map[cold.Ref]*cold.Block // in memory
 }
 
 func (b *memBucket) with(f func()) {
@@ -72,6 +73,11 @@ func (b *memBucket) Fetch(ctx context.Context, ref cold.Ref) (*cold.Block, error
 		return nil, err
 	}
 	return ref.Decode(stored)
+}
+
+func (b *memBucket) Decoded(ref cold.Ref) (block *cold.Block) {
+	b.with(func() { block = b.decoded[ref] })
+	return block
 }
 
 func (b *memBucket) Prefetch(refs []cold.Ref) { b.with(func() { b.prefetched += len(refs) }) }
@@ -238,6 +244,42 @@ func testColdReads(t *testing.T) {
 	s.awaitReleased()
 }
 
+// The first miss of a page fetches all its blocks, so that the page is read only once more.
+func TestColdPageIsFetchedAtOnce(t *testing.T) { onFakeClock(t, testColdPageIsFetchedAtOnce) }
+
+func testColdPageIsFetchedAtOnce(t *testing.T) {
+	s := newColdShard(t, nil, "a")
+	for _, line := range []string{"XRANGE s 10 + COUNT 45", "XREAD COUNT 45 STREAMS s 9", "XREAD COUNT 45 FIELDS 1 f STREAMS s 9"} {
+		s.bucket.requests = 0
+		resume := s.bucket.stall()
+		done := s.start(call.Read, line)
+		s.bucket.awaitWaiting(t, 4)
+		resume()
+		s.wantOf(done, entry(54))
+		if s.bucket.requests != 4 {
+			t.Errorf("%s has cost %d requests for 4 blocks", line, s.bucket.requests)
+		}
+	}
+	s.awaitReleased()
+}
+
+func TestDecodedBlockIsNotFetched(t *testing.T) { onFakeClock(t, testDecodedBlockIsNotFetched) }
+
+func testDecodedBlockIsNotFetched(t *testing.T) {
+	s := newColdShard(t, nil, "a")
+	block, err := s.refs[0].Decode(s.bucket.blocks[s.refs[0]])
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.bucket.with(func() { s.bucket.decoded = map[cold.Ref]*cold.Block{s.refs[0]: block} })
+	s.want(call.Read, "XRANGE s 2 + COUNT 5", entry(6))
+	if s.bucket.requests != 0 {
+		t.Errorf("a block in memory has cost %d requests", s.bucket.requests)
+	}
+	s.want(call.Read, "XRANGE s - +", s.all)
+	s.awaitReleased()
+}
+
 // Blocks that are pinned ahead count against the limit of a read. A read of many streams must not spend it on them.
 func TestShortRangesPinNothingAhead(t *testing.T) { onFakeClock(t, testShortRangesPinNothingAhead) }
 
@@ -347,7 +389,7 @@ func testColdClose(t *testing.T) {
 	s := newColdShard(t, func(cfg *Config) { cfg.Timing.Cold = testPatience }, "a")
 	s.bucket.stall()
 	calls := []<-chan call.Result{
-		s.start(call.Read, "XRANGE s 1 1"), s.start(call.Block, "XREAD BLOCK 0 STREAMS s 1"),
+		s.start(call.Read, "XRANGE s 1 1"), s.start(call.Block, "XREAD COUNT 1 BLOCK 0 STREAMS s 1"),
 		s.start(call.Write, "XDEL s 100-0"), s.start(call.Block, "XREADGROUP GROUP g c BLOCK 0 STREAMS s >"),
 	}
 	s.bucket.awaitWaiting(t, 4)

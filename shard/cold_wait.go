@@ -49,11 +49,12 @@ func (w *waits) fetchLocked(wt *waiter, v verdict) {
 // lookPinned is look for one waiter with pinned blocks.
 func (w *waits) lookPinned(wt *waiter, p *pins, first bool) (out verdict) {
 	w.views.view(func(v kv.Reader, nowMS int64) {
+		v = w.views.coldView(v, p)
 		if wt.reads() {
-			out = w.lookByReading(p.on(v), nowMS, wt, first)
+			out = w.lookByReading(v, nowMS, wt, first)
 			w.postponeLarge(&out)
 		} else {
-			out.ready, out.err = w.views.ready(p.on(v), nowMS, wt.blocked)
+			out.ready, out.err = w.views.ready(v, nowMS, wt.blocked)
 		}
 	})
 	out.pins = p

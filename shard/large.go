@@ -128,7 +128,7 @@ func (r *reads) runLarge(p pendingRead) {
 			c, laps := p.call, r.watch.laps()
 			maker := l.newMaker(l.most, true)
 			defer maker.close()
-			val, taken, err := r.views.read(p.pins.on(v), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most, &maker.Builder)
+			val, taken, err := r.views.read(r.views.coldView(v, p.pins), nowMS, firstOf(c.Cmds, c.Multi), c.Multi, l.most, &maker.Builder)
 			if m := missIn(err); m != nil {
 				r.park(p, m, r.runLarge)
 				return

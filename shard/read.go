@@ -358,7 +358,7 @@ func (r *reads) runRead(p *pendingRead, v kv.Reader, nowMS int64, maker *replyMa
 		r.finish(p, r.replies.inquire(*c.RequestID, c.Term))
 		return 0
 	}
-	res, fits := r.runCommands(p.pins.on(v), nowMS, p.call, maker)
+	res, fits := r.runCommands(r.views.coldView(v, p.pins), nowMS, p.call, maker)
 	switch m := missIn(res.Err); {
 	case m != nil:
 		r.park(*p, m, func(p pendingRead) { r.runChunk([]pendingRead{p}) })

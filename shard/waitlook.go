@@ -161,7 +161,7 @@ func (w *waits) lookInTurn(wt *waiter, queuedNS int64, p *pins) {
 	}
 	v := verdict{err: call.ErrOverloaded}
 	if !l.early() {
-		w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(p.on(r), nowMS, wt, false) })
+		w.views.view(func(r kv.Reader, nowMS int64) { v = w.lookByReading(w.views.coldView(r, p), nowMS, wt, false) })
 		l.throttle.Add(len(v.reply))
 	}
 	v.pins = p

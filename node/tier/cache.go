@@ -2,9 +2,11 @@ package tier
 
 import (
 	"crypto/rand"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -102,19 +104,31 @@ func (c *diskCache) removeOld(stop func() bool) {
 	}
 }
 
-// get returns a verified block, or nil.
-func (c *diskCache) get(ref cold.Ref) []byte {
+// get returns a verified block, or nil. It uses the memory of room, which is empty, if that is large enough.
+func (c *diskCache) get(ref cold.Ref, room []byte) []byte {
 	path, ok := c.files.get(ref)
 	if !ok {
 		return nil
 	}
-	if stored, err := os.ReadFile(path); err == nil && ref.Verify(stored) == nil {
+	stored := slices.Grow(room, int(ref.Size))[:ref.Size]
+	if readFull(path, stored) == nil && ref.Verify(stored) == nil {
 		return stored
 	}
 	if path, ok := c.files.remove(ref); ok {
 		_ = os.Remove(path)
 	}
 	return nil
+}
+
+// readFull fills b from the start of a file.
+func readFull(path string, b []byte) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.ReadFull(f, b)
+	return err
 }
 
 // put reports whether the cache has taken the block.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/format/cold"
 )
 
@@ -42,7 +43,7 @@ type ReaderConfig struct {
 
 // ReaderStats counts blocks since NewReader.
 type ReaderStats struct {
-	Hits, Misses          uint64 // calls of Fetch and Stored that found their block in a cache, or had to wait for the bucket
+	Hits, Misses          uint64 // blocks that a caller found in a cache, or for which it had to wait for the bucket
 	Fetched, FetchedBytes uint64 // blocks that came from the bucket, also by Prefetch
 	Failures              uint64 // blocks that did not come because the bucket was unreachable
 	Lost                  uint64 // blocks that failed with a *cold.Lost
@@ -151,11 +152,16 @@ func (r *Reader) expireLosses() {
 
 // Fetch returns a decoded block. It waits for the bucket until ctx ends. An error is a *cold.Lost, or else may pass.
 func (r *Reader) Fetch(ctx context.Context, ref cold.Ref) (*cold.Block, error) {
-	if block, ok := r.decoded.get(ref); ok {
-		r.hits.Add(1)
+	if block := r.Decoded(ref); block != nil {
 		return block, nil
 	}
-	stored, err := r.Stored(ctx, ref)
+	var room []byte
+	if isCompressed := ref.Size < ref.Plain; isCompressed { // so the decoded block shares no memory with the stored one
+		buf := replybuf.Get(int(ref.Size))
+		defer buf.Release()
+		room = buf.Empty()
+	}
+	stored, err := r.stored(ctx, ref, room)
 	if err != nil {
 		return nil, err
 	}
@@ -171,14 +177,28 @@ func (r *Reader) Fetch(ctx context.Context, ref cold.Ref) (*cold.Block, error) {
 	return block, nil
 }
 
+// Decoded returns a block that Fetch has decoded lately, or nil.
+func (r *Reader) Decoded(ref cold.Ref) *cold.Block {
+	block, ok := r.decoded.get(ref)
+	if ok {
+		r.hits.Add(1)
+	}
+	return block
+}
+
 // Stored is Fetch for the verified bytes of a block, which the caller must not change.
 func (r *Reader) Stored(ctx context.Context, ref cold.Ref) ([]byte, error) {
+	return r.stored(ctx, ref, nil)
+}
+
+// stored is Stored. It reads a block of the disk cache into room, if that is large enough.
+func (r *Reader) stored(ctx context.Context, ref cold.Ref, room []byte) ([]byte, error) {
 	for {
 		if stored, ok := r.spare.get(ref); ok {
 			r.hits.Add(1)
 			return stored, nil
 		}
-		if stored := r.disk.get(ref); stored != nil {
+		if stored := r.disk.get(ref, room); stored != nil {
 			r.hits.Add(1)
 			return stored, nil
 		}

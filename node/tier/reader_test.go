@@ -153,15 +153,15 @@ func TestDiskCache(t *testing.T) {
 	files := func() []string { return must(filepath.Glob(dir + "/*")) }
 	c := newDiskCache(dir, 3*minFileBytes)
 	for _, i := range []int{0, 1, 2, 0, 3} {
-		if c.get(s.refs[i]) == nil && !c.put(s.refs[i], s.stored(i)) {
+		if c.get(s.refs[i], nil) == nil && !c.put(s.refs[i], s.stored(i)) {
 			t.Errorf("block %d was refused", i)
 		}
 	}
-	if c.get(s.refs[1]) != nil || c.get(s.refs[0]) == nil || len(files()) != 3 {
+	if c.get(s.refs[1], nil) != nil || c.get(s.refs[0], nil) == nil || len(files()) != 3 {
 		t.Errorf("the cache has %v", files())
 	}
 	must(0, os.WriteFile(files()[0], s.stored(2), 0o600))
-	if c.get(s.refs[0]) != nil || len(files()) != 2 || c.files.size() != 2*minFileBytes {
+	if c.get(s.refs[0], nil) != nil || len(files()) != 2 || c.files.size() != 2*minFileBytes {
 		t.Error("a damaged file is kept")
 	}
 	must(0, os.WriteFile(dir+"/foreign", nil, 0o600))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/replybuf"
 	"millrace/internal/kv/pebblekv"
 	"millrace/resp"
 	"millrace/state/statetest"
@@ -110,6 +111,51 @@ func TestScanReadsNoHeads(t *testing.T) {
 		}
 		if err := view.Close(); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// A single XREAD with FILTER or FIELDS encodes its entries as it goes, and answers as it does in a transaction.
+func TestSelectedListsEqualValues(t *testing.T) {
+	r := statetest.NewRig(t)
+	for i := range 400 {
+		r.Do(fmt.Sprintf("XADD a %d n %d kind k%d pad %s n again", i+1, i, i%3, strings.Repeat("x", 20<<10)))
+		r.Do(fmt.Sprintf("XADD b %d kind k%d", i+1, i%2))
+	}
+	r.Do("XADD c 1 kind early")
+	for i := range 400 {
+		r.Do(fmt.Sprintf("XADD c %d kind late pad %s", i+2, strings.Repeat("x", 20<<10)))
+	}
+	const mustStop = `XREAD FILTER f.kind=="none" STREAMS c 0`
+	const stopsAfterAnEntry = `XREAD FILTER f.kind=="early" STREAMS c 0`
+	for _, line := range []string{
+		`XREAD COUNT 50 FILTER f.kind=="k1" STREAMS a 0`,
+		`XREAD COUNT 7 FIELDS 2 n kind STREAMS a b 3 390`,
+		`XREAD COUNT 3 FIELDS 1 absent STREAMS a 0`,
+		`XREAD MAXSIZE 300 FIELDS 1 kind STREAMS b a 0 0`,
+		`XREAD MAXCOUNT 9 FILTER f.kind=="k0" FIELDS 1 kind STREAMS b a 390 0`,
+		`XREAD FILTER f.kind=="k2" STREAMS b 0`,
+		mustStop, stopsAfterAnEntry,
+	} {
+		for proto := 2; proto <= 3; proto++ {
+			read := func(lists *replybuf.Builder) string {
+				replies, _, _, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, statetest.Commands(line), 0, lists)
+				if err != nil || replies[0].IsErr() {
+					t.Fatal(line, replies, err)
+				}
+				return string(resp.Encode(replies[0], proto))
+			}
+			lists := &replybuf.Builder{Most: 32 << 20}
+			got, want := read(lists), read(nil)
+			if got != want {
+				t.Errorf("%s answers %.200q in a list, and otherwise %.200q", line, got, want)
+			}
+			if hasEntries := strings.Count(want, "-0\r\n*") > 1; hasEntries && lists.Lent() == 0 {
+				t.Errorf("%s has not used the lists", line)
+			}
+			if stops := line == mustStop || line == stopsAfterAnEntry; stops && proto == 3 && !strings.HasSuffix(got, "-0\r\n_\r\n") {
+				t.Errorf("%s does not say where to go on: %.200q", line, got)
+			}
 		}
 	}
 }

@@ -143,3 +143,24 @@ func TestSealerTriesAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestMissExpect(t *testing.T) {
+	block := cold.Ref{Row: cold.Row{Count: 100, Plain: 1000}}
+	for _, tc := range []struct {
+		name           string
+		behind         int
+		entries, bytes int64
+		want           int
+	}{
+		{"the page may fit into the block", 0, 100, 1 << 20, 0},
+		{"it may begin with the last entry", 0, 250, 1 << 20, 3},
+		{"it has come from the block before", 1, 250, 1 << 20, 2},
+		{"its bytes end first", 0, 1 << 20, 1500, 2},
+		{"it is longer than the known blocks", 0, 1 << 20, 1 << 20, 4},
+	} {
+		m := cold.Miss{Need: []cold.Ref{block}, Ahead: []cold.Ref{block, block, block, block}, Behind: tc.behind}
+		if m.Expect(tc.entries, tc.bytes); m.Likely != tc.want {
+			t.Errorf("%s: %d blocks, want %d", tc.name, m.Likely, tc.want)
+		}
+	}
+}

@@ -31,12 +31,34 @@ type Miss struct {
 	Ahead []Ref // the blocks that follow in the direction of a range; empty for look-ups of single entries
 	// Behind is the number of blocks that the range has read before. It tells a long range from many short ones.
 	Behind int
+	// Likely is the number of blocks of Ahead that the range will probably reach; see [Miss.Expect].
+	Likely int
 	// Passed says that an XREADGROUP has passed over the entries, and found no others. It would answer a local entry that comes later.
 	Passed bool
 }
 
 func (m *Miss) Error() string {
 	return fmt.Sprintf("the cold entries from %v to %v are not at hand", m.Need[0].First, m.Need[0].Last)
+}
+
+// Expect sets m.Likely for a range that ends after so many more entries or bytes. A range that begins in the missed block may
+// begin with its last entry, so that block counts for one entry, unless the whole range may fit into it.
+func (m *Miss) Expect(entries, bytes int64) {
+	m.Likely = 0
+	first := m.Need[0]
+	if entries <= int64(first.Count) || bytes <= int64(first.Plain) {
+		return
+	}
+	if m.Behind == 0 {
+		entries--
+	} else {
+		entries -= int64(first.Count)
+		bytes -= int64(first.Plain)
+	}
+	for ; m.Likely < len(m.Ahead) && entries > 0 && bytes > 0; m.Likely++ {
+		entries -= int64(m.Ahead[m.Likely].Count)
+		bytes -= int64(m.Ahead[m.Likely].Plain)
+	}
 }
 
 // LostIn reports whether an error reply says that one of the needed blocks is lost.

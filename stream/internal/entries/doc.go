@@ -18,5 +18,6 @@
 //	zones.go          schedules whose time zone has changed its rules
 //	xadd_nospace.go   the XADDs that pass while the disks are nearly full
 //	reply.go          entries as replies
+//	read_cold.go      how many cold blocks a read expects to need
 //	read_shares.go    how the streams of one read share its bounds
 package entries

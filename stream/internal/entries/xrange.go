@@ -1,6 +1,9 @@
 package entries
 
 import (
+	"cmp"
+	"math"
+
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
@@ -81,5 +84,9 @@ func ReadEntries(tx *store.Tx, h *store.Head, start, end streamid.ID, count int6
 		}
 		return count < 1 || int64(list.N) < count, nil
 	})
+	if err != nil {
+		left := cmp.Or(max(count, 0), math.MaxInt64) - int64(list.N)
+		expectCold(tx, err, left, &protocol.ReadLimit{Memory: most - len(list.B)})
+	}
 	return SizedReply(tx, list.Reply(), err)
 }

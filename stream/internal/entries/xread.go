@@ -2,6 +2,7 @@ package entries
 
 import (
 	"cmp"
+	"math"
 
 	"millrace/internal/base/level"
 	"millrace/internal/keyspace"
@@ -100,6 +101,9 @@ func ServeXRead(tx *store.Tx, a *command.Read) (resp.Value, error) {
 		return listEntries(tx, r, a.Count, &limit)
 	})
 	if err != nil {
+		if len(reads) == 1 {
+			expectCold(tx, err, cmp.Or(a.Count, math.MaxInt64)-int64(reads[0].list.N), &limit)
+		}
 		return SizedReply(tx, resp.Value{}, err)
 	}
 	var reply []resp.Value

@@ -1,8 +1,12 @@
 package entries
 
 import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
 	"iter"
 	"math"
+	"slices"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/lang/filter"
@@ -39,39 +43,130 @@ func XReadSelected(tx *store.Tx, a *command.Read) (v resp.Value, reads []StreamR
 
 // selectEntries returns the reply with the entries of reads that match f.
 func selectEntries(tx *store.Tx, a *command.Read, f *filter.Filter, reads []StreamRead) (resp.Value, error) {
-	limit := protocol.ReadLimit{Skips: protocol.MaxClaimSkips, MaxCount: a.MaxCount, MaxSize: readSize(a), Memory: readRoom(tx)}
+	limit := protocol.ReadLimit{Skips: protocol.MaxClaimSkips, MaxCount: a.MaxCount, MaxSize: readSize(a), Memory: listRoom(tx)}
 	memory := limit.Memory
 	selections := make([]*selection, len(reads))
-	err := orderOfReads(tx, a, reads).Each(&limit, func(i int) error {
+	order := orderOfReads(tx, a, reads)
+	err := order.Each(&limit, func(i int) error {
 		if selections[i] == nil {
-			selections[i] = &selection{rest: reads[i], take: NewTake(a.Keys[i], a, &limit)}
+			list := newList(tx, min(uint64(a.Count), reads[i].H.Length), len(order.Positions))
+			selections[i] = &selection{rest: reads[i], take: NewTake(a.Keys[i], a, &limit), list: list}
 		}
 		return selectNext(tx, selections[i], f)
 	})
 	if err != nil {
-		return resp.Value{}, err
+		if len(reads) == 1 && selections[0] != nil {
+			expectCold(tx, err, selections[0].take.Left, &limit)
+		}
+		return SizedReply(tx, resp.Value{}, err)
 	}
 	var reply []resp.Value
 	for i, s := range selections {
-		if s == nil {
+		if s == nil || s.isEmpty() {
 			continue
 		}
-		if !s.stoppedAt.IsZero() {
-			s.take.Add(resp.Array(IDReply(s.stoppedAt), resp.NullArray()))
-		}
-		if len(s.take.Entries) > 0 {
-			tx.Served(a.Keys[i], len(a.Keys))
-			reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), resp.Array(s.take.Entries...))
-		}
+		tx.Served(a.Keys[i], len(a.Keys))
+		reply = append(reply, resp.Bulk(tx.DB.Name(a.Keys[i])), s.reply())
 	}
 	return ReadReply(tx, a, reply, memory-limit.Memory)
 }
 
-// selection is one stream of an XREAD with FILTER or FIELDS.
+// selection is one stream of an XREAD with FILTER or FIELDS. A single read encodes its entries into list. A transaction or a script
+// collects them as Values in take, because its units follow from their memory.
 type selection struct {
 	rest      StreamRead
-	take      Take
+	take      Take // has the limits in both cases
+	list      entryList
+	projected []byte      // the latest entry with only the fields of FIELDS
 	stoppedAt streamid.ID // the entry that has used up the units without matching; zero: none
+}
+
+func (s *selection) encodes() bool { return s.list.memory != nil }
+
+func (s *selection) isEmpty() bool {
+	return s.list.N == 0 && len(s.take.Entries) == 0 && s.stoppedAt.IsZero()
+}
+
+// add takes the entry id with the record raw.
+func (s *selection) add(id streamid.ID, raw []byte) (err error) {
+	if !s.encodes() {
+		v, err := Reply(id, raw)
+		if err == nil {
+			s.take.Add(v)
+		}
+		return err
+	}
+	shown := raw
+	if len(s.take.Fields) > 0 {
+		if s.projected, err = appendProjected(s.projected[:0], raw, s.take.Fields); err != nil {
+			return fmt.Errorf("entry %v: %w", id, err)
+		}
+		shown = s.projected
+	}
+	before, limit := len(s.list.B), s.take.Limit
+	if err := s.list.Add(id, shown); err != nil {
+		return err
+	}
+	if before == 0 {
+		limit.Stream(s.take.key)
+	}
+	size := len(s.list.B) - before
+	limit.Encoded(size)
+	limit.Memory -= max(size, len(raw)) // the fields that are left out count too, so that the work of a call is bounded
+	s.take.Left--
+	return nil
+}
+
+// reply returns the entries, and then the place at which the filter has stopped.
+func (s *selection) reply() resp.Value {
+	if !s.stoppedAt.IsZero() {
+		s.take.Add(resp.Array(IDReply(s.stoppedAt), resp.NullArray()))
+	}
+	switch {
+	case s.list.N == 0:
+		return resp.Array(s.take.Entries...)
+	case s.stoppedAt.IsZero():
+		return s.list.Reply()
+	}
+	// A null differs between the versions of the protocol, so it cannot be a part of an encoded list.
+	return resp.Array(append(splitList(&s.list), s.take.Entries...)...)
+}
+
+// splitList returns each entry of l as a Value that shares its memory. The result has room for one more.
+func splitList(l *entryList) []resp.Value {
+	entries := make([]resp.Value, l.N, l.N+1)
+	rest := l.B
+	for i := range entries {
+		n, _, _ := new(resp.Framer).Next(rest) // Add has written only whole entries
+		entries[i], rest = resp.Raw(rest[:n]), rest[n:]
+	}
+	return entries
+}
+
+// appendProjected appends the record of an entry that has only those fields of raw whose names are listed.
+func appendProjected(b, raw []byte, names [][]byte) ([]byte, error) {
+	isListed := func(field []byte) bool {
+		return slices.ContainsFunc(names, func(name []byte) bool { return bytes.Equal(name, field) })
+	}
+	r, kept := keyspace.NewReader(raw), uint64(0)
+	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+		if isListed(r.Bytes()) {
+			kept++
+		}
+		r.Bytes()
+	}
+	protocol.ReadEnd(&r)
+	if !r.Done() {
+		return b, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
+	}
+	b = binary.AppendUvarint(b, kept)
+	for field, value := range store.EntryFields(raw) {
+		if isListed(field) {
+			b = append(binary.AppendUvarint(b, uint64(len(field))), field...)
+			b = append(binary.AppendUvarint(b, uint64(len(value))), value...)
+		}
+	}
+	return b, nil
 }
 
 // selectNext takes the next entries that match f, within the limits of the call.
@@ -91,10 +186,7 @@ func selectNext(tx *store.Tx, s *selection, f *filter.Filter) error {
 		switch {
 		case err != nil:
 		case ok:
-			var v resp.Value
-			if v, err = Reply(id, raw); err == nil {
-				s.take.Add(v)
-			}
+			err = s.add(id, raw)
 		case limit.Skips <= 0:
 			s.stoppedAt = id
 		}
