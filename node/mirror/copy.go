@@ -142,9 +142,10 @@ func refusalIn(replies []resp.Value) error {
 	return nil
 }
 
-func appends(name string, entries []protocol.FeedEntry, withDeadlines bool) (commands [][]string) {
+func appends(name string, entries []protocol.FeedEntry, withDeadlines bool) [][]string {
+	commands := make([][]string, 0, len(entries)+1) // and one that the caller may add
 	for _, e := range entries {
-		words := []string{"XADD", name}
+		words := append(make([]string, 0, len(e.Words)+5), "XADD", name)
 		if withDeadlines && e.EndMS != 0 {
 			words = append(words, "PXAT", fmt.Sprint(e.EndMS))
 		}
@@ -190,7 +191,8 @@ func (c *copier) copyUpTo(ctx context.Context, to streamid.ID) error {
 	}
 	from, _ := c.here.Last.Succ() // there is a greater ID
 	turns := pagesInTurn
-	for reply, err := range c.source.replies(ctx, &c.there, from, to) {
+	there := c.there // a copy for the goroutine that reads ahead
+	for reply, err := range readAhead(c.source.replies(ctx, &there, from, to), turns) {
 		if err != nil {
 			return err
 		}

@@ -8,12 +8,13 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
 )
 
-// Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the JSON in result.
+// Feed reads a cluster. It runs a question of MILLRACE FEED, such as HEADS or ENTRIES, and stores the answer in result.
 type Feed func(ctx context.Context, result any, words ...string) error
 
 // errChanged ends the work on a stream until the next round.
@@ -36,7 +37,11 @@ func (f Feed) replies(ctx context.Context, h *protocol.FeedHead, from, to stream
 	return func(yield func(protocol.FeedEntries, error) bool) {
 		for h.Number != 0 {
 			var page protocol.FeedEntries
-			err := f(ctx, &page, "ENTRIES", string(h.Name), from.String(), to.String())
+			words := []string{"ENTRIES", string(h.Name), from.String(), to.String()}
+			if h.State != nil { // the cluster is beyond the level of release 1.2, which answers only JSON
+				words = append(words, protocol.FeedPacked)
+			}
+			err := f(ctx, &page, words...)
 			if err != nil || page.Number != h.Number || h.IsPartition() && page.Cuts != len(h.Part.Cuts) {
 				yield(protocol.FeedEntries{}, cmp.Or(err, errChanged))
 				return
@@ -48,6 +53,40 @@ func (f Feed) replies(ctx context.Context, h *protocol.FeedHead, from, to stream
 				from, _ = last.Pred() // the range goes on, so there is one
 			} else {
 				from, _ = last.Succ()
+			}
+		}
+	}
+}
+
+// readAhead yields at most n of pages. It asks for each while its caller works on the one before, so that the source and the
+// target work at the same time. The question that is under way has ended when the loop ends.
+func readAhead(pages iter.Seq2[protocol.FeedEntries, error], n int) iter.Seq2[protocol.FeedEntries, error] {
+	type answer struct {
+		page protocol.FeedEntries
+		err  error
+	}
+	return func(yield func(protocol.FeedEntries, error) bool) {
+		answers, stop := make(chan answer), make(chan struct{})
+		var reader sync.WaitGroup
+		defer reader.Wait()
+		defer close(stop)
+		reader.Go(func() {
+			defer close(answers)
+			left := n
+			for page, err := range pages {
+				select {
+				case answers <- answer{page, err}:
+				case <-stop:
+					return
+				}
+				if left--; left == 0 {
+					return
+				}
+			}
+		})
+		for a := range answers {
+			if !yield(a.page, a.err) {
+				return
 			}
 		}
 	}

@@ -71,7 +71,7 @@ func (c *cluster) feed(_ context.Context, result any, words ...string) error {
 	if v.IsErr() {
 		return admin.Refusal(v.Str)
 	}
-	return json.Unmarshal(v.Str, result)
+	return protocol.DecodeFeed(v.Str, result)
 }
 
 func (c *cluster) ok(v resp.Value) resp.Value {

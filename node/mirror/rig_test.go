@@ -143,7 +143,7 @@ func (s *site) feed(_ context.Context, result any, words ...string) error {
 		cursor, _ := strconv.ParseUint(words[1], 10, 64)
 		slot = protocol.CursorSlot(cursor)
 	}
-	err := json.Unmarshal(s.call(slot, question(words, s.level))[0].Str, result)
+	err := protocol.DecodeFeed(s.call(slot, question(words, s.level))[0].Str, result)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if page, ok := result.(*protocol.FeedEntries); ok {

@@ -21,7 +21,11 @@ const (
 // Over returns the feed of a cluster on one connection. It fails if another cluster answers there.
 func Over(c *admin.Conn, cluster string) Feed {
 	return func(_ context.Context, result any, words ...string) error {
-		return c.Operate(result, append([]string{"FEED", words[0], cluster}, words[1:]...)...)
+		v, err := c.Do(append([]string{"MILLRACE", "FEED", words[0], cluster}, words[1:]...)...)
+		if err != nil {
+			return err
+		}
+		return protocol.DecodeFeed(v.Str, result)
 	}
 }
 

@@ -18,5 +18,6 @@
 //	page.go              the answers from which a router merges a reply; also survey.go and trim_minid.go
 //	partitioning.go      a partitioned stream in an export or an import
 //	feed.go              the answers to a mirror; feed_state.go has all that a stream holds beside its entries
+//	feed_packed.go       the bytes of a page of entries for a mirror
 //	payload_options.go   the policies in a payload of DUMP, as the text of options
 package protocol

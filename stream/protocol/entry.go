@@ -38,20 +38,26 @@ func AppendEntry(dst []byte, words [][]byte) []byte {
 
 // EntryWords returns the words of an entry's value. They share memory with raw.
 func EntryWords(raw []byte) ([][]byte, error) {
+	words, _, err := decodeEntry(raw)
+	return words, err
+}
+
+// decodeEntry is EntryWords, and also returns the deadline of the entry, or zero.
+func decodeEntry(raw []byte) (words [][]byte, endMS int64, err error) {
 	r := keyspace.NewReader(raw)
 	pairs := r.Uvarint()
 	if pairs > uint64(len(raw)) {
-		return nil, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
+		return nil, 0, fmt.Errorf("stream: entry of %d bytes claims %d fields", len(raw), pairs)
 	}
-	words := make([][]byte, 0, 2*pairs)
+	words = make([][]byte, 0, 2*pairs)
 	for range 2 * pairs {
 		words = append(words, r.Bytes())
 	}
-	ReadEnd(&r)
+	endMS = ReadEnd(&r)
 	if !r.Done() {
-		return nil, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
+		return nil, 0, fmt.Errorf("stream: entry of %d bytes cannot be decoded", len(raw))
 	}
-	return words, nil
+	return words, endMS, nil
 }
 
 // ReadEnd reads the deadline behind the words of an entry, or zero if there is none.

@@ -3,7 +3,6 @@ package mirrors
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"strconv"
 	"strings"
 
@@ -51,7 +50,7 @@ func (mr *Service) ownFeed(ctx context.Context, result any, argv ...string) (err
 	} else {
 		v, err = mr.askFeed(ctx, argv[0], argv[1:])
 	}
-	return cmp.Or(tryAgainIn(v), err, json.Unmarshal(v.Str, result))
+	return cmp.Or(tryAgainIn(v), err, protocol.DecodeFeed(v.Str, result))
 }
 
 // tryAgainIn returns a reply of TRYAGAIN as the error that another cluster would give, and nil for any other reply.

@@ -104,7 +104,7 @@ func (mr *Service) Commands() subcommand.Table {
 		"feed heads":   {Usage: "FEED HEADS cluster cursor prefix", Summary: "Some streams with their last IDs and groups.", Min: 3, Max: 3, Run: mr.feed("HEADS")},
 		"feed head":    {Usage: "FEED HEAD cluster key", Summary: "One stream with its last ID and groups.", Min: 2, Max: 2, Run: mr.feed("HEAD")},
 		"feed close":   {Usage: "FEED CLOSE cluster key", Summary: "Raises the watermarks of a partitioned stream to its greatest ID.", Min: 2, Max: 2, Run: mr.feed("CLOSE")},
-		"feed entries": {Usage: "FEED ENTRIES cluster key from to", Summary: "Some entries of a stream.", Min: 4, Max: 4, Run: mr.feed("ENTRIES")},
+		"feed entries": {Usage: "FEED ENTRIES cluster key from to [PACKED]", Summary: "Some entries of a stream.", Min: 4, Max: 5, Run: mr.feed("ENTRIES")},
 		"feed counts":  {Usage: "FEED COUNTS cluster key after end [end ...]", Summary: "The numbers of entries in some ranges of a stream.", Min: 4, Max: 35, Run: mr.feed("COUNTS")},
 		"feed state":   {Usage: "FEED STATE cluster key query", Summary: "A page of the options, delayed entries, idempotent IDs and retries of a stream.", Min: 3, Max: 3, Run: mr.feed("STATE")},
 	}

@@ -1,12 +1,13 @@
 package feed
 
 import (
-	"bytes"
+	"encoding/binary"
 
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/stream/internal/dump"
+	"millrace/stream/internal/entries"
 	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
@@ -16,11 +17,14 @@ import (
 // A page ends after feedEntries, or when it has feedBytes.
 const feedEntries, feedBytes = 1000, 256 << 10
 
-// _ENTRIES key from to: answers [protocol.FeedEntries] between two IDs, both included. They are in reverse order
-// if from is the greater one.
+// firstPageBytes is the room with which a page begins. Most pages of a mirror that has caught up need no more.
+const firstPageBytes = 4 << 10
+
+// _ENTRIES key from to [PACKED]: answers [protocol.FeedEntries] between two IDs, both included, as JSON or as a packed page. They are
+// in reverse order if from is the greater one.
 var entriesCmd = keyspace.Command{
 	Command: command.Command{
-		Name: "_entries", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "server",
+		Name: "_entries", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",
 		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
 		Summary: "Returns some entries of a stream for a mirror.",
 	},
@@ -33,6 +37,10 @@ func runEntries(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok || !ok2 {
 		return protocol.ErrInvalidID, nil
 	}
+	packed := len(argv) == 5 && string(argv[4]) == protocol.FeedPacked
+	if len(argv) > 4 && !packed {
+		return command.ErrSyntax, nil
+	}
 	h, _, err := tx.Stream(argv[1])
 	if err != nil || h == nil {
 		return jsonValue(protocol.FeedEntries{}, err)
@@ -40,28 +48,55 @@ func runEntries(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if h.IsRoot() {
 		return resp.Err("ERR it is a partitioned stream, whose entries are in its partitions"), nil
 	}
-	page, size, to, reverse := protocol.FeedEntries{Number: h.Number}, 0, end, end.Less(from)
+	page, err := packEntries(tx, h, from, end)
+	if err != nil || packed {
+		return entries.SizedReply(tx, resp.Bulk(page), err)
+	}
+	return jsonValue(protocol.UnpackEntries(page))
+}
+
+// packEntries returns a packed page with the first entries of h from one ID to another.
+func packEntries(tx *store.Tx, h *store.Head, from, to streamid.ID) ([]byte, error) {
+	start, reverse := protocol.FeedEntries{Number: h.Number}, to.Less(from)
 	if h.IsPartition() {
-		page.Cuts = len(h.Part.Family.Cuts)
+		start.Cuts = len(h.Part.Family.Cuts)
 	}
 	if h.Sched.Count > 0 {
-		page.Waiting = streamid.Greater(h.Sched.First, streamid.ID{Seq: 1})
+		start.Waiting = streamid.Greater(h.Sched.First, streamid.ID{Seq: 1})
 	}
 	if reverse {
 		from, to = to, from
 	}
-	err = tx.EachEntry(h, from, to, reverse, func(id streamid.ID, raw []byte) (bool, error) {
-		words, err := protocol.EntryWords(bytes.Clone(raw))
-		size += len(h.Name) + len(raw) + 8*len(words) // as an XADD
-		if page.More = len(page.Entries) == feedEntries || size > feedBytes && len(page.Entries) > 0; !page.More {
-			page.Entries = append(page.Entries, protocol.FeedEntry{ID: id, Words: words, EndMS: store.EndOf(raw)})
-		}
-		return !page.More, err
-	})
-	if len(page.Entries) > 0 && tx.Forgive(err) { // the next page begins with the absent cold block
-		page.More, err = true, nil
+	page, ok := tx.Lists.Grow(nil, protocol.PackedOverhead, firstPageBytes)
+	if !ok {
+		return nil, keyspace.ErrReplySize
 	}
-	return jsonValue(&page, err)
+	page = protocol.AppendPackedStart(page, &start)
+	count, size, more := 0, 0, false
+	err := tx.EachEntry(h, from, to, reverse, func(id streamid.ID, raw []byte) (bool, error) {
+		pairs, _ := binary.Uvarint(raw)
+		size += len(h.Name) + len(raw) + 16*int(pairs) // as an XADD
+		tooLarge := count > 0 && size > feedBytes
+		more = count == feedEntries || tooLarge
+		if more {
+			return false, nil
+		}
+		if need := protocol.PackedOverhead + len(raw); cap(page)-len(page) < need {
+			if page, ok = tx.Lists.Grow(page, need, min(7*len(page), feedBytes-len(page))); !ok {
+				return false, keyspace.ErrReplySize
+			}
+		}
+		page = protocol.AppendPackedEntry(page, id, raw)
+		count++
+		return true, nil
+	})
+	if count > 0 && tx.Forgive(err) { // the next page begins with the absent cold block
+		more, err = true, nil
+	}
+	if more {
+		protocol.SetPackedMore(page)
+	}
+	return page, err
 }
 
 // A mirror finds the entries that its source has deleted by counting both sides in ranges of IDs. Chunks know the number of their
