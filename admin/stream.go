@@ -22,13 +22,28 @@ type Entry struct {
 
 func entryOf(v resp.Value) Entry {
 	words := at(v, 1)
-	e := Entry{ID: Plain(at(v, 0)), Fields: [][2]Text{}, Cut: words.Int > 0}
+	e := Entry{ID: Plain(at(v, 0)), Fields: make([][2]Text, 0, len(words.Elems)/2), Cut: words.Int > 0}
 	for i := 0; i < len(words.Elems); i += 2 {
 		name, value := at(words, i), at(words, i+1)
 		e.Fields = append(e.Fields, [2]Text{Text(name.Str), Text(value.Str)})
 		e.Cut = e.Cut || name.Int+value.Int > 0
 	}
 	return e
+}
+
+// AppendJSON appends e as json.Marshal writes it. That would parse each field once more after Text.MarshalJSON.
+func (e *Entry) AppendJSON(b []byte) []byte {
+	b = Text(e.ID).appendJSON(append(b, `{"id":`...))
+	b = append(b, `,"fields":[`...)
+	for i, f := range e.Fields {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = f[0].appendJSON(append(b, '['))
+		b = f[1].appendJSON(append(b, ','))
+		b = append(b, ']')
+	}
+	return append(b, "]}"...)
 }
 
 // Get returns the last value of a field, or "". The last one counts because a dead letter gets its own fields at the end.
@@ -103,6 +118,54 @@ func (c *Conn) Walk(key, from, to string, page int, back bool) iter.Seq2[Entry, 
 			}
 		}
 	}
+}
+
+// Replay is Walk upwards, for a caller that wants all entries of a long range. Its pages follow the size of the entries.
+func (c *Conn) Replay(key, from, to string) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		for count := firstReplayed; from != "("+maxID; {
+			v, err := c.Do("XRANGE", key, from, to, "COUNT", strconv.Itoa(count))
+			if count > 1 && Refused(err, "ERR", "TIERLOST") { // the reply is too large, or only its first entries can be read
+				count /= 2
+				continue
+			}
+			if err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			for _, row := range v.Elems {
+				if !yield(entryOf(row), nil) {
+					return
+				}
+			}
+			if len(v.Elems) < count {
+				return
+			}
+			from, count = "("+Plain(at(v.Elems[count-1], 0)), NextCount(count, v)
+		}
+	}
+}
+
+const (
+	// firstReplayed is the number of entries in the first page of Replay.
+	firstReplayed = 4
+	// A page of NextCount has up to mostRows, and about pageBytes if its rows are as large as those of the page before.
+	mostRows  = 1000
+	pageBytes = 256 << 10
+)
+
+// NextCount returns the number of rows to ask for after a page for which count rows were asked.
+func NextCount(count int, page resp.Value) int {
+	return min(count*pageBytes/replyBytes(page)+1, 4*count, mostRows)
+}
+
+// replyBytes returns about the size of a reply, which is above zero.
+func replyBytes(v resp.Value) int {
+	n := 8 + len(v.Str)
+	for _, e := range v.Elems {
+		n += replyBytes(e)
+	}
+	return n
 }
 
 const (

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -43,11 +44,15 @@ type binaryText struct {
 }
 
 // MarshalJSON implements json.Marshaler.
-func (t Text) MarshalJSON() ([]byte, error) {
-	if utf8.ValidString(string(t)) {
-		return json.Marshal(string(t))
+func (t Text) MarshalJSON() ([]byte, error) { return t.appendJSON(nil), nil }
+
+func (t Text) appendJSON(b []byte) []byte {
+	if !utf8.ValidString(string(t)) {
+		b = base64.StdEncoding.AppendEncode(append(b, `{"base64":"`...), []byte(t))
+		return append(b, `"}`...)
 	}
-	return json.Marshal(binaryText{[]byte(t)})
+	quoted, _ := json.Marshal(string(t)) // cannot fail for a string
+	return append(b, quoted...)
 }
 
 // UnmarshalJSON implements json.Unmarshaler.

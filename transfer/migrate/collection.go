@@ -80,7 +80,7 @@ func (c collection[E]) walk(server *pool, key string, visit func(page []resp.Val
 		if err != nil {
 			return err
 		}
-		cursor, next = admin.Plain(v.Elems[0]), nextCount(count, v)
+		cursor, next = admin.Plain(v.Elems[0]), admin.NextCount(count, v)
 		if err := visit(v.Elems[1].Elems); err != nil || cursor == "0" {
 			return err
 		}

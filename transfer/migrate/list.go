@@ -74,7 +74,7 @@ func addPushes[E ~string | ~[]byte](b *builder, elements iter.Seq[E]) {
 	}
 }
 
-// walkList visits the pages of a list from left to right. A page has about pageBytes if its elements are as large as those before.
+// walkList visits the pages of a list from left to right. admin.NextCount chooses their sizes.
 func (p *pool) walkList(key string, visit func(page []resp.Value) error) error {
 	for from, next := 0, firstRows; ; {
 		page, count, err := p.page(next, func(count int) []string {
@@ -86,7 +86,7 @@ func (p *pool) walkList(key string, visit func(page []resp.Value) error) error {
 		if err != nil || len(page.Elems) < count {
 			return err
 		}
-		from, next = from+count, nextCount(count, page)
+		from, next = from+count, admin.NextCount(count, page)
 	}
 }
 

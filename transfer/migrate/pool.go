@@ -181,7 +181,7 @@ func firstRefusal(replies []resp.Value) error {
 }
 
 const (
-	// A page has up to pageRows, and about pageBytes if its rows are as large as those of the page before.
+	// A batch has up to pageRows, and about pageBytes.
 	pageRows  = 1000
 	pageBytes = 256 << 10
 	// firstRows is the size of the first page of a list or a collection.
@@ -197,20 +197,6 @@ func (p *pool) page(count int, ask func(count int) []string) (resp.Value, int, e
 		}
 		count = max(count/4, 1)
 	}
-}
-
-// nextCount returns the number of rows to ask for after a page for which count rows were asked.
-func nextCount(count int, page resp.Value) int {
-	return min(count*pageBytes/replyBytes(page)+1, 4*count, pageRows)
-}
-
-// replyBytes returns about the size of a reply, which is above zero.
-func replyBytes(v resp.Value) int {
-	n := 8 + len(v.Str)
-	for _, e := range v.Elems {
-		n += replyBytes(e)
-	}
-	return n
 }
 
 // field returns a value in a row of XINFO as text. It is empty if the server does not have it.

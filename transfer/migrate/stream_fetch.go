@@ -269,7 +269,7 @@ func (p *pool) walk(ask func(from, count string) []string, visit func(rows []res
 			return nil
 		}
 		from = next.String()
-		count = nextCount(count, page)
+		count = admin.NextCount(count, page)
 	}
 }
 

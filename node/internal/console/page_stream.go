@@ -1,9 +1,7 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -12,12 +10,8 @@ import (
 	"millrace/admin"
 )
 
-const (
-	// maxExportBytes bounds a download, which is held in memory so that it is never cut short unnoticed.
-	maxExportBytes = 4 << 20
-	// exportPage entries of a megabyte fit into maxReplyBytes.
-	exportPage = 4
-)
+// maxExportBytes bounds a download, which is held in memory so that it is never cut short unnoticed.
+const maxExportBytes = 4 << 20
 
 var aboveStream = link{Text: "Streams", Href: href("streams")}
 
@@ -147,8 +141,16 @@ func matches(e *admin.Entry, filter string) bool {
 	if !pair {
 		return slices.ContainsFunc(e.Fields, func(f [2]admin.Text) bool { return strings.Contains(string(f[1]), filter) })
 	}
-	root := entryValue(e, pageValues)
-	return root.has(quote(name), want)
+	key := quote(name)
+	var named admin.Entry // only these fields are worth parsing
+	for _, f := range e.Fields {
+		isNamed := string(f[0]) == name || f[0].String() == name
+		if isNamed || strings.Contains(string(f[1]), key) {
+			named.Fields = append(named.Fields, f)
+		}
+	}
+	root := entryValue(&named, pageValues)
+	return root.has(key, want)
 }
 
 // export sends a small stream, or one entry, as JSON lines.
@@ -158,17 +160,17 @@ func export(v *view) error {
 	if _, err := v.conn.Stream(key); err != nil {
 		return err // otherwise a missing stream would give an empty file
 	}
-	v.conn.Brief = false
-	var out bytes.Buffer
-	for e, err := range v.conn.Walk(key, cmp.Or(id, "-"), cmp.Or(id, "+"), exportPage, false) {
-		if out.Len() > maxExportBytes || errors.Is(err, admin.ErrNoReply) {
+	var out []byte
+	for e, err := range v.conn.Replay(key, cmp.Or(id, "-"), cmp.Or(id, "+")) {
+		if len(out) > maxExportBytes || errors.Is(err, admin.ErrNoReply) {
 			return errors.New("the stream is too large for the console, or its shard does not answer: use millrace stream export")
 		}
-		if err = cmp.Or(err, json.NewEncoder(&out).Encode(e)); err != nil {
+		if err != nil {
 			return err
 		}
+		out = append(e.AppendJSON(out), '\n')
 	}
-	return v.download("entries.jsonl", out.Bytes())
+	return v.download("entries.jsonl", out)
 }
 
 // download answers with a file that the browser saves, and never shows.

@@ -188,10 +188,10 @@ func streamExportCommand() *cobra.Command {
 		if err = cmp.Or(bad, err); err != nil {
 			return err
 		}
-		out, p, done := bufio.NewWriter(in.Out), cli.NewProgress(), uint64(0)
+		out, p, done := bufio.NewWriterSize(in.Out, 64<<10), cli.NewProgress(), uint64(0)
 		defer p.End()
 		err = rows.WriteExport(out, func(yield func(admin.Entry, error) bool) {
-			for e, err := range in.Walk(in.Args[0], "("+after, s.LastID, admin.Page, false) {
+			for e, err := range in.Replay(in.Args[0], "("+after, s.LastID) {
 				if !yield(e, err) {
 					return
 				}

@@ -3,7 +3,6 @@ package rows
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"io"
 	"iter"
 
@@ -20,19 +19,17 @@ func WriteExport(w io.Writer, entries iter.Seq2[admin.Entry, error]) error {
 	var held []byte // the latest line without its brace, until it is known whether another follows
 	release := func(mark string) (err error) {
 		if held != nil {
-			_, err = w.Write(append(held, mark+"}\n"...))
+			held = append(append(held, mark...), "}\n"...)
+			_, err = w.Write(held)
 		}
 		return err
 	}
 	mark := beginMark
 	for e, err := range entries {
-		var line []byte
-		if err == nil {
-			line, err = json.Marshal(e)
-		}
 		if errWrite := release(""); err != nil || errWrite != nil {
 			return cmp.Or(err, errWrite)
 		}
+		line := e.AppendJSON(held[:0])
 		held, mark = append(line[:len(line)-1], mark...), ""
 	}
 	return release(endMark)
