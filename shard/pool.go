@@ -34,6 +34,7 @@ func (p *pool) run(job func()) {
 }
 
 func (p *pool) work() {
+	growStack(0)
 	for {
 		p.mu.Lock()
 		if len(p.jobs) == 0 {
@@ -50,6 +51,15 @@ func (p *pool) work() {
 		p.mu.Unlock()
 		job()
 	}
+}
+
+// growStack gives the calling goroutine the stack that a read of Pebble's files needs. A stack that grows in the midst of
+// such a read is copied frame by frame, several times, which takes a twelfth of the time of a small page.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [12 << 10]byte
+	return frame[i]
 }
 
 // wait returns once all jobs are done. Any goroutine may add jobs meanwhile, which a sync.WaitGroup would not allow.
