@@ -40,11 +40,11 @@ func (q *request) readsEntries() bool {
 	return q.cmd.Name == "xread" || q.cmd.Name == "xrange" || q.cmd.Name == "xrevrange"
 }
 
-// Hold implements dispatch.Holder.
+// Hold implements dispatch.Holder. An answer that was cut is not held, because only its rest counts as the client's memory.
 func (j *job) Hold(b *replybuf.Buffer) {
 	isLate := !j.pipelined && j.req.done
 	mayNameLayout := bytes.HasPrefix(j.res.Reply, []byte("-"))
-	if !isLate && !mayNameLayout && j.WantsBuffer() {
+	if !isLate && !j.cut && !mayNameLayout && j.WantsBuffer() {
 		j.req.c.pipe.hold(j.req, b)
 	}
 }

@@ -3,14 +3,18 @@ package router
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"millrace/internal/base/account"
+	"millrace/internal/base/level"
 	"millrace/internal/base/replybuf"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/stream/protocol"
 )
 
 // buffering is a backend that answers in reused buffers, as a shard does.
@@ -220,4 +224,40 @@ func testGroupReadsInBuffers(t *testing.T) {
 	if backend.takers.Load() == 0 {
 		t.Error("no XREADGROUP has asked for a buffer")
 	}
+}
+
+// An answer that is cut for lack of memory does not keep its buffer, which is far larger than the rest that counts.
+func TestCutAnswerHoldsNoBuffer(t *testing.T) { onFakeClock(t, testCutAnswerHoldsNoBuffer) }
+
+func testCutAnswerHoldsNoBuffer(t *testing.T) {
+	g, c, keys := smallRig(t, 1, level.RepliesFit)
+	addSized(c, keys, 10, 100<<10)
+	g.cl.hold(0, true)
+	c.send("XREAD STREAMS " + keys[0] + " 0")
+	g.underWay(1)
+	var others account.Share
+	others.Set(g.r.budget.account, g.r.budget.account.Limit()/8*7)
+	defer others.Set(g.r.budget.account, 0)
+
+	entry := resp.Array(resp.Bulk([]byte("1-0")), resp.Array(resp.Bulk([]byte("f")), resp.Bulk(make([]byte, 100<<10))))
+	answer := resp.Encode(resp.Pairs(resp.Bulk([]byte(keys[0])), resp.Array(slices.Repeat([]resp.Value{entry}, 10)...)), 2)
+	for _, conn := range g.r.clients() {
+		p := conn.pipe
+		p.locked(func() {
+			if p.head == nil {
+				return
+			}
+			j := &job{req: p.head, pipelined: true}
+			j.Kind, j.Proto, j.Cmds = call.Read, 2, [][][]byte{bytes.Fields([]byte("XREAD STREAMS s 0"))}
+			j.Complete(call.Result{Reply: answer})
+			j.Hold(replybuf.Get(len(answer)))
+			if len(j.res.Reply) >= len(answer) || len(p.buffers) > 0 {
+				t.Errorf("%d of %d bytes are left, and %d buffers are held", len(j.res.Reply), len(answer), len(p.buffers))
+			}
+		})
+	}
+	if n, _ := protocol.ReadTaken(c.reply()); n != 6 {
+		t.Errorf("the reply has %d entries", n)
+	}
+	g.cl.hold(0, false)
 }

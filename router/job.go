@@ -32,6 +32,7 @@ type job struct {
 	// Guarded by the pipeline's mutex, until done is set.
 	done     bool
 	canceled bool // so a failure is not counted
+	cut      bool // res has less than the shard's answer, and does not refer to it
 	res      result
 }
 
@@ -122,6 +123,7 @@ func (j *job) Complete(res call.Result) {
 	if j.done || p.dead {
 		return // calls that are under way keep the connection's requests, so they must keep no replies
 	}
+	answered := len(res.Reply)
 	res.Reply = j.fitted(res.Reply)
 	if !j.pipelined && len(res.Reply) > 0 && p.mem.gathered+len(res.Reply) > p.mostReply(q) {
 		res = call.Result{Err: errOutput}
@@ -130,6 +132,7 @@ func (j *job) Complete(res call.Result) {
 		p.stats.callFailed(j.Kind, res.Err)
 	}
 	j.done, j.res = true, result{res.Reply, res.Err}
+	j.cut = len(res.Reply) < answered
 	switch {
 	case !j.pipelined:
 		p.mem.gathered += len(res.Reply)

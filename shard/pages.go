@@ -25,7 +25,7 @@ const (
 type replyMaker struct {
 	replybuf.Builder
 	node    *LargeReads
-	hasTurn bool // the read is the one that the large reads run, so it gets all that it asks for
+	hasTurn bool // the read gets all that it asks for: the large reads run it, or it has waited and has a low bound
 	counted int  // the bytes of the present reply in node.making
 }
 

@@ -3,6 +3,7 @@ package shard
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,8 +43,10 @@ func testPages(t *testing.T) {
 	}
 	c.startAll()
 	l := c.leader()
+	var added []string
 	for i := range 100 {
-		l.mustDo(t, call.Write, "XADD", "s", fmt.Sprint(i+1), "f", strings.Repeat(fmt.Sprintf("%04d", i), entryBytes/4))
+		added = append(added, strings.Repeat(fmt.Sprintf("%04d", i), entryBytes/4))
+		l.mustDo(t, call.Write, "XADD", "s", fmt.Sprint(i+1), "f", added[i])
 	}
 	for _, page := range []struct {
 		command        string
@@ -58,10 +61,10 @@ func testPages(t *testing.T) {
 	} {
 		reads.Store(0)
 		reply := l.mustDo(t, call.Read, strings.Fields(page.command)...)
-		for i := range 100 {
-			if has := strings.Contains(reply, strings.Repeat(fmt.Sprintf("%04d", i), entryBytes/4)); has != (i < page.entries) {
-				t.Fatalf("%s: entry %d is in the reply: %t", page.command, i, has)
-			}
+		values := slices.DeleteFunc(strings.Split(reply, "\r\n"), func(line string) bool { return len(line) < entryBytes })
+		slices.Sort(values)
+		if !slices.Equal(values, added[:page.entries]) {
+			t.Fatalf("%s has %d values, which are not the first %d", page.command, len(values), page.entries)
 		}
 		if got := int(reads.Load()); got != page.reads {
 			t.Errorf("%s ran %d times, want %d", page.command, got, page.reads)

@@ -159,3 +159,22 @@ func TestSelectedListsEqualValues(t *testing.T) {
 		}
 	}
 }
+
+// The buffers that the lists of a reply outgrow take no more than a small multiple of the reply.
+func TestListsGrowInFewSteps(t *testing.T) {
+	r := statetest.NewRig(t)
+	for i := range 1000 {
+		r.Do(fmt.Sprintf("XADD a %d f %s", i+1, strings.Repeat("a", 2<<10)))
+		r.Do(fmt.Sprintf("XADD b %d f %s", i+1, strings.Repeat("b", 2<<10)))
+	}
+	for _, line := range []string{"XREAD COUNT 1000 STREAMS a b 0 0", "XREAD STREAMS a b 0 0", "XREAD COUNT 100000 STREAMS a b 0 999", "XRANGE a - +"} {
+		lists := &replybuf.Builder{Most: 32 << 20}
+		replies, _, _, err := r.State.ReadWithin(pebblekv.Reader{R: r.DB}, r.NowMS, statetest.Commands(line), 0, lists)
+		if err != nil {
+			t.Fatal(line, err)
+		}
+		if size := resp.EncodedSize(&replies[0]); size < 2000<<10 || lists.Lent() > 4*size {
+			t.Errorf("%s has taken %d bytes for a reply of %d", line, lists.Lent(), size)
+		}
+	}
+}

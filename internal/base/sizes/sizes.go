@@ -13,7 +13,7 @@ const (
 	// Burst is the most that is handed on at once, to a client's socket or as the reads of one call,
 	// and the largest buffer that an idle send queue keeps. More would save few system calls.
 	Burst = 2 * Batch
-	// Bulk is the memory above which a read runs alone on its node, and the size above which an AppendEntries shows
+	// Bulk is the memory above which a read must ask its node for more, and the size above which an AppendEntries shows
 	// that its follower is catching up. It is well above Batch, so that ordinary batches never count as bulk.
 	Bulk = 2 * Burst
 	// FramePart is the size above which a frame between nodes is sent in parts, so that heartbeats can pass it.

@@ -68,8 +68,18 @@ func mostReplyBytes(raw []byte) int {
 	return idBytes + len(raw) + pairBytes*int(min(pairs, uint64(len(raw))))
 }
 
-// likelyBytes estimates how many bytes the list will still get, from an entry on that needs so many.
+// likelyBytes returns how many bytes to reserve, from an entry on that needs so many. A list grows by at least an eighth,
+// because otherwise its copies would take quadratic time.
 func (l *entryList) likelyBytes(need int) int {
+	likely := l.estimate(need)
+	if l.memory != nil && l.memory.Most > 0 {
+		likely = min(likely, l.memory.Most-len(l.B))
+	}
+	return max(likely, len(l.B)/8)
+}
+
+// estimate returns how many bytes the list will probably still get, as far as it may reserve them.
+func (l *entryList) estimate(need int) int {
 	if l.expected <= uint64(l.N) {
 		return len(l.B)
 	}
@@ -82,5 +92,5 @@ func (l *entryList) likelyBytes(need int) int {
 	if len(l.B) < sampleBytes/2 {
 		return min(rest, l.ahead, sampleBytes)
 	}
-	return min(max(rest, len(l.B)/8), max(l.ahead-len(l.B), min(len(l.B), l.ahead)))
+	return min(rest, max(l.ahead-len(l.B), len(l.B)))
 }
