@@ -236,7 +236,7 @@ func testCutAnswerHoldsNoBuffer(t *testing.T) {
 	c.send("XREAD STREAMS " + keys[0] + " 0")
 	g.underWay(1)
 	var others account.Share
-	others.Set(g.r.budget.account, g.r.budget.account.Limit()/8*7)
+	others.Set(g.r.budget.account, 3<<20)
 	defer others.Set(g.r.budget.account, 0)
 
 	entry := resp.Array(resp.Bulk([]byte("1-0")), resp.Array(resp.Bulk([]byte("f")), resp.Bulk(make([]byte, 100<<10))))

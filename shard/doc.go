@@ -50,7 +50,9 @@
 // # Reads and blocked calls
 //
 //	read.go       reads wait for a read index, for which poll.go asks the voters
-//	view.go       runs the machine's methods that read, on the goroutines of pool.go; large.go has the reads with large replies
+//	view.go       runs the machine's methods that read, on the goroutines of pool.go
+//	pages.go      large replies are made side by side while there is room, and otherwise wait their turn in large.go
+//	replymemory.go has the memory of replies that records make
 //	wait.go       blocked calls wait in order of arrival, and waiter.go has the states of one
 //	waitkeys.go   finds them by key, waitcount.go lists the pops, waitlook.go checks whether they are ready, and timeout.go ends them
 //	serve.go      serves those that take entries at the end of a record; serve_aside.go passes over those without a right to them

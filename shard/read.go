@@ -339,7 +339,6 @@ func (r *reads) runChunk(chunk []pendingRead) {
 		defer maker.close()
 		for wasLarge := false; len(chunk) > 0 && !wasLarge; chunk = chunk[1:] {
 			wasLarge = r.runRead(&chunk[0], v, nowMS, maker) > sizes.Large
-			maker.settle()
 		}
 	})
 	for i := range chunk {
@@ -359,6 +358,7 @@ func (r *reads) runRead(p *pendingRead, v kv.Reader, nowMS int64, maker *replyMa
 		return 0
 	}
 	res, fits := r.runCommands(r.views.coldView(v, p.pins), nowMS, p.call, maker)
+	maker.settle() // before the answer, because the client's next page must not find this one still counted
 	switch m := missIn(res.Err); {
 	case m != nil:
 		r.park(*p, m, func(p pendingRead) { r.runChunk([]pendingRead{p}) })

@@ -49,7 +49,7 @@ func TestOldSourceIsAskedForJSON(t *testing.T) {
 	}
 }
 
-func TestReadAhead(t *testing.T) {
+func TestFeedReadsOnePageAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		pages := func(yield func(protocol.FeedEntries, error) bool) {

@@ -216,7 +216,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/node/tier",
 		forbid: []string{"millrace/…"},
-		allow:  []string{"millrace/internal/format/cold", "millrace/internal/objstore", "millrace/internal/base/textfile"},
+		allow:  []string{"millrace/internal/format/cold", "millrace/internal/objstore", "millrace/internal/base/textfile", "millrace/internal/base/replybuf"},
 		why:    "it keeps segments for nodes and for offline tools, and knows neither streams nor shards",
 	},
 	{
