@@ -79,6 +79,8 @@ func TestLaterBackupStoresTheChanges(t *testing.T) {
 	key, store := must(age.GenerateX25519Identity()), directory(t.TempDir())
 	r := must(Init(t.Context(), store, []string{key.Recipient().String()}))
 	// The keys decide where pieces end, and two spans that lose their border store some data again. So the IDs are fixed.
+	// The trim takes an entry that is stored alone. If it cut a block, a timer would rewrite that block during a later change.
+	times(c, 200, 1, 1500, "XADD s# 0-1 f @")
 	times(c, 4000, 20, 1500, "XADD s# 1-% f @")
 	times(c, 200, 1, 0, "XGROUP CREATE s# g 0")
 	times(c, 2000, 100, 1000, "HSET h# f% @")
@@ -89,11 +91,11 @@ func TestLaterBackupStoresTheChanges(t *testing.T) {
 		line string
 	}{
 		{200, "XADD s# 2-0 f @"},
-		{200, "XTRIM s# MAXLEN 19"},
 		{200, "XREADGROUP GROUP g ann COUNT 3 STREAMS s# >"},
 		{20, "HSET h# f#50 @"},
 		{20, "LPOP l# 3"},
 		{20, "RPUSH l# @"},
+		{200, "XTRIM s# MAXLEN 21"},
 		{100, "DEL s#"},
 	} {
 		bytesBefore, filesBefore := sizeOf(store)
