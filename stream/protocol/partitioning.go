@@ -57,9 +57,7 @@ func (p *Partitioning) Definition(root *rdb.Stream, token string, pieces []uint6
 	b := t.Append(wire.AppendBytes([]byte{definitionFormat}, p.Layout.Append(nil)))
 	for i, part := range p.Partitions {
 		a := Adoption{Token: token, Pieces: pieces[i], Watermark: watermark, Family: FamilyHead{Stray: part.Stray, Keyless: part.Stream.Counts.Keyless}, Waits: make([]byte, WaitsBytes)}
-		for _, cut := range part.Cuts {
-			a.Family.Cuts = append(a.Family.Cuts, cut)
-		}
+		a.Family.Cuts = append(a.Family.Cuts, part.Cuts...)
 		for j, g := range root.Groups[:min(len(root.Groups), MaxPartitionedGroups)] {
 			if slices.Contains(part.Waiting, string(g.Name)) {
 				a.Waits[j/8] |= 1 << (j % 8)

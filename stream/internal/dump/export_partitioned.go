@@ -63,9 +63,7 @@ func ExportPartitions(tx *store.Tx, h *store.Head, out *rdb.Key, walkErr *error)
 func (from holder) exportPartition(walkErr *error) (protocol.Partition, error) {
 	tx, h := from.tx, from.h
 	part := protocol.Partition{Key: &rdb.Key{Name: h.Name}}
-	for _, cut := range h.Part.Family.Cuts {
-		part.Cuts = append(part.Cuts, cut)
-	}
+	part.Cuts = append(part.Cuts, h.Part.Family.Cuts...)
 	groups, err := tx.ListGroups(h)
 	for _, g := range groups {
 		if g.Waits() || g.Wait.Open { // after an import, the parent names the held keys again

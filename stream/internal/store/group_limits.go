@@ -199,11 +199,11 @@ func readTimeouts(r *keyspace.Reader) Timeouts {
 }
 
 func (t *Timeouts) print() string {
-	text := fmt.Sprintf("nextMS:%d,jumpedMS:%d,lagMS:%d,lagUntilMS:%d", t.NextMS, t.JumpedMS, t.LagMS, t.LagUntilMS)
+	text := fmt.Appendf(nil, "{nextMS:%d,jumpedMS:%d,lagMS:%d,lagUntilMS:%d", t.NextMS, t.JumpedMS, t.LagMS, t.LagUntilMS)
 	for _, at := range t.Cursors {
-		text += ",cursor:" + at.print()
+		text = fmt.Appendf(text, ",cursor:%s", at.print())
 	}
-	return "{" + text + "}"
+	return string(text) + "}"
 }
 
 // TimesOut reports whether g takes entries from their owners at the end of ACK-TIMEOUT.

@@ -85,18 +85,18 @@ func readLedger(r *keyspace.Reader) Ledger {
 }
 
 func (l *Ledger) print() string {
-	text := fmt.Sprintf("number:%d,stale:%t", l.Number, l.Stale)
+	text := fmt.Appendf(nil, "number:%d,stale:%t", l.Number, l.Stale)
 	for _, t := range l.Turns {
-		text += fmt.Sprintf(",turn:{first:%d,endMS:%d}", t.First, t.EndMS)
+		text = fmt.Appendf(text, ",turn:{first:%d,endMS:%d}", t.First, t.EndMS)
 	}
 	for _, a := range l.Accounts {
-		text += fmt.Sprintf(",account:{known:%t,asks:%t,underWay:%t", a.Known, a.Asks, a.UnderWay)
+		text = fmt.Appendf(text, ",account:{known:%t,asks:%t,underWay:%t", a.Known, a.Asks, a.UnderWay)
 		for kind, of := range a.Of {
-			text += fmt.Sprintf(",of:%s,held:%d", of.print(), a.Held[kind])
+			text = fmt.Appendf(text, ",of:%s,held:%d", of.print(), a.Held[kind])
 		}
-		text += "}"
+		text = append(text, "}"...)
 	}
-	return "{" + text + "}"
+	return "{" + string(text) + "}"
 }
 
 // Settled reports whether no allowance is about to change.
@@ -199,12 +199,12 @@ func readAllowances(r *keyspace.Reader) allowances {
 }
 
 func (a *allowances) print() string {
-	text := fmt.Sprintf("since:%d,askedMS:%d", a.Since, a.AskedMS)
+	text := fmt.Appendf(nil, "since:%d,askedMS:%d", a.Since, a.AskedMS)
 	for kind, r := range a.Refused {
-		text += fmt.Sprintf(",of:%s,refused:{firstMS:%d,lastMS:%d,gapMS:%d,untilMS:%d,keeps:%t}",
+		text = fmt.Appendf(text, ",of:%s,refused:{firstMS:%d,lastMS:%d,gapMS:%d,untilMS:%d,keeps:%t}",
 			a.Of[kind].print(), r.FirstMS, r.LastMS, r.GapMS, r.UntilMS, r.Keeps)
 	}
-	return "{" + text + "}"
+	return "{" + string(text) + "}"
 }
 
 // HasAllowances reports whether g gets its limits from a ledger.
