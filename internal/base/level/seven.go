@@ -85,3 +85,15 @@ const MirrorsCarryState = Seven
 // SchedulesNameZones stores the zone of a cron expression and the version of its rules, and brings _OUTDATED and _REZONE, by which
 // a leader with newer rules corrects the schedule.
 const SchedulesNameZones = Seven
+
+// ConditionsGuardTransactions lets an EXEC do nothing if an IFLAST or a FENCE in it fails.
+const ConditionsGuardTransactions = Seven
+
+// ConditionalIntents lets a transaction with conditions span shards.
+const ConditionalIntents = Seven
+
+// EmptyStreamsGo brings the option DELETE-EMPTY.
+const EmptyStreamsGo = Seven
+
+// Vacuum brings the commands by which deleted data is forced out of the state.
+const Vacuum = Seven
