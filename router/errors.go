@@ -12,6 +12,7 @@ import (
 	"millrace/resp"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
+	"millrace/router/internal/execplan"
 	"millrace/router/internal/merged"
 	"millrace/router/room"
 )
@@ -46,7 +47,7 @@ const (
 	textPartlyDone = "INDOUBT Some partitions have done their part of the command, and another has answered: "
 	textTooLong    = keyspace.TextLongKey
 	textOutput     = "ERR The reply is larger than " + textOutputLimit
-	textCrossSlot  = "CROSSSLOT Keys in request don't hash to the same slot"
+	textCrossSlot  = execplan.TextCrossSlot
 	textNoAuth     = "NOAUTH Authentication required."
 	textMaxClients = "ERR max number of clients reached"
 	textUnblocked  = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
@@ -159,7 +160,7 @@ func (q *request) refusalFor(err error) fanout.Refusal {
 	if partial, ok := errors.AsType[*merged.PartialError](err); ok { // only the code, because the rest may say "not done"
 		return fanout.Refusal(textPartlyDone + q.refusalFor(partial.Cause).Code())
 	}
-	if slots, ok := errors.AsType[slotsError](err); ok {
+	if slots, ok := errors.AsType[execplan.SlotsError](err); ok {
 		if q.c.r.hasDatabases() {
 			slots += textUseDatabase
 		}

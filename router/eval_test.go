@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"millrace/internal/protocol/command"
+	"millrace/router/internal/execplan"
 	"millrace/state/script"
 )
 
@@ -81,7 +82,7 @@ func testEvalInTransactions(t *testing.T) {
 	incr := "EVAL " + scriptIncr + " 1 " + b
 	c.wantExec(`[+OK, :6, +PONG, :7, -ERR Number of keys can't be negative]`, "SET "+b+" 5", incr, "PING", "EVAL return(7) 0", "EVAL return(7) -1")
 	c.wantExec("[:7]", "EVAL return(7) 0")
-	c.wantExec("-"+textConfined("EVAL")+textUseDatabase, "XADD "+a+" 1-1 f v", "XADD "+g.cl.key(1, 1)+" 1-1 f v", "EVAL return(7) 0")
+	c.wantExec("-"+execplan.TextConfined("EVAL")+textUseDatabase, "XADD "+a+" 1-1 f v", "XADD "+g.cl.key(1, 1)+" 1-1 f v", "EVAL return(7) 0")
 	sha := shaOf("return(8)")
 	c.wantExec(`["`+sha+`", [:1], :8, +OK, [:0]]`, "SCRIPT LOAD return(8)", "SCRIPT EXISTS "+sha, "EVALSHA "+sha+" 0", "SCRIPT FLUSH", "SCRIPT EXISTS "+sha)
 	c.wantExec("[[:0]]", "SCRIPT EXISTS "+sha)

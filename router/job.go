@@ -198,7 +198,7 @@ func (r *Router) home(cmds [][][]byte) (shard uint32, ok bool) {
 	t := r.topology()
 	var channel []byte // of the first PUBLISH; it counts only if there are no keys
 	for _, sent := range cmds {
-		if slot, _, ok := intent.Address(sent); ok {
+		if slot, _, ok := intent.Address(sent); ok { // any commands before it are in that slot
 			return t.ShardOf(slot)
 		}
 		e := openEnvelopes(sent)

@@ -41,6 +41,8 @@ type queued struct {
 	slot uint16
 	// empty says that a planned stop answers this take as if there were no job.
 	empty bool
+	// conditional says that it is an append with IFLAST or FENCE.
+	conditional bool
 }
 
 // queuedBytes is the approximate memory of a queued command without its arguments, until its EXEC is answered.
@@ -71,9 +73,9 @@ var notInMulti = map[string]string{
 	"client|reply":            "ERR CLIENT REPLY is not allowed in a transaction",
 }
 
-// textWatchedLogin refuses a log-in in a transaction with watched keys. The commands behind a log-in need the rights of the
+// textWatchedLogin refuses a log-in in a transaction with watched keys or conditions. The commands behind a log-in need the rights of the
 // new user. But there, all commands are checked before the first one runs.
-const textWatchedLogin = "ERR AUTH and HELLO are not allowed in a transaction with watched keys"
+const textWatchedLogin = "ERR AUTH and HELLO are not allowed in a transaction with watched keys, IFLAST or FENCE"
 
 // transactionLines are MULTI and the commands that belong to it.
 func transactionLines() []line {
@@ -134,7 +136,7 @@ func (c *conn) enqueue(q *request, argv [][]byte) {
 	if tx.broken { // it will never run
 		c.session.trail.Discard()
 	} else {
-		tx.queue = append(tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv})
+		tx.queue = append(tx.queue, queued{cmd: q.cmd, argv: argv, sent: q.argv, conditional: state.HasCondition(q.cmd, argv)})
 		tx.bytes += size
 		tx.memory += memory
 		c.session.noteKept()
@@ -160,7 +162,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	q.memory += c.session.kept()
 	c.session.trail.Exec(q)
 	c.session.endTx()
-	inWriter := false // execWatched then shows the EXEC, behind its commands
+	inWriter := false // execGuarded then shows the EXEC, behind its commands
 	defer func(db database.Number, argv [][]byte) {
 		if !inWriter {
 			c.r.monitors.show(db, c.sock.Addr, argv)
@@ -188,17 +190,13 @@ func runExec(c *conn, q *request, _ [][]byte) {
 	}
 	q.execReads = slices.ContainsFunc(tx.queue, func(it queued) bool { return endsOwnReply(it.cmd) })
 	keysLimit := c.r.keysLimit(tx.queue)
-	if len(watched) > 0 {
-		for i := range tx.queue {
-			it := &tx.queue[i]
-			if it.denied = c.session.deniedLater(q, it.cmd, it.sent); it.denied == "" && (it.cmd.Name == "auth" || it.cmd.Name == "hello") {
-				it.denied = textWatchedLogin
-			}
-			c.sealScript(q, it)
-			c.sealNames(q, it, keysLimit)
+	if len(watched) > 0 || c.needsGuard(tx.queue, spans) {
+		if err := c.sealGuarded(q, tx.queue, keysLimit); err != nil {
+			c.fail(q, err)
+			return
 		}
 		inWriter = true
-		c.serially(q, func() ([]byte, error) { return c.execWatched(q, tx.queue, watched) })
+		c.serially(q, func() ([]byte, error) { return c.execGuarded(q, tx.queue, watched) })
 		return
 	}
 	// local holds the replies made here; nil marks a reply that the shard makes.
@@ -212,6 +210,10 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			return
 		}
 		it.denied = c.session.deniedLater(q, it.cmd, it.sent)
+		if err := c.r.refuseCondition(&it); err != nil {
+			c.fail(q, err)
+			return
+		}
 		c.r.stats.executed(it.cmd)
 		c.showQueued(q.db, it)
 		c.sealScript(q, &it)

@@ -6,15 +6,16 @@ import (
 	"slices"
 
 	"millrace/internal/format/intent"
-	"millrace/internal/format/op"
 	"millrace/internal/format/partition"
-	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/courier"
 	"millrace/router/dispatch"
 	"millrace/router/fanout"
-	"millrace/state"
+	"millrace/router/internal/encoded"
+	"millrace/router/internal/execplan"
+	"millrace/router/internal/merged"
+	"millrace/router/room"
 )
 
 // A transaction that has several slots, partitioned streams or watched keys runs in the writer. If one shard has all its keys,
@@ -22,23 +23,24 @@ import (
 //
 //  1. A read asks each shard for its leader, for room, and for the layouts of the keys. A failure means "not done".
 //     So does a failure to load the cold entries that the commands need.
-//  2. The shard of the first command commits an intent. From now on all parts will run, and a failure is INDOUBT.
+//  2. The shard of the first command commits an intent. From now on all parts will run, and a failure is INDOUBT. If there are
+//     conditions, their shard commits, in one call with the commands on their slot.
 //  3. The parts are delivered, and the client gets their replies. The intent is ended behind its back.
 
 // execOnShards runs the commands of a transaction that have keys, and returns their replies. An error is that of
 // the whole transaction. It begins again while a layout or the map of shards turns out to be old.
-func (q *request) execOnShards(cmds []queued) ([][]byte, error) {
-	r := q.c.r
+func (q *request) execOnShards(queue []queued) ([][]byte, error) {
+	r, cmds := q.c.r, commandsOf(queue)
 	until := r.now() + int64(r.lim.Patience)
 	for tries := 0; ; tries++ {
 		view := r.layouts.newest.Load()
-		p := planExec(cmds, view)
-		q.kind = p.kind
+		p := execplan.Make(cmds, view, r.activeLevel())
+		q.kind = p.Kind
 		err := q.runPlan(p, view)
 		redirect := redirectIn(err)
 		switch {
 		case err == nil:
-			return p.replies(q), nil
+			return q.repliesOf(p), nil
 		case redirect != nil:
 			err = errChanging
 		case !errors.Is(err, call.ErrMoved):
@@ -55,58 +57,93 @@ func (q *request) execOnShards(cmds []queued) ([][]byte, error) {
 	}
 }
 
+// commandsOf returns queued commands as package execplan takes them.
+func commandsOf(queue []queued) []execplan.Command {
+	cmds := make([]execplan.Command, len(queue))
+	for i, it := range queue {
+		cmds[i] = execplan.Command{
+			Cmd: it.cmd, Argv: it.argv, Writes: it.kind() == call.Write, Conditional: it.conditional,
+			OfScripts: runsScript(it.cmd) || managesScripts(it.cmd), KeylessSlot: it.slot,
+		}
+	}
+	return cmds
+}
+
+// repliesOf returns the reply to each command of p, once all parts have theirs.
+func (q *request) repliesOf(p *execplan.Plan) [][]byte {
+	out := make([][]byte, len(p.Cmds))
+	for i := range p.Cmds {
+		c := &p.Cmds[i]
+		var err error
+		if out[i] = c.Reply; c.Parts != nil {
+			out[i], err = merged.Join(c.Cmd, c.Argv, c.Parts)
+		}
+		if err != nil {
+			out[i] = errorReply(string(q.refusalFor(err)))
+		}
+	}
+	return out
+}
+
 // runPlan gives all parts of p their replies, or returns a failure.
-func (q *request) runPlan(p *execPlan, view *beliefs) (err error) {
-	if p.refusal != nil {
-		return cmp.Or(q.checkShards(p, view, nil), p.refusal)
+func (q *request) runPlan(p *execplan.Plan, view *beliefs) error {
+	r := q.c.r
+	if p.Refusal != nil {
+		return cmp.Or(q.checkShards(p, view, nil, nil), p.Refusal)
 	}
 	if err := q.dropRepeats(p); err != nil {
 		return err
 	}
-	if p.trims, err = q.sparingTrimsOf(p); err != nil {
+	trims, err := q.sparingTrimsOf(p)
+	if err != nil {
 		return err
 	}
-	pieces := p.pieces()
-	shards := make([]uint32, len(pieces))
-	for i, pc := range pieces {
-		if shards[i], err = q.c.r.locateSlot(pc.slot); err != nil {
-			return err
-		}
-	}
-	if slices.ContainsFunc(shards, func(s uint32) bool { return s != shards[0] }) {
-		if err := q.c.r.refuseUnits(p); err != nil {
-			return err
-		}
-		if err := q.checkShards(p, view, pieces); err != nil {
-			return err
-		}
-		in, within := intentOf(pieces, shards)
-		if err := q.rehearse(in); err != nil {
-			return err
-		}
-		return q.runIntent(in, within)
-	}
-	if p.unchecked || len(p.trims) > 0 {
-		err = q.checkShards(p, view, nil)
-	}
-	if err != nil || len(pieces) == 0 {
+	pieces, err := p.Pieces(r.locateSlot)
+	if err != nil {
 		return err
 	}
-	return q.runOnShard(shards[0], p.kind, pieces)
+	own, delivered := p.Separate(pieces)
+	ordered := len(own) > 0 && len(delivered) > 0 && q.db == 0 // a numbered database has one slot, and so no intents
+	mustAsk := p.Unchecked || len(trims) > 0
+	if !slices.ContainsFunc(pieces, func(pc execplan.Piece) bool { return pc.Shard != pieces[0].Shard }) {
+		if mustAsk {
+			err = q.checkShards(p, view, nil, trims)
+		}
+		if err != nil || len(pieces) == 0 {
+			return err
+		}
+		if ran, err := q.runOnShard(p, pieces, ordered); ran || err != nil {
+			return err
+		}
+	}
+	if err := r.refuseUnits(p); err != nil {
+		return err
+	}
+	now := r.now()
+	sharesCheck := ordered && !mustAsk && r.userStage(q) == room.Enough // the coordinator checks its own commands when it runs them
+	if !sharesCheck || !r.passed.Covers(delivered, now) {
+		if err := q.checkShards(p, view, pieces, trims); err != nil {
+			return err
+		}
+		if sharesCheck {
+			r.passed.Note(delivered, now)
+		}
+	}
+	return q.runIntent(p, own, delivered)
 }
 
 // dropRepeats answers the XADDs whose idempotent IDs an ancestor of their partition knows from before a SCALE or a CONVERT.
-func (q *request) dropRepeats(p *execPlan) error {
-	byStream := make(map[*partition.Layout][]*plannedCommand)
-	for i := range p.cmds {
-		if c := &p.cmds[i]; c.cmd.Name == "xadd" && c.layout != nil && (len(c.layout.Earlier) > 0 || c.layout.HasOrigin()) {
-			byStream[c.layout] = append(byStream[c.layout], c)
+func (q *request) dropRepeats(p *execplan.Plan) error {
+	byStream := make(map[*partition.Layout][]*execplan.Planned)
+	for i := range p.Cmds {
+		if c := &p.Cmds[i]; c.Cmd.Name == "xadd" && c.Layout != nil && (len(c.Layout.Earlier) > 0 || c.Layout.HasOrigin()) {
+			byStream[c.Layout] = append(byStream[c.Layout], c)
 		}
 	}
 	for l, adds := range byStream {
 		argvs := make([][][]byte, len(adds))
 		for i, c := range adds {
-			argvs[i] = c.argv
+			argvs[i] = c.Argv
 		}
 		known, err := q.askAncestors(l, argvs)
 		if err != nil {
@@ -114,64 +151,64 @@ func (q *request) dropRepeats(p *execPlan) error {
 		}
 		for i, c := range adds {
 			if known[i] != nil {
-				c.reply, c.parts = known[i], nil
+				c.Reply, c.Parts = known[i], nil
 			}
 		}
 	}
 	return nil
 }
 
-// runOnShard runs pieces as one call.
-func (q *request) runOnShard(shard uint32, kind call.Kind, pieces []piece) error {
-	cmds := make([][][]byte, len(pieces))
-	for i, pc := range pieces {
-		cmds[i] = pc.Argv
+// runOnShard runs pieces as one call. If they are ordered and a conditional key has an open intent, none runs, because they
+// would overtake it. They then need an intent of their own.
+func (q *request) runOnShard(p *execplan.Plan, pieces []execplan.Piece, ordered bool) (ran bool, err error) {
+	cmds := execplan.CommandsOf(pieces)
+	if ordered {
+		cmds = slices.Insert(cmds, 0, slices.Concat([][]byte{[]byte(intent.CmdSettled)}, p.Keys))
 	}
-	r, err := q.do(forever, fanout.Call{Shard: shard, Kind: kind, Cmds: cmds, Multi: true})
+	r, err := q.do(forever, fanout.Call{Shard: pieces[0].Shard, Kind: p.Kind, Cmds: cmds, Multi: true})
 	if err != nil {
-		return err
+		return false, err
 	}
 	raw, err := r[0].elements()
-	if len(raw) != len(pieces) {
-		return cmp.Or(err, fanout.ErrShape)
+	if len(raw) != len(cmds) {
+		return false, cmp.Or(err, fanout.ErrShape)
 	}
-	for i, pc := range pieces {
-		pc.Result.Reply = raw[i]
+	if ordered && encoded.IsNull(raw[0]) {
+		return false, nil
 	}
-	return nil
+	for i, reply := range raw[len(cmds)-len(pieces):] {
+		pieces[i].Result.Reply = reply
+	}
+	if len(cmds) == 1 && pieces[0].Of.Conditional { // the shard takes a single command for one outside of a transaction
+		return true, q.c.r.lostCondition(encoded.Decode(raw[0]))
+	}
+	return true, nil
 }
 
 // checkShards takes the first round. It fails with a redirect if view is wrong about a key of p. The shards of pieces must
 // have leaders, and room if their pieces need it.
-func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error {
-	checks := shardChecks{cluster: requestCluster{q, forever}, asked: make(map[string]bool), layouts: make(map[uint32]int), rooms: make(map[uint32]int)}
-	for i := range p.cmds {
-		if c := &p.cmds[i]; c.cmd != nil { // nil behind a refusal
-			for _, at := range c.cmd.KeyIndexes(c.argv) {
-				checks.askLayout(c.argv[at])
+func (q *request) checkShards(p *execplan.Plan, view *beliefs, pieces []execplan.Piece, trims sparingTrims) error {
+	cluster := requestCluster{q, forever}
+	checks := execplan.NewChecks(cluster)
+	for i := range p.Cmds {
+		if c := &p.Cmds[i]; c.Cmd != nil { // nil behind a refusal
+			for _, at := range c.Cmd.KeyIndexes(c.Argv) {
+				checks.AskLayout(c.Argv[at])
 			}
-			if root := rootOfAdd(c.argv); root != nil {
-				checks.askLayout(root)
+			if root := rootOfAdd(c.Argv); root != nil {
+				checks.AskLayout(root)
 			}
 		}
 	}
-	for _, pc := range pieces {
-		if pc.of.cmd.NeedsRoom() {
-			checks.askRoom(pieces[0].slot) // for the intent
-			checks.askRoom(pc.slot, state.Appends(pc.Argv)...)
-		}
-	}
-	for _, pc := range pieces {
-		checks.askLeader(pc)
-	}
+	checks.AskShards(pieces)
 	var stale []byte
-	results := checks.cluster.Do(slices.Concat(checks.calls, p.trims.calls()))
-	for i, res := range results[:len(checks.calls)] {
+	results := cluster.Do(slices.Concat(checks.Calls, trims.calls()))
+	for i, res := range results[:len(checks.Calls)] {
 		v, err := fanout.Decode(res)
 		if err != nil {
 			return errorOf(call.Read, err)
 		}
-		if asked := checks.calls[i]; asked.Multi {
+		if asked := checks.Calls[i]; asked.Multi {
 			if name := q.learnLayouts(asked.Cmds, v.Elems, view); name != nil {
 				stale = name
 			}
@@ -180,7 +217,7 @@ func (q *request) checkShards(p *execPlan, view *beliefs, pieces []piece) error 
 	if stale != nil {
 		return rerouted(stale)
 	}
-	return p.trims.spare(results[len(checks.calls):])
+	return trims.spare(results[len(checks.Calls):])
 }
 
 // learnLayouts caches the answers to _XLAYOUTs. It returns a name that is changing or about which view is wrong, or nil.
@@ -199,57 +236,19 @@ func (q *request) learnLayouts(questions [][][]byte, answers []resp.Value, view 
 	return stale
 }
 
-// shardChecks collects the calls of the first round: two for each shard at most.
-type shardChecks struct {
-	cluster fanout.Cluster
-	calls   []fanout.Call
-	asked   map[string]bool // names
-	layouts map[uint32]int  // the index of each shard's call with _XLAYOUTs
-	rooms   map[uint32]int  // the index of each shard's call with _ROOM
-}
-
-func (s *shardChecks) askLayout(name []byte) {
-	shard, ok := s.cluster.ShardOf(kv.Slot(name))
-	if !ok || s.asked[string(name)] {
-		return
+// runIntent takes the second and the third round. own are the pieces that the coordinator runs at the commit.
+func (q *request) runIntent(p *execplan.Plan, own, delivered []execplan.Piece) error {
+	in, within := p.Intent(delivered)
+	if err := q.rehearse(in); err != nil {
+		return err
 	}
-	s.asked[string(name)] = true
-	i, known := s.layouts[shard]
-	if !known {
-		i, s.layouts[shard] = len(s.calls), len(s.calls)
-		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Multi: true, Proto: 3})
-	}
-	s.calls[i].Cmds = append(s.calls[i].Cmds, op.XLayout(name))
-}
-
-// askRoom asks the shard of a slot for room, also for new entries of some streams.
-func (s *shardChecks) askRoom(slot uint16, streams ...[]byte) {
-	shard, ok := s.cluster.ShardOf(slot)
-	if !ok {
-		return
-	}
-	i, known := s.rooms[shard]
-	if !known {
-		i, s.rooms[shard] = len(s.calls), len(s.calls)
-		s.calls = append(s.calls, fanout.Call{Shard: shard, Kind: call.Read, Cmds: [][][]byte{intent.Command(intent.CmdRoom, slot, 0, nil)}, Proto: 3})
-	}
-	s.calls[i].Cmds[0] = append(s.calls[i].Cmds[0], streams...)
-}
-
-// askLeader makes sure that the shard of pc gets some read. That of an ordinary key is asked for its layout already.
-func (s *shardChecks) askLeader(pc piece) {
-	shard, _ := s.cluster.ShardOf(pc.slot)
-	_, askedRoom := s.rooms[shard]
-	if _, asked := s.layouts[shard]; !asked && !askedRoom && pc.of.layout != nil {
-		s.askLayout(pc.of.layout.NameOf(pc.Partition))
-	}
-}
-
-// runIntent takes the second and the third round. within has the pieces of each part.
-func (q *request) runIntent(in *intent.Intent, within [][]piece) error {
 	cluster := requestCluster{q, forever}
-	if err := courier.Begin(cluster, in); err != nil {
+	ownReplies, err := courier.BeginWith(cluster, in, execplan.CommandsOf(own))
+	if err != nil {
 		return errorOf(call.Write, err)
+	}
+	for i, v := range ownReplies {
+		own[i].Result.Reply = encode(v, q.proto)
 	}
 	replies, end, err := courier.Deliver(cluster, in)
 	if err != nil {

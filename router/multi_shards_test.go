@@ -12,6 +12,7 @@ import (
 	"millrace/internal/kv/pebblekv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
+	"millrace/router/internal/execplan"
 )
 
 // transact sends commands as a transaction, and returns the reply to its EXEC.
@@ -86,10 +87,12 @@ func testExecOverShardsRefusals(t *testing.T) {
 		t.Errorf("at level 2: %s", got)
 	}
 	active.Store(3)
-	c.wantExec("-"+textConfined("XADD with IFLAST or FENCE")+textUseDatabase, a+" * f v", b+" IFLAST 0-0 * f v")
-	c.wantExec("-"+textConfined("XCLAIM")+textUseDatabase, a+" * f v", "XCLAIM "+g.cl.key(1, 0)+" g c 0 1-1")
+	if got := show(c.transact(a+" * f v", b+" IFLAST 0-0 * f v")); !strings.HasPrefix(got, "-"+textCrossSlot) || !strings.Contains(got, "needs feature level 7") {
+		t.Errorf("with a condition at level 3: %s", got)
+	}
+	c.wantExec("-"+execplan.TextConfined("XCLAIM")+textUseDatabase, a+" * f v", "XCLAIM "+g.cl.key(1, 0)+" g c 0 1-1")
 	c.wantExec("-"+textTooLong, a+" * f v", b+" * f v", "XADD "+strings.Repeat("k", 1<<16)+" * f v")
-	c.wantExec("-"+textPlanTooLarge, "XDEL "+g.cl.key(1, 0)+strings.Repeat(" 1", maxPieceWords), a+" * f v")
+	c.wantExec("-"+execplan.TextTooLarge, "XDEL "+g.cl.key(1, 0)+strings.Repeat(" 1", execplan.MaxPieceWords), a+" * f v")
 	if records := slices.Concat(g.cl.applied(0), g.cl.applied(1)); len(records) > 0 {
 		t.Errorf("refused transactions have left %.100q", records)
 	}
@@ -178,9 +181,9 @@ func testExecOnPartitions(t *testing.T) {
 	c.wantExec(`[:4, [:1, :-1, :1], "1-1", :3, :7]`,
 		"XACK orders g "+strings.Join(ids[:4], " "), "XACKDEL orders g IDS 3 "+ids[4]+" 1-2 "+ids[5], "XADD invoices 1-1 f v",
 		"XDEL orders "+strings.Join(ids[6:9], " "), "XTRIM orders MAXLEN 0")
-	c.wantExec("-"+textOnPartitions("XLEN"), "XLEN orders")
+	c.wantExec("-"+execplan.TextOnPartitions("XLEN"), "XLEN orders")
 	c.wantExec("[+stream]", "TYPE orders")
-	c.wantExec("-"+textConfined("GET")+textUseDatabase, "XADD orders * customer c1", "GET k")
+	c.wantExec("-"+execplan.TextConfined("GET")+textUseDatabase, "XADD orders * customer c1", "GET k")
 
 	// Other commands may share the slot of one partition.
 	l := g.r.layouts.newest.Load().of([]byte("orders")).layout
@@ -189,8 +192,8 @@ func testExecOnPartitions(t *testing.T) {
 	if v := c.transact("INCR "+sibling, "XADD orders * customer c1"); len(v.Elems) != 2 || v.Elems[0].Int != 1 || v.Elems[1].IsErr() {
 		t.Errorf("in one partition's slot: %s", show(v))
 	}
-	c.wantExec("-"+textConfinedByPartitions("INCR"), "INCR {p9.9}other", "XADD orders * customer c1")
-	c.wantExec("-"+textConfinedByPartitions("GET"), "XADD orders * customer c1", "GET {orders}:count")
+	c.wantExec("-"+execplan.TextConfinedByPartitions("INCR"), "INCR {p9.9}other", "XADD orders * customer c1")
+	c.wantExec("-"+execplan.TextConfinedByPartitions("GET"), "XADD orders * customer c1", "GET {orders}:count")
 
 	// A refusal must not follow from an old layout.
 	admin.want("DEL orders", ":1")

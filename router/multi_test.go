@@ -14,6 +14,7 @@ import (
 	"millrace/resp"
 	"millrace/router/fanout"
 	"millrace/router/internal/encoded"
+	"millrace/router/internal/execplan"
 )
 
 // multiCases are transactions, in which A and B stand for keys of two shards.
@@ -42,12 +43,12 @@ var multiCases = []struct {
 		`[-ERR The ID specified in XADD is equal or smaller than the target stream top item, "4-1"]`},
 		[]string{"XADD A 3-1 k v; XADD A 4-1 k v"}},
 	{"two slots", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "XLEN B", "+QUEUED", "EXEC",
-		"-" + textConfined("XLEN") + textUseDatabase, "PING", "+PONG"}, nil},
+		"-" + execplan.TextConfined("XLEN") + textUseDatabase, "PING", "+PONG"}, nil},
 	{"dead letters in another slot", []string{"MULTI", "+OK", "XGROUP CFGSET orders g DEAD-LETTER orders:dead", "+QUEUED", "EXEC",
 		"-" + textCrossSlot + ". Dead letters must be in the slot of their stream: use {orders}:dead",
 		"XGROUP CFGSET {shop}:orders g DEAD-LETTER orders:dead",
 		"-" + textCrossSlot + ". Dead letters must be in the slot of their stream: use {shop}:orders:dead"}, nil},
-	{"two slots in one command", []string{"MULTI", "+OK", "DEL A B", "+QUEUED", "EXEC", "-" + textConfined("DEL") + textUseDatabase}, nil},
+	{"two slots in one command", []string{"MULTI", "+OK", "DEL A B", "+QUEUED", "EXEC", "-" + execplan.TextConfined("DEL") + textUseDatabase}, nil},
 	{"discard", []string{"MULTI", "+OK", "XADD A * k v", "+QUEUED", "DISCARD", "+OK", "EXEC", "-ERR EXEC without MULTI"}, nil},
 	{"discard without multi", []string{"DISCARD", "-ERR DISCARD without MULTI"}, nil},
 	{"nested", []string{"MULTI", "+OK", "MULTI", "-ERR MULTI calls can not be nested", "WATCH a", "-ERR WATCH inside MULTI is not allowed",

@@ -7,22 +7,23 @@ import (
 	"millrace/internal/base/level"
 	"millrace/internal/format/ownerror"
 	"millrace/router/fanout"
+	"millrace/router/internal/execplan"
 	"millrace/stream/protocol"
 )
 
 // refuseUnits refuses a transaction over several shards if one of its XADDs has a number in the wrong unit. The shard of that
 // XADD would refuse it too, but could not undo the other parts.
-func (r *Router) refuseUnits(p *execPlan) error {
+func (r *Router) refuseUnits(p *execplan.Plan) error {
 	if r.level != nil && r.level() < level.WrongUnitsAreRefused {
 		return nil
 	}
 	nowMS := time.Now().UnixMilli()
-	for i := range p.cmds {
-		c := &p.cmds[i]
-		if c.cmd.Name != "xadd" {
+	for i := range p.Cmds {
+		c := &p.Cmds[i]
+		if c.Cmd.Name != "xadd" {
 			continue
 		}
-		if refusal := protocol.RefuseUnitsOfAdd(c.argv, nowMS); refusal != nil {
+		if refusal := protocol.RefuseUnitsOfAdd(c.Argv, nowMS); refusal != nil {
 			return fanout.Refusal(textExecRefused + strings.TrimPrefix(string(refusal.Str), "ERR "))
 		}
 	}

@@ -55,6 +55,21 @@ func (b *beliefs) of(name []byte) *belief {
 	return (*b.bucket(name))[string(name)]
 }
 
+// LayoutOf implements execplan.Layouts.
+func (b *beliefs) LayoutOf(name []byte) *partition.Layout { return b.of(name).layoutOrNil() }
+
+// LayoutFor implements execplan.Layouts.
+func (b *beliefs) LayoutFor(argv [][]byte, key int) *partition.Layout {
+	return b.ofCommand(argv, key).layoutOrNil()
+}
+
+func (b *belief) layoutOrNil() *partition.Layout {
+	if b == nil {
+		return nil
+	}
+	return b.layout
+}
+
 // A layoutCache holds the layouts that the clients of a node have needed. Any goroutine may use it.
 type layoutCache struct {
 	mu     sync.Mutex              // held to replace newest
@@ -93,12 +108,7 @@ func (lc *layoutCache) learn(name []byte, l *partition.Layout) {
 }
 
 // layoutOf returns the layout by which a handler routes a command on name, or nil for an ordinary key.
-func (c *conn) layoutOf(name []byte) *partition.Layout {
-	if b := c.routes.view.of(name); b != nil {
-		return b.layout
-	}
-	return nil
-}
+func (c *conn) layoutOf(name []byte) *partition.Layout { return c.routes.view.LayoutOf(name) }
 
 const (
 	textChanging = "TRYAGAIN The partitioned stream is being changed. The command was not done."

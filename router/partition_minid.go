@@ -9,6 +9,7 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/protocol/call"
 	"millrace/router/fanout"
+	"millrace/router/internal/execplan"
 	"millrace/router/internal/merged"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -103,27 +104,27 @@ type sparingTrims []*streamTrims
 
 type streamTrims struct {
 	query *merged.PositionQuery
-	cmds  []*plannedCommand
+	cmds  []*execplan.Planned
 }
 
 // sparingTrimsOf finds these commands in p.
-func (q *request) sparingTrimsOf(p *execPlan) (all sparingTrims, err error) {
+func (q *request) sparingTrimsOf(p *execplan.Plan) (all sparingTrims, err error) {
 	byStream := make(map[*partition.Layout]*streamTrims)
-	for i := range p.cmds {
-		c := &p.cmds[i]
-		if c.layout == nil {
+	for i := range p.Cmds {
+		c := &p.Cmds[i]
+		if c.Layout == nil {
 			continue
 		}
-		if _, spares := q.c.r.sparingMinID(c.layout, c.argv); !spares {
+		if _, spares := q.c.r.sparingMinID(c.Layout, c.Argv); !spares {
 			continue
 		}
-		s := byStream[c.layout]
+		s := byStream[c.Layout]
 		if s == nil {
 			s = &streamTrims{}
-			if s.query, err = merged.NewPositionQuery(requestCluster{q, forever}, c.layout); err != nil {
+			if s.query, err = merged.NewPositionQuery(requestCluster{q, forever}, c.Layout); err != nil {
 				return nil, err
 			}
-			byStream[c.layout] = s
+			byStream[c.Layout] = s
 			all = append(all, s)
 		}
 		s.cmds = append(s.cmds, c)
@@ -147,8 +148,8 @@ func (all sparingTrims) spare(results []call.Result) error {
 		}
 		results = results[len(s.query.Calls):]
 		for _, c := range s.cmds {
-			minID, _, _ := protocol.UncheckedMinID(c.argv)
-			merged.Spare(c.parts, positions, minID)
+			minID, _, _ := protocol.UncheckedMinID(c.Argv)
+			merged.Spare(c.Parts, positions, minID)
 		}
 	}
 	return nil

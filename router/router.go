@@ -29,6 +29,7 @@ import (
 	"millrace/router/dispatch"
 	"millrace/router/internal/askers"
 	"millrace/router/internal/confirm"
+	"millrace/router/internal/execplan"
 	"millrace/router/internal/intake"
 	"millrace/router/internal/pause"
 	"millrace/router/internal/pubsub"
@@ -99,6 +100,7 @@ type Router struct {
 	budget   *budget            // the memory of all clients
 	confirms *confirm.Confirmer // ends the leases of pops
 	layouts  layoutCache
+	passed   execplan.Passed
 	slowlog  slowlog.Log
 	events   spikes.Log
 	monitors monitors

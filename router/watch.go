@@ -7,8 +7,6 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
-	"millrace/router/internal/encoded"
-	"millrace/state"
 )
 
 // A watchSet holds the keys that a connection watches. The zero value is empty.
@@ -98,45 +96,4 @@ func runUnwatch(c *conn, q *request, _ [][]byte) {
 		c.session.noteKept()
 	}
 	c.answer(q, resp.OK)
-}
-
-// execWatched runs an EXEC that depends on watched keys, in the writer. The commands that
-// need no shard run only after the shard has found no key changed. If all commands read,
-// so does the guard: it compares the numbers on the view that the commands read.
-func (c *conn) execWatched(q *request, queue []queued, watched []op.Watch) ([]byte, error) {
-	guard := op.Watched(watched)
-	guardCmd, _ := state.Lookup(guard)
-	cmds := append(make([]queued, 0, 1+len(queue)), queued{cmd: &guardCmd.Command, argv: guard})
-	sent := make([]bool, len(queue))
-	for i, it := range queue {
-		if sent[i] = it.refusal() == nil && it.forShard(); sent[i] {
-			cmds = append(cmds, it)
-		}
-	}
-	raw, err := q.execOnShards(cmds)
-	aborted := err == nil && encoded.IsNull(raw[0])
-	if !aborted { // after an error, the commands may have run
-		c.showQueued(q.db, queue...)
-	}
-	c.r.monitors.show(q.db, c.sock.Addr, q.argv)
-	switch {
-	case err != nil:
-		return nil, err
-	case aborted:
-		return encode(resp.NullArray(), q.proto), nil
-	}
-	local := make([][]byte, len(queue))
-	size := 0
-	for i, it := range queue {
-		c.r.stats.executed(it.cmd)
-		if sent[i] {
-			continue
-		}
-		local[i] = c.runLocally(q, it)
-		c.session.trail.RanLocally(q, i, local[i])
-		if size += len(local[i]); size > c.r.outputHard() {
-			return nil, q.tooLarge()
-		}
-	}
-	return splice(local, raw[1:]), nil
 }

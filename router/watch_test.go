@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"millrace/internal/protocol/call"
+	"millrace/router/internal/execplan"
 )
 
 func TestWatch(t *testing.T) {
@@ -38,8 +39,8 @@ func TestWatch(t *testing.T) {
 			{"what groups do is no modification", []string{"XADD A 1-1 f v", `"1-1"`, "XGROUP CREATE A g 0", "+OK", "WATCH A", "+OK",
 				"XGROUP CREATE A h 0", "+OK", "XREADGROUP GROUP g c STREAMS A >", "*", "XACK A g 1-1", ":1", "MULTI", "+OK", "XLEN A", "+QUEUED", "EXEC", "[:1]"}},
 			{"keys of two slots", []string{"WATCH A B", "-" + textCrossSlot + textUseDatabase, "MULTI", "+OK", "EXEC", "[]"}},
-			{"watched keys of two slots", []string{"WATCH A", "+OK", "WATCH B", "+OK", "MULTI", "+OK", "EXEC", "-" + textConfined("WATCH") + textUseDatabase, "MULTI", "+OK", "EXEC", "[]"}},
-			{"another slot than the commands", []string{"WATCH B", "+OK", "MULTI", "+OK", "XADD A 1-1 f v", "+QUEUED", "EXEC", "-" + textConfined("WATCH") + textUseDatabase}},
+			{"watched keys of two slots", []string{"WATCH A", "+OK", "WATCH B", "+OK", "MULTI", "+OK", "EXEC", "-" + execplan.TextConfined("WATCH") + textUseDatabase, "MULTI", "+OK", "EXEC", "[]"}},
+			{"another slot than the commands", []string{"WATCH B", "+OK", "MULTI", "+OK", "XADD A 1-1 f v", "+QUEUED", "EXEC", "-" + execplan.TextConfined("WATCH") + textUseDatabase}},
 			{"a bad command goes first", []string{"WATCH A", "+OK", "XADD A 1-1 f v", `"1-1"`, "MULTI", "+OK", "FOO", "-ERR unknown command 'FOO'",
 				"EXEC", "-EXECABORT Transaction discarded because of previous errors."}},
 			{"within MULTI", []string{"MULTI", "+OK", "WATCH A", "-ERR WATCH inside MULTI is not allowed", "EXEC", "[]"}},

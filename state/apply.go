@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"millrace/internal/base/level"
 	"millrace/internal/base/mutant"
@@ -100,6 +99,9 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 		return nil, &errGrowth, s.undo(b, point)
 	}
 	s.growth = report
+	if s.changes != nil && tx.changes > 0 {
+		s.changes.Add(tx.changes)
+	}
 	s.noteLevel(tx.Level)
 	if took && s.takes != nil {
 		s.takes.Took(tx.DB, takenBytes)
@@ -107,7 +109,7 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if err == nil {
 		err = s.streams.EndCall(b)
 	}
-	return replies, nil, err
+	return replies, tx.refused, err
 }
 
 // ExpectReply says whether anybody gets the replies of the next calls of Apply. If not, they have their true sizes but may lack their
@@ -197,6 +199,7 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 	if tx.several = len(cmds) > 1; len(cmds) != 1 {
 		replies = make([]resp.Value, len(cmds))
 	}
+	wrote := false // whether an earlier command may have changed something
 	for i, argv := range cmds {
 		in := invoke(argv)
 		tx.DB = in.DB
@@ -217,17 +220,35 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		case ran && !tx.SpendOn(in.Args, &v):
 			return nil, nil
 		}
-		if tx.several && tx.undoesExec(&in, &v) {
-			tx.aborted, tx.Spent = new(resp.Err(ownerror.ExecUndone+strings.TrimPrefix(string(v.Str), "ERR "))), tx.Budget+1
+		if tx.several && tx.endsExec(&in, &v, wrote) {
 			return nil, nil
 		}
-		replies[i] = v
+		replies[i], wrote = v, wrote || !onlyReads(in.Cmd)
 		if guardFails(in.Cmd, v) {
 			setNull(replies[i+1:])
 			break
 		}
 	}
 	return replies, nil
+}
+
+// endsExec reports whether the reply to a command refuses its whole EXEC, and then notes the refusal. wrote says that an
+// earlier command may have changed something.
+func (tx *call) endsExec(in *keyspace.Invocation, reply *resp.Value, wrote bool) bool {
+	if tx.undoesExec(in, reply) {
+		tx.aborted, tx.Spent = execUndone(reply), tx.Budget+1
+		return true
+	}
+	refusal := tx.refusalOfExec(in, reply)
+	switch {
+	case refusal == nil:
+		return false
+	case wrote:
+		tx.aborted, tx.Spent = refusal, tx.Budget+1
+	default: // rivals lose conditions all the time, and an undo would drop the caches of the shard
+		tx.refused = refusal
+	}
+	return true
 }
 
 // placeReply passes ExpectReply on to the command c of the call, if that is an XREADGROUP. A script must not get it, because it looks

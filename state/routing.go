@@ -11,18 +11,16 @@ import (
 	"millrace/state/pop"
 	"millrace/state/script"
 	"millrace/stream"
-	"millrace/stream/protocol"
 )
 
 // The router, the shard and the import ask these questions about commands. None of them looks at a state.
 
 // MaySpanSlots reports whether a command may be in a transaction over several slots. It must be a write that
-// depends on no read, because nothing can be undone once another shard has run its part.
-func MaySpanSlots(c *command.Command, argv [][]byte) bool {
+// depends on no read, because nothing can be undone once another shard has run its part. A condition is an exception, because the
+// coordinator decides it before the commit.
+func MaySpanSlots(c *command.Command) bool {
 	switch c.Name {
-	case "xadd":
-		return protocol.AddsUnconditionally(argv)
-	case "xack", "xdel", "xackdel", "xtrim", "expire", "pexpire", "expireat", "pexpireat":
+	case "xadd", "xack", "xdel", "xackdel", "xtrim", "expire", "pexpire", "expireat", "pexpireat":
 		return true
 	}
 	return false

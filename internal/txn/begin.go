@@ -73,8 +73,14 @@ func runBegin(tx *keyspace.Tx, home uint16, payload []byte, _ [][]byte) (resp.Va
 	if refusal, err := RefuseIfFull(tx); err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)
 	}
-	_, err = storeIntent(tx, home, in)
-	return answer(tx, intent.Done, in.ID.Append(nil)), err
+	if len(in.Keys) == 0 {
+		_, err = storeIntent(tx, home, in)
+		return answer(tx, intent.Done, in.ID.Append(nil)), err
+	}
+	if refusal, err := storeOrdered(tx, home, in); err != nil || refusal != nil {
+		return keyspace.Refused(refusal, err)
+	}
+	return answer(tx, intent.Done, intent.AppendIDs(in.ID.Append(nil), in.After)), nil
 }
 
 // RefuseIfFull returns a refusal if the shard has too many open intents. A command asks it before it changes anything for
@@ -170,11 +176,11 @@ func runEnd(tx *keyspace.Tx, home uint16, payload []byte, replies [][]byte) (res
 	case err != nil:
 		return resp.Value{}, fmt.Errorf("intent %v: %w", id, err)
 	case in.Then == nil:
-		return answer(tx, intent.Done, nil), dropIntent(tx, id, len(encoded))
+		return answer(tx, intent.Done, nil), dropIntent(tx, in, len(encoded))
 	case len(replies) != len(in.Parts):
 		return errMalformed, nil
 	}
-	if err := dropIntent(tx, id, len(encoded)); err != nil {
+	if err := dropIntent(tx, in, len(encoded)); err != nil {
 		return resp.Value{}, err
 	}
 	v, err := runNested(tx, append(in.Then, replies...))
@@ -186,7 +192,11 @@ func runEnd(tx *keyspace.Tx, home uint16, payload []byte, replies [][]byte) (res
 }
 
 // dropIntent deletes an open intent of so many bytes.
-func dropIntent(tx *keyspace.Tx, id intent.ID, bytes int) error {
+func dropIntent(tx *keyspace.Tx, in *intent.Intent, bytes int) error {
+	if err := leaveChains(tx, in, bytes); err != nil {
+		return err
+	}
+	id := in.ID
 	l, err := loadLedger(tx, id.Home)
 	if err != nil {
 		return err

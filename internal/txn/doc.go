@@ -14,5 +14,8 @@
 //
 // If the router fails after the commit, the coordinator's leader finds the intent with _ABANDONED, and delivers the parts itself.
 //
-// begin.go is the coordinator, deliver.go the participant, and survey.go has the reads with which couriers find their work.
+// If the transaction has conditions, their shard coordinates, and runs the commands on their slot in the call that ends with _BEGIN.
+//
+// begin.go is the coordinator, and order.go keeps the intents of a conditional key in order. deliver.go is the participant, and
+// survey.go has the reads with which couriers find their work.
 package txn

@@ -1,8 +1,12 @@
 package txn
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
+
+	"github.com/zeebo/xxh3"
 
 	"millrace/internal/format/intent"
 	"millrace/internal/keyspace"
@@ -16,6 +20,7 @@ import (
 //	| home | 0xFFFF | tag | rest                           |
 //	+------+--------+-----+--------------------------------+
 //	                  'I'   –                                ledger: the intents that this section coordinates
+//	                  'I'   XXH3 of a name, u64              chain: the open intents with a condition on that name
 //	                  'J'   seq u64                          intent; package intent draws the value
 //	                  'K'   origin u16                       account: the receipts for the intents of the section origin
 //	                  'L'   origin u16, seq u64, path        receipt of a part; without a path, the reply of Then
@@ -35,6 +40,13 @@ type ledger struct {
 	low  uint64 // the lowest Seq of an open intent, or else next
 }
 
+// chain is the state of the open intents of one conditional key; see order.go. Names with the same hash share it, which only
+// orders more than is needed.
+type chain struct {
+	backlog
+	last uint64 // the Seq of the latest intent, which may have ended
+}
+
 // account is the state of the receipts that one section keeps for the intents of one other.
 type account struct {
 	floor uint64 // intents below it have ended; their receipts are gone, and their parts are refused
@@ -49,10 +61,25 @@ type receipt struct {
 
 func (l *backlog) fields() []*uint64 { return []*uint64{&l.open, &l.bytes} }
 func (l *ledger) fields() []*uint64  { return []*uint64{&l.open, &l.bytes, &l.next, &l.low} }
+func (c *chain) fields() []*uint64   { return []*uint64{&c.open, &c.bytes, &c.last} }
 func (a *account) fields() []*uint64 { return []*uint64{&a.floor, &a.next} }
 
 func intentKey(id intent.ID) []byte {
 	return binary.BigEndian.AppendUint64(kv.SystemKey(id.Home, kv.SystemIntent), id.Seq)
+}
+
+func chainKey(home uint16, name []byte) []byte {
+	return binary.BigEndian.AppendUint64(kv.SystemKey(home, kv.SystemLedger), xxh3.Hash(name))
+}
+
+// chainKeys returns the keys of the chains of some names, each once.
+func chainKeys(home uint16, names [][]byte) [][]byte {
+	keys := make([][]byte, len(names))
+	for i, name := range names {
+		keys[i] = chainKey(home, name)
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return slices.CompactFunc(keys, bytes.Equal)
 }
 
 func accountKey(home, origin uint16) []byte {
@@ -127,6 +154,8 @@ func printKey(key []byte) (text string, ok bool) {
 		return fmt.Sprintf("cut-time slot=%d", slot), true
 	case tag == kv.SystemLedger && len(rest) == 0:
 		return fmt.Sprintf("ledger slot=%d", slot), true
+	case tag == kv.SystemLedger && len(rest) == 8:
+		return fmt.Sprintf("chain slot=%d hash=%x", slot, rest), true
 	case tag == kv.SystemIntent && len(rest) == 8:
 		return fmt.Sprintf("intent slot=%d seq=%d", slot, binary.BigEndian.Uint64(rest)), true
 	case tag == kv.SystemAccount && len(rest) == 2:
@@ -153,6 +182,11 @@ func printValue(key, value []byte) (string, error) {
 		err := decodeCounts(key, value, []*uint64{&ms})
 		return fmt.Sprintf("ms=%d", ms), err
 	case kv.SystemLedger:
+		if len(key) > keyspace.SystemPrefixLen {
+			var c chain
+			err := decodeCounts(key, value, c.fields())
+			return fmt.Sprintf("open=%d bytes=%d last=%d", c.open, c.bytes, c.last), err
+		}
 		err := decodeCounts(key, value, l.fields())
 		return fmt.Sprintf("open=%d bytes=%d next=%d low=%d", l.open, l.bytes, l.next, l.low), err
 	case kv.SystemAccount:
@@ -168,6 +202,12 @@ func printValue(key, value []byte) (string, error) {
 		return "", err
 	}
 	text := fmt.Appendf(nil, "atMS=%d unattended=%t tail=%q then=%q", in.AtMS, in.Unattended, in.Tail, in.Then)
+	if len(in.Keys) > 0 {
+		text = fmt.Appendf(text, " keys=%q", in.Keys)
+	}
+	for _, id := range in.After {
+		text = fmt.Appendf(text, " after=%d", id.Seq)
+	}
 	for _, p := range in.Parts {
 		text = fmt.Appendf(text, " %d:%q", p.Slot, p.Cmds)
 	}

@@ -10,6 +10,7 @@ import (
 // Commands lists the commands of this package.
 var Commands = []*keyspace.Command{
 	&abandonedCmd, &beginCmd, &deliverCmd, &endCmd, &floorsCmd, &forgetCmd, &loadIntentCmd, &mayMissCmd, &receiptsCmd, &rehearseCmd, &roomCmd,
+	&settledCmd,
 }
 
 // Machine is what intents need of the state machine, beyond keyspace.Machine.

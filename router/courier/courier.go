@@ -8,9 +8,11 @@ package courier
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"millrace/internal/format/intent"
+	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 	"millrace/router/fanout"
@@ -35,22 +37,55 @@ func Finish(c fanout.Cluster, reply resp.Value) (resp.Value, error) {
 // Begin commits in, which needs a part, on the shard of its first part. It sets the ID and the time of in. An error
 // means that no part will ever run, unless it is a call.ErrInDoubt.
 func Begin(c fanout.Cluster, in *intent.Intent) error {
-	a, err := ask(c, step{call.Write, in.Parts[0].Slot, intent.Command(intent.CmdBegin, in.Parts[0].Slot, 0, in.Append(nil))})
-	switch {
-	case errors.Is(err, fanout.ErrShape):
-		return inDoubt(err)
-	case err != nil:
-		return err
-	case a.Status != intent.Done:
-		return call.ErrTimeout
-	}
-	in.AtMS = a.NowMS
-	in.ID, err = intent.DecodeID(a.Payload)
-	return inDoubt(err)
+	_, err := BeginWith(c, in, nil)
+	return err
 }
 
-// Deliver runs the parts of a committed intent without a Then, and returns the replies of each part. end is the call that
-// deletes the intent. The caller need not wait for its answer. Each error is a call.ErrInDoubt.
+// BeginWith is Begin for a transaction with conditions. The shard of in.Keys runs the commands own and commits in, both or neither.
+// BeginWith returns the replies to own, and also sets in.After.
+func BeginWith(c fanout.Cluster, in *intent.Intent, own [][][]byte) ([]resp.Value, error) {
+	slot := in.Parts[0].Slot
+	if len(in.Keys) > 0 {
+		slot = kv.Slot(in.Keys[0])
+	}
+	one, ok := step{call.Write, slot, intent.Command(intent.CmdBegin, slot, 0, in.Append(nil))}.call(c)
+	if !ok {
+		return nil, fanout.ErrNoShard
+	}
+	one.Cmds, one.Multi = slices.Concat(own, one.Cmds), len(own) > 0
+	v, err := fanout.Decode(c.Do([]fanout.Call{one})[0])
+	replies := v.Elems
+	if !one.Multi {
+		replies = []resp.Value{v}
+	}
+	switch {
+	case errors.Is(err, fanout.ErrShape), err == nil && len(replies) != len(own)+1:
+		return nil, inDoubt(fanout.ErrShape)
+	case err != nil:
+		return nil, err
+	}
+	return replies[:len(own)], takeBegin(in, replies[len(own)])
+}
+
+// takeBegin completes in with the reply to its _BEGIN.
+func takeBegin(in *intent.Intent, reply resp.Value) error {
+	a, err := intent.AnswerIn(reply)
+	if err != nil {
+		return inDoubt(err)
+	}
+	if a.Status != intent.Done {
+		return call.ErrTimeout
+	}
+	ids, err := intent.DecodeIDs(a.Payload)
+	if err != nil || len(ids) == 0 {
+		return inDoubt(fanout.ErrShape)
+	}
+	in.ID, in.After, in.AtMS = ids[0], ids[1:], a.NowMS
+	return nil
+}
+
+// Deliver runs the parts of a committed intent without a Then, behind those of its predecessors, and returns the replies of each part.
+// end is the call that deletes the intent. The caller need not wait for its answer. Each error is a call.ErrInDoubt.
 func Deliver(c fanout.Cluster, in *intent.Intent) (replies [][]resp.Value, end fanout.Call, err error) {
 	t := newTrip(in)
 	t.leaveOpen = true
@@ -71,6 +106,7 @@ func Deliver(c fanout.Cluster, in *intent.Intent) (replies [][]resp.Value, end f
 var (
 	errForgotten = errors.New("courier: the intent has ended, and its replies are gone")
 	errPatience  = errors.New("courier: a shard is not ready for its step")
+	errBehind    = errors.New("courier: an earlier transaction of the same key cannot be delivered")
 )
 
 // inDoubt hides the type of err, because a refusal of one step does not mean that nothing was done.
@@ -141,10 +177,12 @@ type driver struct {
 	patience patience
 	failures map[uint32]int   // rounds in a row, by shard
 	lost     map[uint32]error // the shards that it has given up on
+	// trips has the trips that others may wait for, so that each predecessor is loaded and delivered once.
+	trips map[intent.ID]*trip
 }
 
 func newDriver(c fanout.Cluster, p patience) *driver {
-	return &driver{c, p, make(map[uint32]int), make(map[uint32]error)}
+	return &driver{c, p, make(map[uint32]int), make(map[uint32]error), make(map[intent.ID]*trip)}
 }
 
 // outcome is the result of a step. An error is final. A step that is worth repeating has the status NotYet.
@@ -199,18 +237,26 @@ func (d *driver) round(steps []step) []outcome {
 	return out
 }
 
-// drive takes the steps of all trips until each has arrived or has an error.
+// drive takes the steps of all trips until each has arrived or has an error. It delivers their predecessors first.
 func (d *driver) drive(trips []*trip) {
+	trips = slices.Clip(trips)
 	var paused time.Duration
 	for {
 		var steps []step
 		var waiting []stop
-		for _, t := range trips {
+		for i := 0; i < len(trips); i++ {
+			t := trips[i]
+			trips = append(trips, d.passPredecessors(t)...)
 			for _, s := range t.next() {
 				steps, waiting = append(steps, s.step()), append(waiting, s)
 			}
 		}
 		if len(steps) == 0 {
+			for _, t := range trips {
+				if len(t.after) > 0 {
+					t.err = errBehind
+				}
+			}
 			return
 		}
 		progress := false
@@ -229,4 +275,22 @@ func (d *driver) drive(trips []*trip) {
 			}
 		}
 	}
+}
+
+// passPredecessors lets t stop waiting for the predecessors that have been delivered. It returns new trips for those that the
+// driver has not met yet. Their own routers end them, or else the sweep does.
+func (d *driver) passPredecessors(t *trip) (added []*trip) {
+	t.after = slices.DeleteFunc(t.after, func(id intent.ID) bool {
+		before := d.trips[id]
+		if before == nil {
+			before = &trip{id: id, leaveOpen: true}
+			d.trips[id], added = before, append(added, before)
+		}
+		if !before.delivered() {
+			return false
+		}
+		t.follow(before.causeMS)
+		return true
+	})
+	return added
 }

@@ -43,25 +43,21 @@ func sweepShard(c fanout.Cluster, shard uint32, words ...[]byte) (first error) {
 
 // sweep loads some intents, and drives those that are still open.
 func (d *driver) sweep(ids []intent.ID) (first error) {
-	steps := make([]step, len(ids))
+	trips := make([]*trip, len(ids))
 	for i, id := range ids {
-		steps[i] = read(intent.CmdLoad, id.Home, id.Append(nil))
-	}
-	var trips []*trip
-	for _, o := range d.round(steps) {
-		if first = cmp.Or(first, o.err); o.err != nil || o.Status != intent.Done {
-			continue
-		}
-		in, err := intent.Decode(o.Payload)
-		if first = cmp.Or(first, err); err == nil {
-			trips = append(trips, newTrip(in))
-		}
+		trips[i] = &trip{id: id}
+		d.trips[id] = trips[i]
 	}
 	d.drive(trips)
 	for _, t := range trips {
 		if !errors.Is(t.err, errForgotten) { // another courier was faster
 			first = cmp.Or(first, t.err)
 		}
+	}
+	// The rest of the sweep needs to know only which intents are stuck, so that their successors do not try them again.
+	maps.DeleteFunc(d.trips, func(_ intent.ID, t *trip) bool { return t.delivered() })
+	for _, t := range d.trips {
+		*t = trip{id: t.id, err: t.err}
 	}
 	return first
 }

@@ -2,15 +2,18 @@ package courier
 
 import (
 	"cmp"
+	"slices"
 
 	"millrace/internal/format/intent"
 	"millrace/internal/protocol/call"
 	"millrace/resp"
 )
 
-// trip is the way of an intent and its follow-ups: first all parts, then the end.
+// trip is the way of an intent and its follow-ups: first all parts, then the end. A trip that knows only the ID begins by loading the intent.
 type trip struct {
-	in        *intent.Intent
+	id        intent.ID
+	in        *intent.Intent // nil until it is loaded
+	after     []intent.ID    // the predecessors that may not have been delivered; no part is sent before they are
 	parts     []*part
 	causeMS   int64 // the latest time of a shard that has run a part
 	leaveOpen bool  // the caller ends the intent
@@ -21,14 +24,35 @@ type trip struct {
 }
 
 func newTrip(in *intent.Intent) *trip {
-	t := &trip{in: in, causeMS: in.AtMS, reply: resp.OK}
-	for i, p := range in.Parts {
-		t.parts = append(t.parts, &part{Part: p, path: intent.Below(nil, i), causeMS: in.AtMS})
-	}
+	t := &trip{id: in.ID}
+	t.begin(in)
 	return t
 }
 
-// stop is a step of a trip: the delivery of a part, or the end if part is nil.
+func (t *trip) begin(in *intent.Intent) {
+	t.in, t.after, t.causeMS, t.reply = in, slices.Clone(in.After), in.AtMS, resp.OK
+	for i, p := range in.Parts {
+		t.parts = append(t.parts, &part{Part: p, path: intent.Below(nil, i), causeMS: in.AtMS})
+	}
+}
+
+// delivered reports whether all parts are known to have run. causeMS is then at least the time of the last one.
+func (t *trip) delivered() bool {
+	if t.in == nil {
+		return t.ended
+	}
+	return !slices.ContainsFunc(t.parts, func(p *part) bool { return p.due() != nil })
+}
+
+// follow lets no part run before the time at which a predecessor was delivered. Otherwise a backup could hold the part without it.
+func (t *trip) follow(ms int64) {
+	t.causeMS = max(t.causeMS, ms)
+	for _, p := range t.parts {
+		p.causeMS = t.causeMS
+	}
+}
+
+// stop is a step of a trip: the delivery of a part. If part is nil, it loads the intent, or ends the loaded one.
 type stop struct {
 	trip *trip
 	part *part
@@ -36,12 +60,16 @@ type stop struct {
 
 // next returns the steps that can be taken now.
 func (t *trip) next() (stops []stop) {
+	if len(t.after) > 0 {
+		return nil
+	}
 	for _, p := range t.parts {
 		if due := p.due(); due != nil && !due.failed {
 			stops = append(stops, stop{t, due})
 		}
 	}
-	if len(stops) == 0 && t.err == nil && !t.ended && !t.leaveOpen {
+	loadsOrEnds := t.in == nil || !t.leaveOpen
+	if len(stops) == 0 && t.err == nil && !t.ended && loadsOrEnds {
 		return []stop{{trip: t}}
 	}
 	return stops
@@ -49,6 +77,9 @@ func (t *trip) next() (stops []stop) {
 
 func (s stop) step() step {
 	p, in := s.part, s.trip.in
+	if in == nil {
+		return read(intent.CmdLoad, s.trip.id.Home, s.trip.id.Append(nil))
+	}
 	if p == nil {
 		return s.trip.end()
 	}
@@ -80,6 +111,8 @@ func (s stop) take(o outcome) {
 	case err != nil && s.part != nil && s.part.noteLost(err):
 		return
 	case err != nil || o.Status == intent.NotYet || o.Status == intent.More:
+	case t.in == nil:
+		err = t.takeLoad(o.Answer)
 	case s.part == nil:
 		err = t.takeEnd(o.Answer)
 	default:
@@ -90,6 +123,19 @@ func (s stop) take(o outcome) {
 		s.part.failed = true
 	}
 	t.err = cmp.Or(t.err, err)
+}
+
+// takeLoad begins the trip, or ends it if another courier has ended the intent.
+func (t *trip) takeLoad(a intent.Answer) error {
+	if a.Status == intent.Forgotten {
+		t.ended, t.causeMS = true, a.NowMS
+		return nil
+	}
+	in, err := intent.Decode(a.Payload)
+	if err == nil {
+		t.begin(in)
+	}
+	return err
 }
 
 // takeEnd ends the trip, or turns it to the intent that Then has begun.

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/internal/format/detail"
 	"millrace/internal/protocol/command"
@@ -50,10 +51,25 @@ func (c *AppendIf) Option(argv [][]byte, i int) (int, *resp.Value) {
 	return i + 1, nil
 }
 
-// AddsUnconditionally reports whether an XADD has no condition that depends on the stream.
-func AddsUnconditionally(argv [][]byte) bool {
+// AddHasCondition reports whether an XADD has IFLAST or FENCE, also if it is malformed.
+func AddHasCondition(argv [][]byte) bool {
 	a, _ := ParseAdd(argv)
-	return !a.Cond.HasLast && a.Cond.Fence == 0
+	if a.Cond != (AppendIf{}) || a.Words != nil {
+		return a.Cond != AppendIf{}
+	}
+	if a.ParseID(argv[2]) {
+		return false // it has no options
+	}
+	options := argv[2:]
+	if auto := slices.IndexFunc(options, func(word []byte) bool { return string(word) == "*" }); auto >= 0 {
+		options = options[:auto]
+	}
+	return slices.ContainsFunc(options, IsConditionWord)
+}
+
+// IsConditionWord reports whether a word is IFLAST or FENCE.
+func IsConditionWord(word []byte) bool {
+	return command.IsWord(word, "IFLAST") || command.IsWord(word, "FENCE")
 }
 
 // FloorPerMS is more than the fences that a stream can get in a millisecond. Floors stay below 2^53, so that doubles are exact.

@@ -12,7 +12,11 @@ import (
 // ErrFormat says that bytes are not what this package has written.
 var ErrFormat = errors.New("intent: the bytes cannot be decoded")
 
-const format = 1
+// The first byte of an intent.
+const (
+	formatPlain   = 1
+	formatOrdered = 2 // it has Keys; from level.ConditionalIntents on
+)
 
 // Append appends the encoding of in, which is the same on disk and in calls.
 //
@@ -21,13 +25,21 @@ const format = 1
 //	|        | u8         | u16, u64   | uvarint | commands   | m uvarint, and m commands          |
 //	+--------+------------+------------+---------+------------+------------------------------------+
 //
-// A command is the number of its words as a uvarint, and each word with its length.
+// A command is the number of its words as a uvarint, and each word with its length. An intent with Keys begins with 2, and
+// ends with its Keys in the form of a command, and then the IDs of After.
 func (in *Intent) Append(b []byte) []byte {
+	format := byte(formatPlain)
+	if len(in.Keys) > 0 {
+		format = formatOrdered
+	}
 	b = in.ID.Append(wire.AppendBool(append(b, format), in.Unattended))
 	b = appendWords(appendWords(binary.AppendUvarint(b, uint64(in.AtMS)), in.Tail), in.Then)
 	b = binary.AppendUvarint(b, uint64(len(in.Parts)))
 	for _, p := range in.Parts {
 		b = appendCommands(binary.BigEndian.AppendUint16(b, p.Slot), p.Cmds)
+	}
+	if format == formatOrdered {
+		b = AppendIDs(appendWords(b, in.Keys), in.After)
 	}
 	return b
 }
@@ -35,10 +47,16 @@ func (in *Intent) Append(b []byte) []byte {
 // Decode reads the result of [Intent.Append]. The words share memory with b.
 func Decode(b []byte) (*Intent, error) {
 	r := &wire.Reader{Rest: b}
-	r.Require(r.U8() == format)
+	format := r.U8()
+	r.Require(format == formatPlain || format == formatOrdered)
 	in := &Intent{Unattended: r.Bool(), ID: readID(r), AtMS: int64(r.Uvarint()), Tail: readWords(r), Then: readWords(r)}
 	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
 		in.Parts = append(in.Parts, Part{Slot: readSlot(r), Cmds: readCommands(r)})
+	}
+	if format == formatOrdered {
+		in.Keys = readWords(r)
+		in.After = readIDs(r)
+		r.Require(len(in.Keys) > 0)
 	}
 	if !r.Done() {
 		return nil, ErrFormat
@@ -65,10 +83,7 @@ func AppendIDs(b []byte, ids []ID) []byte {
 // DecodeIDs reads the result of [AppendIDs].
 func DecodeIDs(b []byte) (ids []ID, err error) {
 	r := &wire.Reader{Rest: b}
-	for len(r.Rest) > 0 {
-		ids = append(ids, readID(r))
-	}
-	if r.Bad {
+	if ids = readIDs(r); r.Bad {
 		return nil, ErrFormat
 	}
 	return ids, nil
@@ -117,6 +132,14 @@ func DecodeDelivery(b []byte) (*Delivery, error) {
 }
 
 func readID(r *wire.Reader) ID { return ID{Home: readSlot(r), Seq: r.U64()} }
+
+// readIDs reads IDs up to the end.
+func readIDs(r *wire.Reader) (ids []ID) {
+	for len(r.Rest) > 0 && !r.Bad {
+		ids = append(ids, readID(r))
+	}
+	return ids
+}
 
 func readSlot(r *wire.Reader) uint16 {
 	slot := r.U16()

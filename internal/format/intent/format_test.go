@@ -8,6 +8,7 @@ import (
 var (
 	someCommands = [][][]byte{{[]byte("XADD"), []byte("s"), {}}, {[]byte("XLEN")}}
 	someIntent   = &Intent{ID: ID{64, 7}, AtMS: 1000, Parts: []Part{{9, someCommands}}, Tail: someCommands[1], Then: someCommands[0], Unattended: true}
+	someOrdered  = &Intent{ID: ID{64, 7}, Parts: someIntent.Parts, Keys: someCommands[0], After: []ID{{64, 3}, {64, 5}}}
 	someDelivery = &Delivery{ID: ID{64, 7}, Path: Below(Below(nil, 300), 1), Cmds: someCommands, Tail: someCommands[1]}
 )
 
@@ -21,6 +22,9 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("the first %d bytes count as an intent", n)
 		}
 	}
+	if got, err := Decode(someOrdered.Append(nil)); err != nil || !reflect.DeepEqual(got, someOrdered) {
+		t.Errorf("got %+v, %v", got, err)
+	}
 	if got, err := DecodeDelivery(someDelivery.Append(nil)); err != nil || !reflect.DeepEqual(got, someDelivery) {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -28,6 +32,7 @@ func TestRoundTrip(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(someIntent.Append(nil))
+	f.Add(someOrdered.Append(nil))
 	f.Add(someDelivery.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if in, err := Decode(b); err == nil {

@@ -30,4 +30,11 @@ type Intent struct {
 	Then [][]byte
 	// Unattended says that no router will deliver the parts, so that the coordinator's leader begins at once.
 	Unattended bool
+
+	// Keys are the streams on which the transaction has conditions, all in one slot. Intents that share one are delivered in the
+	// order of their commits.
+	Keys [][]byte
+	// After has the predecessors: for each of Keys, the latest earlier intent, unless all have ended. No part may run before
+	// theirs have. The state machine sets it.
+	After []ID
 }

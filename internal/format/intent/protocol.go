@@ -16,6 +16,8 @@ import (
 // cuts all shards at one time, never holds a step without its cause. The reply is an [Answer], or an error.
 const (
 	// CmdBegin commits the Intent in the payload. It answers the ID, and the intent's time is that of the answer.
+	// An intent with Keys needs level 7. Its command ends the call that runs the coordinator's own commands, and a refusal undoes
+	// them. The answer also has the IDs of After.
 	CmdBegin = "_BEGIN"
 	// CmdDeliver runs the Delivery in the payload, unless it has run. It answers the replies, one after another, in RESP2.
 	// From level 4 on, further words are the TIERLOST replies to earlier tries. A command that needs such a block gets that reply.
@@ -46,6 +48,10 @@ const (
 	// and the second is the floor that this section knows of a coordinator, from which on it has receipts.
 	CmdReceipts = "_RECEIPTS"
 )
+
+// CmdSettled, followed by keys, is a guard at the head of a transaction that one shard runs without an intent. It answers null if
+// one of the keys has an open intent, which the transaction must not overtake. It needs level 7.
+const CmdSettled = "_SETTLED"
 
 // HeadWords is the number of words up to and with the payload.
 const HeadWords = 4

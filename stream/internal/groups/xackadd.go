@@ -2,6 +2,7 @@ package groups
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/internal/format/detail"
 	"millrace/internal/keyspace"
@@ -166,6 +167,15 @@ func ackAddKeys(argv [][]byte) []int {
 		keys = append(keys, a.outputs[i].key)
 	}
 	return keys
+}
+
+// AckAddHasCondition reports whether an output of an XACKADD has IFLAST or FENCE, also if the command is malformed.
+func AckAddHasCondition(argv [][]byte) bool {
+	a, refusal := parseAckAdd(argv)
+	if refusal != nil {
+		return slices.ContainsFunc(argv[4:], protocol.IsConditionWord)
+	}
+	return slices.ContainsFunc(a.outputs, func(o output) bool { return o.entry.Cond != protocol.AppendIf{} })
 }
 
 func runXAckAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
