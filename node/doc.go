@@ -29,6 +29,7 @@
 //	fitness, leaderships            whether this node should lead; hands leaderships over
 //	couriers, zones, digests        open intents; time zones; replicas that differ
 //	tiering, backups, mirrors       the bucket; backups; copies of another cluster's streams
+//	purge                           drops deleted data from the state of a shard
 //	policies, monitor               the setting stream-policies; listings and history
 //	health, operator                readiness and status; MILLRACE NODE, SHARD and CLUSTER
 package node

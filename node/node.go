@@ -294,7 +294,7 @@ func (n *Node) openStorage() (err error) {
 // openBucket opens tiered storage, if it is configured.
 func (n *Node) openBucket() error {
 	if n.cfg.Tier == "" {
-		return nil
+		return os.RemoveAll(filepath.Join(n.cfg.DataDir, datadir.TierCacheDir)) // of an earlier start with a bucket
 	}
 	bucket, err := tier.Open(n.cfg.Tier, n.cfg.TierIdentityFile)
 	if err != nil {

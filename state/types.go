@@ -51,7 +51,7 @@ func allCommands() (all []*keyspace.Command) {
 	for _, t := range types {
 		all = append(all, t.Commands...)
 	}
-	own := []*keyspace.Command{&flushCmd, &flushDBCmd, &flushAtOnceCmd, &mark, &setting, &setPolicies, &settingsCmd}
+	own := []*keyspace.Command{&flushCmd, &flushDBCmd, &flushAtOnceCmd, &mark, &setting, &setPolicies, &settingsCmd, &purgeStatusCmd}
 	return slices.Concat(all, pop.Commands, script.Commands, txn.Commands, generic.Commands, own)
 }
 

@@ -50,7 +50,7 @@ var Type = keyspace.DataType{
 // commands lists the commands of all packages of the stack.
 var commands = slices.Concat(
 	retention.Commands, entries.Commands, groups.Commands, dump.Commands, tier.Commands, partitions.Commands, inspect.Commands, feed.Commands,
-	[]*keyspace.Command{&dueCmd},
+	[]*keyspace.Command{&dueCmd, &remainsCmd, &purgeCmd, &purgeRestCmd},
 )
 
 // content implements keyspace.Content for a stream.

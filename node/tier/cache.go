@@ -1,8 +1,11 @@
 package tier
 
 import (
+	"context"
 	"crypto/rand"
+	"errors"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -70,6 +73,13 @@ func (c *sizedLRU[V]) remove(ref cold.Ref) (V, bool) {
 	return old.value, ok
 }
 
+func (c *sizedLRU[V]) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.items.Purge()
+	c.bytes = 0
+}
+
 func (c *sizedLRU[V]) size() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,6 +112,27 @@ func (c *diskCache) removeOld(stop func() bool) {
 			_ = os.Remove(filepath.Join(c.dir, name))
 		}
 	}
+}
+
+// empty deletes all files, also those of earlier processes. If it deletes one that is being put, get finds that out.
+func (c *diskCache) empty(ctx context.Context) error {
+	c.files.clear()
+	entries, err := os.ReadDir(c.dir)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if !strings.HasSuffix(e.Name(), cacheSuffix) {
+			continue
+		}
+		if err := os.Remove(filepath.Join(c.dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // get returns a verified block, or nil. It uses the memory of room, which is empty, if that is large enough.

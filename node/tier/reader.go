@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -111,6 +112,25 @@ func (r *Reader) Close() {
 	r.cancel()
 	r.mu.Unlock()
 	r.running.Wait()
+}
+
+// EmptyDiskCache deletes the blocks on the disk. It first waits for the requests under way, because these may still bring blocks
+// of a segment that has just been deleted.
+func (r *Reader) EmptyDiskCache(ctx context.Context) error {
+	if r.disk.dir == "" {
+		return nil
+	}
+	r.mu.Lock()
+	flights := slices.Collect(maps.Values(r.flights))
+	r.mu.Unlock()
+	for _, f := range flights {
+		select {
+		case <-f.done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return r.disk.empty(ctx)
 }
 
 // Stats returns the counters.

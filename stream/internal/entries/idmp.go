@@ -101,7 +101,7 @@ func PeekUntimedIID(tx *store.Tx, h *store.Head, a *protocol.AddArgs) (id stream
 func rememberIID(tx *store.Tx, h *store.Head, pid, iid []byte, id streamid.ID) error {
 	m := &h.IDMP
 	tx.Dirty(h)
-	if err := sweepIIDs(tx, h); err != nil {
+	if err := SweepIIDs(tx, h); err != nil {
 		return err
 	}
 	count, err := AddIID(tx, h, pid, iid, id, recordedMS(m, id, tx.NowMS))

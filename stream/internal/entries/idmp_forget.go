@@ -58,9 +58,9 @@ func EvictIIDs(tx *store.Tx, h *store.Head, pid store.IDMPKey, n uint64) error {
 // larger than the number of IDs that one command adds, so that expired ones do not pile up.
 const sweepMax = 16
 
-// sweepIIDs forgets up to sweepMax expired idempotent IDs, or all of them when none is left
+// SweepIIDs forgets up to sweepMax expired idempotent IDs, or all of them when none is left
 // that has not expired.
-func sweepIIDs(tx *store.Tx, h *store.Head) error {
+func SweepIIDs(tx *store.Tx, h *store.Head) error {
 	m := &h.IDMP
 	if m.IIDs == 0 {
 		return nil
@@ -100,6 +100,20 @@ func sweepIIDs(tx *store.Tx, h *store.Head) error {
 		}
 	}
 	return nil
+}
+
+// HasExpiredIIDs reports whether the oldest idempotent ID of h has expired by atMS, so that SweepIIDs would forget it.
+func HasExpiredIIDs(tx *store.Tx, h *store.Head, atMS int64) (expired bool, err error) {
+	m := &h.IDMP
+	if m.IIDs == 0 || m.Expired(int64(m.NewestMS), atMS) {
+		return m.IIDs > 0, nil
+	}
+	err = tx.Scan(h.IIDAgeKey(m.OldestSeq), h.IIDAgeKey(m.NextSeq), func(_, value []byte) (bool, error) {
+		recordedMS, _, _, err := store.DecodeIIDAge(h, value)
+		expired = m.Expired(recordedMS, atMS)
+		return false, err
+	})
+	return expired, err
 }
 
 // ForgetAllIIDs forgets every idempotent ID of h.

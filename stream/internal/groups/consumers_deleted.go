@@ -55,11 +55,15 @@ var cleanupCmd = keyspace.Command{
 		Name: "_cleanup", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
 		Summary: "Removes pending entries of deleted consumers.",
 	},
-	Work: keyspace.Work{Fixed: 10 * cleanupStep},
-	Run:  store.WithTx(runCleanup),
+	Work: CleanupWork,
+	Run:  store.WithTx(Cleanup),
 }
 
-func runCleanup(tx *store.Tx, _ [][]byte) (resp.Value, error) {
+// CleanupWork bounds the work of Cleanup.
+var CleanupWork = keyspace.Work{Fixed: 10 * cleanupStep}
+
+// Cleanup runs _CLEANUP.
+func Cleanup(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 	sys := tx.State.Sys
 	if sys.Cleanups == 0 {
 		return resp.OK, nil

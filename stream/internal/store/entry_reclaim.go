@@ -17,8 +17,8 @@ import (
 const (
 	// ReclaimDelayMS is the time from the first such entry until Tx.Reclaim is due.
 	ReclaimDelayMS = 30_000
-	// rewriteUnits are the units of a duty for a block that it writes again: those of a stream allow 1 MiB.
-	rewriteUnits = 16
+	// RewriteUnits are the units of a duty for a block that it writes again: those of a stream allow 1 MiB.
+	RewriteUnits = 16
 )
 
 // garbageHead is the part of a head about deleted entries that are still stored.
@@ -87,7 +87,7 @@ func (tx *Tx) Reclaim(h *Head, most int) (units int, err error) {
 	case h.Length == 0:
 		return units, nil
 	}
-	return units + rewriteUnits, tx.rewriteBlockOf(h, h.First)
+	return units + RewriteUnits, tx.RewriteBlockOf(h, h.First)
 }
 
 // rewriteHoled writes the first blocks with holes again, for about most units, and narrows the bounds of the holes.
@@ -107,13 +107,13 @@ func (tx *Tx) rewriteHoled(h *Head, most int) (units int, err error) {
 		}
 		lasts = append(lasts, last)
 		if units++; h.Length > 0 && !last.Less(h.First) {
-			units += rewriteUnits
+			units += RewriteUnits
 		}
 		return true, nil
 	})
 	for _, last := range lasts {
 		if err == nil && h.Length > 0 && !last.Less(h.First) {
-			err = tx.rewriteBlockOf(h, last)
+			err = tx.RewriteBlockOf(h, last)
 		} else if err == nil {
 			err = tx.Batch.Delete(tx.IDKey(h, KindHoles, last))
 		}
@@ -124,9 +124,9 @@ func (tx *Tx) rewriteHoled(h *Head, most int) (units int, err error) {
 	return units, err
 }
 
-// rewriteBlockOf replaces the block that spans id by its live entries, if it has others. They get blocks of at most
+// RewriteBlockOf replaces the block that spans id by its live entries, if it has others. They get blocks of at most
 // half as many entries, so that no entry is written more than eight times, however slowly its neighbours are deleted.
-func (tx *Tx) rewriteBlockOf(h *Head, id streamid.ID) (err error) {
+func (tx *Tx) RewriteBlockOf(h *Head, id streamid.ID) (err error) {
 	if h.IsCold(id) {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (tx *Tx) ClearAfter(h *Head, last streamid.ID) error {
 		return nil
 	}
 	if h.Length > 0 && h.Open == nil {
-		if err := tx.rewriteBlockOf(h, h.LastEntry); err != nil {
+		if err := tx.RewriteBlockOf(h, h.LastEntry); err != nil {
 			return err
 		}
 	}

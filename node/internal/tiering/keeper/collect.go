@@ -75,6 +75,9 @@ type collection struct {
 	holds []tier.Hold // as last listed; they may spare an object, but never permit its deletion
 	// refused is the first failure to delete an object. The pass goes on, because the next object may have no lock.
 	refused error
+
+	heldSinceMS int64  // when the oldest held object became garbage
+	holder      string // the name of a hold that covers it
 }
 
 // collectAll goes once over the garbage that is past its grace, by the shard's time.
@@ -173,7 +176,11 @@ func (c *collection) owned(objects []cold.Garbage, cluster Cluster) []cold.Garba
 // unheld returns the objects that none of c.holds covers, and counts the others.
 func (c *collection) unheld(objects []cold.Garbage) []cold.Garbage {
 	free := slices.DeleteFunc(objects, func(g cold.Garbage) bool {
-		return slices.ContainsFunc(c.holds, func(h tier.Hold) bool { return h.Covers(uint64(g.BornMS), uint64(g.DiedMS)) })
+		i := slices.IndexFunc(c.holds, func(h tier.Hold) bool { return h.Covers(uint64(g.BornMS), uint64(g.DiedMS)) })
+		if isOldest := c.holder == "" || g.DiedMS < c.heldSinceMS; i >= 0 && isOldest {
+			c.heldSinceMS, c.holder = g.DiedMS, c.holds[i].Name
+		}
+		return i >= 0
 	})
 	c.held += len(objects) - len(free)
 	return free

@@ -12,6 +12,7 @@
 //	upload.go   the steps of an upload
 //	lag.go      slows the writers of streams whose uploads fall behind
 //	collect.go  garbage collection
+//	purge.go    the same at once, for a vacuum
 //	stats.go    counters for operators
 package keeper
 

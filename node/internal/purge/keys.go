@@ -1,0 +1,128 @@
+package purge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"millrace/internal/format/remains"
+	"millrace/internal/protocol/call"
+)
+
+// maxOrderBytes is the size of names at which an order takes no further one.
+const maxOrderBytes = 64 << 10
+
+var errNoRoom = errors.New("the disks are nearly full, and blocks with deleted entries take room to be rewritten; " +
+	"add room or delete whole keys, and then repeat the vacuum")
+
+// keys drops the remains of all keys, page by page. It tells progress how many keys it has looked at.
+func (p *purge) keys(ctx context.Context, progress func(looked int64)) error {
+	var looked int64
+	var splitsSlot bool
+	for from := []byte(nil); ; {
+		q := remains.Query{StartMS: p.start.NowMS, From: from}
+		page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
+		if err != nil {
+			return err
+		}
+		q.Until, q.HorizonMS = page.Next, page.HorizonMS
+		if err := p.clear(ctx, &q, page.Keys); err != nil {
+			return err
+		}
+		looked += int64(page.Looked)
+		progress(looked)
+		from, splitsSlot = page.Next, splitsSlot || page.InSlot
+		if page.Last {
+			break
+		}
+	}
+	if !splitsSlot {
+		return nil
+	}
+	q := remains.Query{StartMS: p.start.NowMS, HorizonMS: p.start.HorizonMS, Queued: true}
+	page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
+	if err != nil {
+		return err
+	}
+	return p.clear(ctx, &q, page.Keys)
+}
+
+// clear drops the remains of the keys that q has found, and repeats q until it finds none.
+func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key) error {
+	var rewrites stall
+	var awaited []string // the objects of the last round
+	for len(found) > 0 {
+		var names [][]byte
+		var objects []string
+		for _, k := range found {
+			if k.Object == "" {
+				names = append(names, k.Name)
+			} else {
+				objects = append(objects, k.Object)
+			}
+		}
+		if err := p.order(ctx, names); err != nil {
+			return err
+		}
+		if len(names) == 0 {
+			moved := !slices.Equal(objects, awaited)
+			if rewrites.lasts(p.Clock.Now(), moved) {
+				return fmt.Errorf("the segment %s of %.200q has deleted entries, and was not replaced within %v; "+
+					"millrace tier status and millrace tier verify show why", objects[0], found[0].Name, stallTimeout)
+			}
+			awaited = objects
+			if err := p.awaitBucket(ctx, found[0].Name); err != nil {
+				return err
+			}
+		}
+		page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
+		if err != nil {
+			return err
+		}
+		found = page.Keys
+	}
+	return nil
+}
+
+// order sends orders until all these keys are finished.
+func (p *purge) order(ctx context.Context, names [][]byte) error {
+	var loads stall
+	for o := (remains.Order{StartMS: p.start.NowMS}); len(names) > 0; {
+		o.NoSpace = p.NoSpace(p.shard)
+		step, err := ask[remains.Step](ctx, p, call.Write, o.Command(firstNames(names)))
+		if err != nil {
+			return err
+		}
+		names, o.Resume = names[step.Finished:], step.Resume
+		needsBucket := step.Obstacle == remains.NeedsBucket
+		switch {
+		case step.Obstacle == remains.NeedsRoom:
+			return errNoRoom
+		case loads.lasts(p.Clock.Now(), step.Finished > 0 || !needsBucket):
+			return fmt.Errorf("a trim of %.200q needs cold entries that cannot be read; millrace tier verify shows why", names[0])
+		case needsBucket:
+			if err := p.awaitBucket(ctx, names[0]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// firstNames returns the names for one order.
+func firstNames(names [][]byte) [][]byte {
+	n := 0
+	for size := 0; n < min(len(names), remains.MaxNames) && size < maxOrderBytes; n++ {
+		size += len(names[n])
+	}
+	return names[:n]
+}
+
+// awaitBucket pauses while the shard's leader works on the cold entries of a stream. It fails at once if the bucket is away.
+func (p *purge) awaitBucket(ctx context.Context, name []byte) error {
+	if err := p.Bucket.CheckBucket(ctx); err != nil {
+		return fmt.Errorf("%.200q has deleted entries in the bucket, which cannot be used (%w); repeat the vacuum when it is back", name, err)
+	}
+	return p.sleep(ctx, pollInterval)
+}

@@ -1,0 +1,192 @@
+package stream
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	"millrace/internal/base/level"
+	"millrace/internal/format/remains"
+	"millrace/internal/keyspace"
+	"millrace/internal/kv"
+	"millrace/internal/protocol/command"
+	"millrace/resp"
+	"millrace/stream/internal/entries"
+	"millrace/stream/internal/partitions"
+	"millrace/stream/internal/store"
+	"millrace/stream/internal/tier"
+)
+
+// The metadata of a key tells whether it has remains. Expired idempotent IDs and trimmed cold entries are in no index, so the search reads
+// the metadata of all keys, in the order in which it is stored. It is a read, and only the keys that it finds cost a record.
+//
+// RENAME and COPY stay within a slot. So a page that has whole slots, and is read again until it names no key, has lost none of them.
+
+const (
+	// pageKeys is the number of keys after which a page ends with its slot.
+	pageKeys = 2048
+	// maxPageKeys and maxPageBytes, which counts names, end a page within a slot.
+	maxPageKeys  = 1 << 15
+	maxPageBytes = 2 << 20
+)
+
+// _REMAINS query: see remains.Query.
+var remainsCmd = keyspace.Command{
+	Command: command.Command{
+		Name: "_remains", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Vacuum,
+		Summary: "Lists keys whose deleted data is still stored.",
+	},
+	Run: store.WithTx(runRemains),
+}
+
+func runRemains(tx *store.Tx, argv [][]byte) (resp.Value, error) {
+	q, malformed := remains.Decode[remains.Query](argv[1])
+	if malformed != nil {
+		return command.ErrSyntax, nil //nolint:nilerr // it is the caller's mistake
+	}
+	q.StartMS = min(q.StartMS, tx.NowMS)
+	s := search{tx: tx, Query: q, page: remains.Page{HorizonMS: tx.NowMS + store.ReclaimDelayMS}}
+	walk := s.walkKeys
+	if q.Queued {
+		walk = s.walkQueue
+	}
+	err := walk()
+	return remains.Reply(&s.page), err
+}
+
+// search builds the reply of a _REMAINS.
+type search struct {
+	remains.Query
+	tx        *store.Tx
+	page      remains.Page
+	nameBytes int // of the keys that it has looked at
+}
+
+// walkKeys looks at the keys of the page. Each slot has a scan of its own, which ends before the records of its values.
+func (s *search) walkKeys() error {
+	tx := s.tx
+	from, until := kv.SlotBounds(tx.FirstSlot, tx.LastSlot)
+	end := until
+	if bytes.Compare(s.From, from) > 0 {
+		from = s.From
+	}
+	isFirstRead := len(s.Until) == 0
+	if !isFirstRead && bytes.Compare(s.Until, until) < 0 {
+		until = s.Until
+	}
+	for len(from) >= 2 && bytes.Compare(from, until) < 0 && !s.page.InSlot {
+		if isFirstRead && s.page.Looked >= pageKeys {
+			break
+		}
+		slot := binary.BigEndian.Uint16(from)
+		lo := from
+		_, from = kv.SlotBounds(slot, slot)
+		hi := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, slot), keyspace.ValueLen)
+		if bytes.Compare(until, hi) < 0 {
+			hi = until
+		}
+		if bytes.Compare(lo, hi) >= 0 {
+			continue
+		}
+		err := tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
+			if isFirstRead && (s.page.Looked == maxPageKeys || s.nameBytes > maxPageBytes) {
+				from, s.page.InSlot = bytes.Clone(key), true
+				return false, nil
+			}
+			name, _ := keyspace.ParseMetaKey(key)
+			k, err := tx.Types.DecodeKey(name, value)
+			if err != nil {
+				return false, err
+			}
+			return true, s.look(k)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	s.page.Next, s.page.Last = from, bytes.Compare(from, end) >= 0
+	return nil
+}
+
+// walkQueue looks at the streams that are due by the horizon. That finds the deleted entries of a stream that RENAME or COPY has taken
+// past the pages of a large slot. The shard is about to work on all these streams, so their number needs no bound of its own.
+func (s *search) walkQueue() error {
+	tx := s.tx
+	hasRoom := func() bool { return len(s.page.Keys) < remains.MaxNames }
+	return tx.EachSection(func(sec *keyspace.Section) (bool, error) {
+		if !sec.Agenda.Due(s.HorizonMS) {
+			return true, nil
+		}
+		lo, _ := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, sec.Agenda.FirstMS)
+		err := tx.Scan(lo, keyspace.TimeKey(sec.Slot, kv.SystemAgenda, s.HorizonMS+1, nil), func(key, _ []byte) (bool, error) {
+			_, name := keyspace.TimeOfKey(key)
+			k, err := tx.ReadKey(name)
+			if k == nil {
+				return false, keyspace.FirstError(err, fmt.Errorf("stream: %q is on the agenda, and does not exist", name))
+			}
+			if s.hasDeletedEntries(store.HeadOf(k)) {
+				s.page.Keys = append(s.page.Keys, remains.Key{Name: k.Name})
+			}
+			return hasRoom(), nil
+		})
+		return hasRoom(), err
+	})
+}
+
+// look adds k to the page if it has remains.
+func (s *search) look(k *keyspace.Key) error {
+	s.page.Looked++
+	s.nameBytes += len(k.Name)
+	needsOrder := k.Expired(s.StartMS) && s.tx.Lapsed(k)
+	var outdated tier.Outdated
+	if h, isStream := k.Value.(*store.Head); isStream && !needsOrder {
+		overdue, err := hasOverdueDeletions(s.tx, h, s.StartMS)
+		if err != nil {
+			return err
+		}
+		tokens, err := entries.HasExpiredIIDs(s.tx, h, s.StartMS)
+		if err != nil {
+			return err
+		}
+		if outdated, err = tier.FirstOutdated(s.tx, h, s.StartMS); err != nil {
+			return err
+		}
+		needsOrder = s.hasDeletedEntries(h) || overdue || tokens || outdated.Idle
+	}
+	if needsOrder {
+		s.page.Keys = append(s.page.Keys, remains.Key{Name: k.Name})
+	} else if outdated.Object != "" {
+		s.page.Keys = append(s.page.Keys, remains.Key{Name: k.Name, Object: outdated.Object})
+	}
+	return nil
+}
+
+// hasDeletedEntries reports whether h stores entries that were deleted before the first read of the page.
+func (s *search) hasDeletedEntries(h *store.Head) bool {
+	if h.Garbage.DueMS == 0 {
+		return h.Trimmed.Count > 0 // from below level.EntryBlocks
+	}
+	return s.HorizonMS == 0 || h.Garbage.DueMS <= s.HorizonMS
+}
+
+// hasOverdueDeletions reports whether the duties of h have yet to finish a trim, or to delete entries that have expired by startMS.
+// A draft and the copy in a mirror have no duties: their source says what is deleted.
+func hasOverdueDeletions(tx *store.Tx, h *store.Head, startMS int64) (bool, error) {
+	hasExpired := h.Ends.Count > 0 && h.Ends.First.AtMS <= startMS
+	if overdue := hasExpired || len(h.Rests) > 0; !overdue || h.IsDraft() {
+		return false, nil
+	}
+	mirror, err := partitions.CopiedBy(tx, h)
+	return mirror == nil, err
+}
+
+// PurgeStatus returns the status of the shard for a purge, without its backlogs.
+func (tx *Tx) PurgeStatus() (remains.Status, error) {
+	sys, err := tx.System()
+	if err != nil {
+		return remains.Status{}, err
+	}
+	status := remains.Status{NowMS: tx.NowMS, HorizonMS: tx.NowMS + store.ReclaimDelayMS, Keys: sys.Keys, Tiered: sys.Tiered}
+	status.GarbageMS, err = tier.LastGarbageMS(&tx.Tx)
+	return status, err
+}
