@@ -17,6 +17,14 @@ import (
 // A purge does now what the background work of a shard would do later, so that deleted data is in no live record; see package remains.
 // purge_find.go finds the keys. No command sees a change, except that trims and expiry come a moment earlier.
 
+// purgeable is a keyspace.Value of another type whose metadata can keep deleted data.
+type purgeable interface {
+	// HasRemains reports whether it does.
+	HasRemains(tx *keyspace.Tx) (bool, error)
+	// DropRemains drops that data, in a few operations.
+	DropRemains(tx *keyspace.Tx) error
+}
+
 // _PURGE order name …: see remains.Order.
 var purgeCmd = keyspace.Command{
 	Command: command.Command{
@@ -100,6 +108,10 @@ func (p *purge) key(name []byte) (finished bool, err error) {
 	if tx.Lapsed(k) {
 		p.left -= int(min(k.Value.RecordCount(), keyspace.PointDeleteMax))
 		return true, tx.Remove(k)
+	}
+	if v, ok := k.Value.(purgeable); ok {
+		p.left -= store.MinDutyUnits
+		return true, v.DropRemains(&tx.Tx)
 	}
 	h, isStream := k.Value.(*store.Head)
 	if !isStream {

@@ -62,50 +62,59 @@ type search struct {
 	nameBytes int // of the keys that it has looked at
 }
 
-// walkKeys looks at the keys of the page. Each slot has a scan of its own, which ends before the records of its values.
+// walkKeys looks at the keys of the page.
 func (s *search) walkKeys() error {
-	tx := s.tx
-	from, until := kv.SlotBounds(tx.FirstSlot, tx.LastSlot)
-	end := until
+	from, end := kv.SlotBounds(s.tx.FirstSlot, s.tx.LastSlot)
 	if bytes.Compare(s.From, from) > 0 {
 		from = s.From
 	}
-	isFirstRead := len(s.Until) == 0
-	if !isFirstRead && bytes.Compare(s.Until, until) < 0 {
+	until := end
+	if s.repeats() && bytes.Compare(s.Until, end) < 0 {
 		until = s.Until
 	}
-	for len(from) >= 2 && bytes.Compare(from, until) < 0 && !s.page.InSlot {
-		if isFirstRead && s.page.Looked >= pageKeys {
-			break
-		}
-		slot := binary.BigEndian.Uint16(from)
-		lo := from
-		_, from = kv.SlotBounds(slot, slot)
-		hi := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, slot), keyspace.ValueLen)
-		if bytes.Compare(until, hi) < 0 {
-			hi = until
-		}
-		if bytes.Compare(lo, hi) >= 0 {
-			continue
-		}
-		err := tx.Scan(lo, hi, func(key, value []byte) (bool, error) {
-			if isFirstRead && (s.page.Looked == maxPageKeys || s.nameBytes > maxPageBytes) {
-				from, s.page.InSlot = bytes.Clone(key), true
-				return false, nil
-			}
-			name, _ := keyspace.ParseMetaKey(key)
-			k, err := tx.Types.DecodeKey(name, value)
-			if err != nil {
-				return false, err
-			}
-			return true, s.look(k)
-		})
-		if err != nil {
+	isFull := func() bool { return s.page.InSlot || !s.repeats() && s.page.Looked >= pageKeys }
+	for len(from) >= 2 && bytes.Compare(from, until) < 0 && !isFull() {
+		var err error
+		if from, err = s.walkSlot(from, until); err != nil {
 			return err
 		}
 	}
 	s.page.Next, s.page.Last = from, bytes.Compare(from, end) >= 0
 	return nil
+}
+
+// repeats reports whether the page was read before, so that its end is fixed.
+func (s *search) repeats() bool { return len(s.Until) > 0 }
+
+// walkSlot looks at the keys in [from, until) that are in the slot of from, and returns where the walk goes on. Its scan ends before
+// the records of the values, so that it crosses none of their tombstones.
+func (s *search) walkSlot(from, until []byte) (next []byte, err error) {
+	tx, slot := s.tx, binary.BigEndian.Uint16(from)
+	if kv.SectionSlot(tx.FirstSlot, slot) == slot {
+		if sec, err := tx.Section(slot); err != nil || sec.Keys == 0 {
+			return binary.BigEndian.AppendUint16(nil, uint16(kv.NextSection(int(slot)))), err
+		}
+	}
+	_, next = kv.SlotBounds(slot, slot)
+	if values := keyspace.ValuePrefix(slot, 0); bytes.Compare(values, until) < 0 {
+		until = values
+	}
+	if bytes.Compare(from, until) >= 0 {
+		return next, nil
+	}
+	err = tx.Scan(from, until, func(key, value []byte) (bool, error) {
+		if isFull := s.page.Looked == maxPageKeys || s.nameBytes > maxPageBytes; isFull && !s.repeats() {
+			next, s.page.InSlot = bytes.Clone(key), true
+			return false, nil
+		}
+		name, _ := keyspace.ParseMetaKey(key)
+		k, err := tx.Types.DecodeKey(name, value)
+		if err != nil {
+			return false, err
+		}
+		return true, s.look(k)
+	})
+	return next, err
 }
 
 // walkQueue looks at the streams that are due by the horizon. That finds the deleted entries of a stream that RENAME or COPY has taken
@@ -138,6 +147,13 @@ func (s *search) look(k *keyspace.Key) error {
 	s.page.Looked++
 	s.nameBytes += len(k.Name)
 	needsOrder := k.Expired(s.StartMS) && s.tx.Lapsed(k)
+	if v, ok := k.Value.(purgeable); ok && !needsOrder {
+		has, err := v.HasRemains(&s.tx.Tx)
+		if has {
+			s.page.Keys = append(s.page.Keys, remains.Key{Name: k.Name, Number: k.Number})
+		}
+		return err
+	}
 	var outdated tier.Outdated
 	if h, isStream := k.Value.(*store.Head); isStream && !needsOrder {
 		overdue, err := hasOverdueDeletions(s.tx, h, s.StartMS)

@@ -45,6 +45,9 @@ type Key struct {
 	// Object names a segment or an upload with deleted entries, if the key has no other remains, and the shard's leader has been told
 	// to replace that object. The caller then only waits. Otherwise Object is empty, and the key needs an [Order].
 	Object string
+	// Number is that of the value, if the key is no stream. Such a key cannot tell old remains from new ones, so the caller sends only
+	// one order for each pair of Name and Number.
+	Number uint64
 }
 
 // Order tells a shard to drop the remains of some keys.

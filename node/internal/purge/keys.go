@@ -48,11 +48,22 @@ func (p *purge) keys(ctx context.Context, progress func(looked int64)) error {
 	return p.clear(ctx, &q, page.Keys)
 }
 
+// value identifies a key that needs only one order; see remains.Key.
+type value struct {
+	name   string
+	number uint64
+}
+
 // clear drops the remains of the keys that q has found, and repeats q until it finds none.
 func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key) error {
 	var rewrites stall
 	var awaited []string // the objects of the last round
-	for len(found) > 0 {
+	ordered := make(map[value]bool)
+	for {
+		found = slices.DeleteFunc(found, func(k remains.Key) bool { return ordered[value{string(k.Name), k.Number}] })
+		if len(found) == 0 {
+			return nil
+		}
 		var names [][]byte
 		var objects []string
 		for _, k := range found {
@@ -60,6 +71,9 @@ func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key
 				names = append(names, k.Name)
 			} else {
 				objects = append(objects, k.Object)
+			}
+			if k.Number != 0 {
+				ordered[value{string(k.Name), k.Number}] = true
 			}
 		}
 		if err := p.order(ctx, names); err != nil {
@@ -82,7 +96,6 @@ func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key
 		}
 		found = page.Keys
 	}
-	return nil
 }
 
 // order sends orders until all these keys are finished.

@@ -70,7 +70,7 @@ func TestNothingRemains(t *testing.T) {
 	r.do(
 		"SET a §", "SET a v", "SET b §", "SETRANGE b 0 overwritten-in-place", "SET § v", "DEL §",
 		"HSET h § § f § "+long+" v", "HDEL h § "+long, "HSET h f v", "SADD set § v "+long, "SREM set § "+long,
-		"ZADD z 1 § 2 v 3 "+long, "ZREM z § "+long, "RPUSH l § a § b §", "LPOP l", "LREM l 1 §", "LTRIM l 0 1",
+		"ZADD z 0 a 1 § 2 "+long+" 3 z", "ZREM z § "+long, "RPUSH l § a § b §", "LPOP l", "LREM l 1 §", "LTRIM l 0 1",
 		adds("big", 1, 1000, 500), "XDEL big 500-0", "DEL big", "SET {k}1 §", "SET {k}2 v", "RENAME {k}2 {k}1",
 		"XADD later DELAY 1000 * f §", fmt.Sprintf("XSCHED CANCEL later @%d-1", r.NowMS+1000),
 		"XSCHED SET later § EVERY 1h * f §", "XSCHED CANCEL later §",
@@ -79,6 +79,23 @@ func TestNothingRemains(t *testing.T) {
 	r.wantClean()
 	r.do(adds("§", 1, 5, 3), "XDEL § 3-0", "PEXPIRE § 100000", "_FLUSH")
 	r.wantClean()
+}
+
+func TestBoundsOfSortedSets(t *testing.T) {
+	for _, lines := range [][]string{{"ZADD z 1 § 2 a 3 b", "ZPOPMIN z"}, {"ZADD z 1 a 2 b 3 §", "ZREM z §"}} {
+		r := newRig(t)
+		r.do(lines...)
+		r.do("ZADD {z}busy 1 a 2 b")
+		r.before = func(name string) error {
+			r.do(fmt.Sprintf("ZADD {z}busy %d m%[1]d", r.NowMS), "ZPOPMIN {z}busy")
+			if name == "_purge" && r.calls[name] == 1 {
+				r.do("RENAME z {z}new")
+			}
+			return nil
+		}
+		r.wantPurged()
+		r.WantShown("ZRANGE {z}new 0 -1", `["a", "b"]`)
+	}
 }
 
 func TestExpiredEntries(t *testing.T) {

@@ -116,7 +116,7 @@ func (r *rig) Now() time.Time { return time.UnixMilli(r.NowMS) }
 
 func (r *rig) Sleep(ctx context.Context, d time.Duration) bool {
 	if d >= pollInterval {
-		r.NowMS += max(d, time.Second).Milliseconds()
+		r.NowMS += max(d, 4*time.Second).Milliseconds()
 		if r.sleeping != nil {
 			r.sleeping()
 		}
