@@ -29,7 +29,7 @@ const (
 // Chooser chooses the streams and groups for metrics. It takes these, in this order, until it meets a bound:
 //
 //  1. the Top stuck groups, and as many with the most lag, the oldest lag and the oldest pending entries, because alerts need them;
-//  2. the streams that match one of Patterns, and their groups;
+//  2. the streams that match one of Patterns, the busiest first, and their groups;
 //  3. the groups that have left the top lately.
 //
 // The stream of a chosen group is chosen too. Queues are chosen in the same way; queueTops has their tops.
@@ -68,16 +68,20 @@ func (c *Chooser) Choose(tables map[uint32]*Table) Choice {
 	}
 	top := noteTop(tables, Groups, groupTops, c.Top, c.atTop)
 	reasons := []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.atTop)))}
-	streams, streamsLeftOut := choose(tables, Streams, "lag", MaxStreams, reasons)
-	groups, groupsLeftOut := choose(tables, Groups, "lag", MaxGroups, reasons)
+	streams, streamsLeftOut := choose(tables, Streams, streamLoad, MaxStreams, reasons)
+	groups, groupsLeftOut := choose(tables, Groups, Groups.sorts["lag"], MaxGroups, reasons)
 
 	top = noteTop(tables, Queues, queueTops, c.Top, c.queuesAtTop)
 	reasons = []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.queuesAtTop)))}
-	queues, queuesLeftOut := choose(tables, Queues, "depth", maxQueues, reasons)
+	queues, queuesLeftOut := choose(tables, Queues, queueLoad, maxQueues, reasons)
 
 	c.counted, c.choice = counted, Choice{streams, groups, queues, streamsLeftOut + groupsLeftOut + queuesLeftOut}
 	return c.choice
 }
+
+func streamLoad(s *admin.Stream) float64 { return loadOf(s.Rate, float64(s.Lag+s.Pending)) }
+
+func queueLoad(q *admin.Queue) float64 { return loadOf(max(q.InRate, q.OutRate, 0), float64(q.Depth)) }
 
 // ranking is one order of the rows that keep accepts. A nil keep accepts all.
 type ranking[T any] struct {
@@ -135,8 +139,10 @@ func (c *Chooser) matches(key GroupKey) bool {
 }
 
 // choose returns up to most rows that one of reasons accepts, and the number of the other rows that one accepts. An
-// earlier reason comes first, and within a reason the greater figure of sort.
-func choose[T any](tables map[uint32]*Table, k Kind[T], sort string, most int, reasons []func(GroupKey) bool) (chosen []*T, leftOut int) {
+// earlier reason comes first, and within a reason the greater rank.
+func choose[T any](tables map[uint32]*Table, k Kind[T], rank func(*T) float64, most int, reasons []func(GroupKey) bool) (chosen []*T, leftOut int) {
+	const sort = "rank"
+	k.sorts = map[string]func(*T) float64{sort: rank}
 	bytesLeft := maxLabelBytes
 	for i, reason := range reasons {
 		rows, total := k.first(tables, admin.Query{Sort: sort, Desc: true, Count: most - len(chosen)}, func(row *T) bool {
