@@ -290,10 +290,11 @@ func (g *Group) OrderFacts() []Fact {
 	return f
 }
 
-// RetentionFacts is Retention.Facts, with a line more if limits apply to each partition.
+// RetentionFacts is Retention.Facts, with further lines for a partitioned stream.
 func (s *StreamInfo) RetentionFacts() []Fact {
 	f := facts(s.Retention.Facts())
 	f.add(s.limitsEach(&s.Retention), "limits apply to", "each partition")
+	f.add(s.Partitioning != nil && s.Retention.DeleteEmptyMS > 0, "stays when empty", "because it is partitioned")
 	return f
 }
 

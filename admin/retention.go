@@ -24,6 +24,8 @@ type Limits struct {
 	// Entries beyond the local limits are not deleted. They move to the bucket of tiered storage.
 	LocalMaxAgeMS int64 `json:"local_max_age_ms,omitempty"`
 	LocalMaxBytes int64 `json:"local_max_bytes,omitempty"`
+	// DeleteEmptyMS is the time without an entry after which the stream itself is deleted.
+	DeleteEmptyMS int64 `json:"delete_empty_ms,omitempty"`
 }
 
 // Retention is XINFO STREAM key POLICY: the limits in force, and their effects so far.
@@ -57,6 +59,7 @@ const (
 	fullBytes    = "FULL-BYTES"
 	trimRefs     = "TRIM-REFS"
 	compactBy    = "COMPACT"
+	deleteEmpty  = "DELETE-EMPTY"
 
 	localMaxAge   = "LOCAL-MAXAGE"
 	localMaxBytes = "LOCAL-MAXBYTES"
@@ -78,6 +81,8 @@ var LimitOptions = []Option{
 		fullBytes, byDefault, orWords(sizeWord, off, byDefault)},
 	{"refs", "Unacknowledged entries", "the mode acked keeps an entry until all groups have acknowledged it; delref deletes it from their pending entries too; keepref leaves it pending; both spare the pending entries of a group with retries", "mode",
 		trimRefs, byDefault, orWords(unknownRefs, delRef, keepRef, acked, byDefault)},
+	{"delete-empty", "Delete when empty for", "delete the stream itself when it has had no entry for this duration, such as 1h; a group, a scheduled entry, a fence or a live IDMP token keeps it", "duration",
+		deleteEmpty, byDefault, orWords(durationReader(time.Second, 3650*day), off, byDefault)},
 	{"local-age", "Local age", "move entries to the bucket of tiered storage after this duration, such as 1d", "duration",
 		localMaxAge, byDefault, orWords(durationReader(time.Second, 3650*day), off, byDefault)},
 	{"local-size", "Local size", "move the oldest entries to the bucket when those on the disks exceed this size, such as 256MiB", "size",
@@ -112,6 +117,7 @@ func retentionOf(v resp.Value) Retention {
 		Scheduled: n("scheduled"), ScheduledBytes: n("scheduled-bytes"), Fence: n("fence"),
 		Walking: Plain(Field(v, "walk")) == "YES", NextStepMS: n("next-step-ms"),
 	}
+	r.DeleteEmptyMS = n("delete-empty")
 	r.LocalMaxAgeMS, r.LocalMaxBytes = n("local-maxage"), n("local-maxbytes")
 	if r.ColdEntries = n("cold-entries"); r.tiers() || r.ColdEntries > 0 {
 		r.LocalBytes, r.ColdBytes, r.ColdSegments = n("local-bytes"), n("cold-bytes"), n("cold-segments")
@@ -131,6 +137,8 @@ func (l *Limits) set(option, word string) {
 		l.MaxBytes, _ = input.Size(word)
 	case fullBytes:
 		l.FullBytes, _ = input.Size(word)
+	case deleteEmpty:
+		l.DeleteEmptyMS, _ = input.Millis(word)
 	case localMaxAge:
 		l.LocalMaxAgeMS, _ = input.Millis(word)
 	case localMaxBytes:
@@ -158,6 +166,8 @@ func (l *Limits) text(option string) string {
 		return input.FormatSize(l.MaxBytes)
 	case option == fullBytes && l.FullBytes > 0:
 		return input.FormatSize(l.FullBytes)
+	case option == deleteEmpty && l.DeleteEmptyMS > 0:
+		return millis(l.DeleteEmptyMS)
 	case option == localMaxAge && l.LocalMaxAgeMS > 0:
 		return millis(l.LocalMaxAgeMS)
 	case option == localMaxBytes && l.LocalMaxBytes > 0:
@@ -174,9 +184,11 @@ func (l *Limits) trims() bool { return l.MaxAgeMS > 0 || l.MaxEntries != nil || 
 // tiers reports whether a limit moves entries to the bucket.
 func (l *Limits) tiers() bool { return l.LocalMaxAgeMS > 0 || l.LocalMaxBytes > 0 }
 
+// below reports whether the limit n deletes more than the limit was.
+func below(n, was int64) bool { return n > 0 && (was == 0 || n < was) }
+
 // tighter reports whether l deletes an entry that old would keep.
 func (l *Limits) tighter(old *Limits) bool {
-	below := func(n, was int64) bool { return n > 0 && (was == 0 || n < was) }
 	return below(l.MaxAgeMS, old.MaxAgeMS) || below(l.MaxBytes, old.MaxBytes) ||
 		l.MaxEntries != nil && (old.MaxEntries == nil || *l.MaxEntries < *old.MaxEntries) ||
 		l.trims() && old.Refs == acked && l.Refs != acked
@@ -195,7 +207,8 @@ func (l *Limits) predicate() string {
 		keeps += ", but deletes only entries that all groups have acknowledged"
 	}
 	moves := joined(" or ", textIf(l.LocalMaxAgeMS > 0, "after "+l.text(localMaxAge)), textIf(l.LocalMaxBytes > 0, "beyond "+l.text(localMaxBytes)))
-	return keeps + textIf(l.FullBytes > 0, ", and refuses new entries at "+l.text(fullBytes)) + textIf(l.tiers(), ", and moves entries to the bucket "+moves)
+	return keeps + textIf(l.FullBytes > 0, ", and refuses new entries at "+l.text(fullBytes)) + textIf(l.tiers(), ", and moves entries to the bucket "+moves) +
+		textIf(l.DeleteEmptyMS > 0, ", and is deleted when it has been empty and unused for "+l.text(deleteEmpty))
 }
 
 // Sentence describes the retention: "The stream keeps entries for 30d."
@@ -250,7 +263,7 @@ func (r *Retention) Facts() []Fact {
 }
 
 // PlanRetention plans to change the RetentionOptions of a stream. Its effect says how many entries go at once.
-// deletes reports whether the stream will delete entries that it keeps so far, now or later.
+// deletes reports whether the stream will delete entries that it keeps so far, or be deleted sooner, now or later.
 func (c *Conn) PlanRetention(key string, v Values, now time.Time) (p Plan, deletes bool, err error) {
 	words, err := optionWords(RetentionOptions, v)
 	if err != nil {
@@ -261,28 +274,32 @@ func (c *Conn) PlanRetention(key string, v Values, now time.Time) (p Plan, delet
 		return Plan{}, false, err
 	}
 	old := &s.Retention
-	words = old.withoutIdleLocal(words)
+	words = old.withoutIdleDefaults(words)
 	next, err := c.changedRetention(key, old, words)
 	if err != nil {
 		return Plan{}, false, err
+	}
+	if s.Partitioning != nil {
+		next.DeleteEmptyMS = 0 // it has no effect there
 	}
 	p = Plan{slices.Concat([]string{"XCFGSET", key}, words), next.Sentence()}
 	if s.limitsEach(&next) {
 		p.Effect += " Limits of entries and size apply to each of " + Counted(int64(s.Partitioning.Count), "partition") + "."
 	}
 	if !next.tighter(&old.Limits) && (!next.compacts() || old.compacts() && old.Compact == next.Compact) {
-		return p, false, nil
+		return p, below(next.DeleteEmptyMS, old.DeleteEmptyMS), nil
 	}
 	lost, err := c.lossOf(key, &s, &next, now, time.Now().Add(countFor))
 	p.Effect += fmt.Sprintf(" At this moment that deletes %v.", lost)
 	return p, true, err
 }
 
-// withoutIdleLocal drops the options that take back a local limit which is not set, unless no other option is left. So
-// a plan that clears all options also works below feature level 3.
-func (r *Retention) withoutIdleLocal(words []string) (kept []string) {
+// withoutIdleDefaults drops the options that take back a local limit or a DELETE-EMPTY which is not set, unless no other option is
+// left. So a plan that clears all options also works at a feature level that lacks these.
+func (r *Retention) withoutIdleDefaults(words []string) (kept []string) {
 	for pair := range slices.Chunk(words, 2) {
-		if local := pair[0] == localMaxAge || pair[0] == localMaxBytes; !local || pair[1] != byDefault || r.owns(pair[0]) {
+		needsLevel := pair[0] == localMaxAge || pair[0] == localMaxBytes || pair[0] == deleteEmpty
+		if !needsLevel || pair[1] != byDefault || r.owns(pair[0]) {
 			kept = append(kept, pair...)
 		}
 	}

@@ -259,7 +259,7 @@ func policyOf(v resp.Value) map[string]Text {
 		name, value := Plain(at(v, i)), at(v, i+1)
 		switch {
 		case isUnset(name, value), name == "name", name == "next-retry-ms", name == "lag-ms", name == "partitions", name == "parked", name == "keyless":
-		case name == "ack-timeout", name == "trim-maxage", name == "local-maxage":
+		case name == "ack-timeout", name == "trim-maxage", name == "local-maxage", name == "delete-empty":
 			set[name] = Text(Age(value.Int))
 		default:
 			set[name] = Text(Plain(value))

@@ -139,6 +139,7 @@ func TestConsoleReadsValues(t *testing.T) {
 		{retain, "max-size", "1.5 GiB", 200, "TRIM-MAXBYTES 1536mb<"},
 		{retain, "full-size", " 4Mi ", 200, "FULL-BYTES 4mb<"},
 		{retain, "full-size", "4096", 200, "FULL-BYTES 4kb<"},
+		{retain, "delete-empty", "1w", 200, "DELETE-EMPTY 7d<"},
 		{retain, "max-size", "much", 400, "Max size: "},
 		{retain, "max-entries", "1,000", 200, "TRIM-MAXLEN 1000<"},
 		{retain, "max-entries", "1,5", 400, "not a whole number"},

@@ -124,3 +124,18 @@ func TestUntilWaitsForAReset(t *testing.T) {
 	r.reset() // to a time at which it has really ended
 	wantSchedules(r, 0)
 }
+
+func TestEmptyStreamsWaitAfterAStep(t *testing.T) {
+	r := newStepRig(t, "XADD s MAXLEN 0 * f v", "XCFGSET s DELETE-EMPTY 1h")
+	r.pass(stepHourMS / 2)
+	r.stepAhead(stepYearMS)
+	r.changesAfter(stepHourMS/2, "EXISTS s", "0")
+}
+
+func TestEmptyStreamsCountFromAReset(t *testing.T) {
+	r := newResetRig(t)
+	r.all("XADD s MAXLEN 0 1-1 f v", "XCFGSET s DELETE-EMPTY 1h", "XADD late MAXLEN 0 * f v", "XCFGSET late DELETE-EMPTY 1h")
+	r.reset()
+	r.changesAfter(stepHourMS, "EXISTS s", "0")
+	r.changesAfter(wrongMS+1-r.NowMS, "EXISTS late", "0") // until then, a new stream would give its last ID again
+}

@@ -55,6 +55,7 @@ func init() {
 		partitions.Borrow,
 		tier.Tend,
 		partitions.RetireOrigin,
+		retention.WatchEmpty, // after all duties that can delete the last entry
 	}
 }
 
@@ -113,10 +114,17 @@ func runDue(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 func work(tx *store.Tx, h *store.Head, most int) (units int, err error) {
 	units = 1
 	if tx.Lapsed(&h.Key) {
-		return units + int(min(h.RecordCount(), keyspace.PointDeleteMax)), tx.Remove(&h.Key)
+		return remove(tx, h)
 	}
 	if err := tx.CatchUp(h); err != nil {
 		return units, err
+	}
+	goes, err := retention.IsEmptyTooLong(tx, h)
+	if err != nil {
+		return units, err
+	}
+	if goes {
+		return remove(tx, h)
 	}
 	if h.Policy != nil {
 		h.Policy.Noted = true // so that retention.ApplyPolicies leaves h alone
@@ -136,6 +144,12 @@ func work(tx *store.Tx, h *store.Head, most int) (units int, err error) {
 		units += n
 	}
 	return units, err
+}
+
+// remove is the work of a stream that has to go.
+func remove(tx *store.Tx, h *store.Head) (units int, err error) {
+	units = 1 + int(min(h.RecordCount(), keyspace.PointDeleteMax))
+	return units, tx.Remove(&h.Key)
 }
 
 // allDuties calls all duties of h.

@@ -206,6 +206,7 @@ func (w *resetWalk) head(h *store.Head) (bool, error) {
 	if p := h.Policy; p != nil {
 		resetAges(&p.Ages, h.Last, nowMS)
 		resetAges(&p.Local.Ages, h.Last, nowMS)
+		notAfter(nowMS, &p.EmptySinceMS)
 		changed = true
 	}
 	if changed {

@@ -43,11 +43,11 @@ func refusalError(refusal *resp.Value) error {
 	return errors.New(strings.TrimPrefix(string(refusal.Str), "ERR "))
 }
 
-// RetentionOf returns the options of XCFGSET by which s deletes or refuses entries.
+// RetentionOf returns the options of XCFGSET by which s deletes or refuses entries, or is deleted itself.
 func RetentionOf(s *rdb.Stream) Options {
 	o := Options{}
 	rules, _ := ParseRules(s.Policy) // dump.Export or SetRetention has written them
-	for _, option := range PolicyOptions {
+	for _, option := range copiedOptions {
 		l := *option.Field(&rules)
 		if n, set := l.Get(); set {
 			o[strings.ToLower(option.Name)] = strconv.FormatUint(n, 10)

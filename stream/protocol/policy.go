@@ -13,9 +13,11 @@ import (
 //	+--------+----------------+------------------+------------------+-------------------+---------+
 //	| u8 = 1 | MaxLen uvarint | MaxBytes uvarint | MaxAgeMS uvarint | FullBytes uvarint | Refs u8 |
 //	| u8 = 2 | the same, and then: LocalBytes uvarint, LocalAgeMS uvarint                         |
+//	| u8 = 3 | the same as 2, and then: EmptyMS uvarint                                           |
 //	+--------+------------------------------------------------------------------------------------+
 //
-// Version 2 is written only if a local limit is set, which needs level 3.
+// Version 2 is written only if a local limit is set, which needs level 3. Version 3 is written only if DELETE-EMPTY is set, which needs
+// level.EmptyStreamsGo.
 type RuleSet struct {
 	MaxLen    limit // entries
 	MaxBytes  limit // of the entries; see store.Chunk.Size
@@ -24,26 +26,34 @@ type RuleSet struct {
 	Refs      refChoice // how trims treat the groups
 
 	LocalBytes, LocalAgeMS limit // beyond which entries become cold; see retention/local.go
+
+	EmptyMS limit // for which a stream may be empty; see retention/empty.go
 }
 
 // The versions of a RuleSet.
 const (
 	rulesVersion      = 1
 	rulesVersionLocal = 2
+	rulesVersionEmpty = 3
 )
 
 // Append appends the encoding of s.
 func (s *RuleSet) Append(b []byte) []byte {
 	version := byte(rulesVersion)
-	if s.HasLocal() {
+	if s.EmptyMS != 0 {
+		version = rulesVersionEmpty
+	} else if s.HasLocal() {
 		version = rulesVersionLocal
 	}
 	b = append(b, version)
 	for _, l := range [...]limit{s.MaxLen, s.MaxBytes, s.MaxAgeMS, s.FullBytes} {
 		b = binary.AppendUvarint(b, uint64(l))
 	}
-	if b = append(b, byte(s.Refs)); s.HasLocal() {
+	if b = append(b, byte(s.Refs)); version >= rulesVersionLocal {
 		b = keyspace.AppendUvarints(b, uint64(s.LocalBytes), uint64(s.LocalAgeMS))
+	}
+	if version == rulesVersionEmpty {
+		b = binary.AppendUvarint(b, uint64(s.EmptyMS))
 	}
 	return b
 }
@@ -79,8 +89,14 @@ func ReadRules(r *keyspace.Reader, version byte) (s RuleSet) {
 	if s.Refs = refChoice(r.U8()); s.Refs > 1+refChoice(AckedRef) {
 		r.Bad = true
 	}
-	if version != rulesVersion {
-		s.LocalBytes, s.LocalAgeMS = limit(r.Uvarint()), limit(r.Uvarint())
+	if version == rulesVersion {
+		return s
+	}
+	s.LocalBytes, s.LocalAgeMS = limit(r.Uvarint()), limit(r.Uvarint())
+	if version == rulesVersionEmpty {
+		s.EmptyMS = limit(r.Uvarint())
+		r.Require(s.EmptyMS != 0)
+	} else {
 		r.Require(version == rulesVersionLocal && s.HasLocal())
 	}
 	return s

@@ -15,6 +15,9 @@ import (
 // TrimOptions are the options of XCFGSET by which a stream deletes entries, as XINFO names them.
 var TrimOptions = []string{"trim-maxlen", "trim-maxbytes", "trim-maxage"}
 
+// DeleteEmpty is the name of EmptyOption in XINFO.
+const DeleteEmpty = "delete-empty"
+
 // NeedsAcked reports whether an inherited TRIM-REFS ACKED must become the own option of a stream that gets the options of rule.
 // Otherwise a limit would delete the entries that its groups still need.
 func NeedsAcked(own, rule Options) bool {
@@ -28,7 +31,7 @@ func NeedsAcked(own, rule Options) bool {
 func MirroredOptions(own, sourceRule, rule Options) Options {
 	kept := Options{}
 	maps.Copy(kept, own)
-	for _, option := range TrimOptions {
+	for _, option := range append(slices.Clip(TrimOptions), DeleteEmpty) {
 		if own[option] == "" && isLowerLimit(rule[option], sourceRule[option]) {
 			kept[option] = cmp.Or(sourceRule[option], "OFF")
 		}

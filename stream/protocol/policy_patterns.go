@@ -33,6 +33,8 @@ type PolicyRule struct {
 	rules   RuleSet
 	// NamesLocal says that the text has a local limit, if only with DEFAULT. Release 0.1 refuses such a rule.
 	NamesLocal bool
+	// NamesEmpty says the same of DELETE-EMPTY, which release 1.2 refuses.
+	NamesEmpty bool
 }
 
 // The bounds of stream-policies. A pattern that takes more work than maxRuleWork on a name does not fit it.
@@ -81,7 +83,7 @@ func ParsePoliciesAt(featureLevel uint8, text []byte) (rules []PolicyRule, fault
 				return wrong(string(bytes.TrimPrefix(detail.ShownAt(featureLevel, refusal).Str, []byte("ERR "))))
 			}
 		}
-		rule := PolicyRule{pattern: words[0], NamesLocal: change.HasLocal()}
+		rule := PolicyRule{pattern: words[0], NamesLocal: change.HasLocal(), NamesEmpty: change.HasEmpty()}
 		change.Apply(&rule.rules)
 		rules = append(rules, rule)
 	}

@@ -65,7 +65,7 @@ func CheckWrittenPolicies(text string) error {
 	for i, rule := range rules {
 		for option := range slices.Chunk(strings.Fields(rule)[1:], 2) {
 			name, age := strings.ToUpper(option[0]), option[1]
-			if (name == "TRIM-MAXAGE" || name == "LOCAL-MAXAGE") && strings.Trim(age, "0123456789") == "" && strings.Trim(age, "0") != "" {
+			if slices.Contains(durationOptions, name) && strings.Trim(age, "0123456789") == "" && strings.Trim(age, "0") != "" {
 				return fmt.Errorf("rule %d: %s %.40s needs a unit: write %.40[3]ss for seconds, or %.40[3]sms for milliseconds", i+1, name, age)
 			}
 		}

@@ -96,11 +96,12 @@ func (s StoredTimes) has(option, value []byte) bool {
 func TimesOfRules(rules *RuleSet) StoredTimes {
 	maxAgeMS, _ := rules.MaxAgeMS.Get()
 	localAgeMS, _ := rules.LocalAgeMS.Get()
-	return StoredTimes{"TRIM-MAXAGE": {maxAgeMS}, "LOCAL-MAXAGE": {localAgeMS}}
+	emptyMS, _ := rules.EmptyMS.Get()
+	return StoredTimes{"TRIM-MAXAGE": {maxAgeMS}, "LOCAL-MAXAGE": {localAgeMS}, "DELETE-EMPTY": {emptyMS}}
 }
 
 // durationOptions are the options whose value is a duration, or a list of them.
-var durationOptions = []string{"ACK-TIMEOUT", "BACKOFF", "DELAY", "EVERY", "TRIM-MAXAGE", "LOCAL-MAXAGE"}
+var durationOptions = []string{"ACK-TIMEOUT", "BACKOFF", "DELAY", "EVERY", "TRIM-MAXAGE", "LOCAL-MAXAGE", "DELETE-EMPTY"}
 
 // RefuseValue attaches the value of an option to its refusal. If that is a duration with a bare number, it names the unit too.
 func RefuseValue(refusal resp.Value, option string, value []byte) *resp.Value {

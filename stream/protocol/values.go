@@ -31,7 +31,7 @@ import (
 var plainForms = map[string]func(value string) (string, error){
 	"ACK-TIMEOUT": plainDuration, "DELAY": plainDuration, "EVERY": plainDuration, "TRIM-MAXAGE": plainDuration, "BACKOFF": plainDurations,
 	"FULL-BYTES": PlainSize, "TRIM-MAXBYTES": PlainSize,
-	"LOCAL-MAXBYTES": PlainSize, "LOCAL-MAXAGE": plainDuration,
+	"LOCAL-MAXBYTES": PlainSize, "LOCAL-MAXAGE": plainDuration, "DELETE-EMPTY": plainDuration,
 	"AT": plainTime, "UNTIL": plainTime,
 	"PAUSED": plainSwitch, "RATE": plainRate,
 }

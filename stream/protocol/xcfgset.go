@@ -91,8 +91,14 @@ var LocalOptions = []policyOption{
 	{"LOCAL-MAXAGE", ParseDuration, minAgeMS, maxAgeMS, "between 1 second and 10 years", func(s *RuleSet) *limit { return &s.LocalAgeMS }},
 }
 
+// EmptyOption is the time after which a stream without entries is deleted.
+var EmptyOption = policyOption{"DELETE-EMPTY", ParseDuration, minAgeMS, maxAgeMS, "between 1 second and 10 years", func(s *RuleSet) *limit { return &s.EmptyMS }}
+
+// copiedOptions are the options with a number that the copy of a stream has too.
+var copiedOptions = append(slices.Clip(PolicyOptions), EmptyOption)
+
 // LimitOptions are all options with a number.
-var LimitOptions = slices.Concat(PolicyOptions, LocalOptions)
+var LimitOptions = slices.Concat(copiedOptions, LocalOptions)
 
 // isPolicyOption reports whether word is an option of a policy.
 func isPolicyOption(word []byte) bool {
@@ -189,6 +195,12 @@ func (c *PolicyChange) Apply(s *RuleSet) {
 // HasLocal reports whether the change names a local limit.
 func (c *PolicyChange) HasLocal() bool {
 	return slices.ContainsFunc(LocalOptions, func(o policyOption) bool { _, ok := c.limits[o.Name]; return ok })
+}
+
+// HasEmpty reports whether the change names DELETE-EMPTY.
+func (c *PolicyChange) HasEmpty() bool {
+	_, named := c.limits[EmptyOption.Name]
+	return named
 }
 
 // MaxCompactField bounds the bytes of the field that COMPACT names.

@@ -10,6 +10,7 @@ import (
 
 	"millrace/admin"
 	"millrace/internal/kv"
+	"millrace/stream/protocol"
 	"millrace/stream/rdb"
 )
 
@@ -42,6 +43,8 @@ type builder struct {
 	draft     bool      // key is the name of a draft
 	renewedAt time.Time // when the life of the draft was prolonged; owned by sending
 	dry       bool      // the steps are checked, and not sent
+
+	holdsEmpty bool // holdPolicy has set DELETE-EMPTY OFF
 }
 
 // build replaces a key of the target with a large value, whose commands fill adds. After a refusal, no part of the new
@@ -74,6 +77,9 @@ func (im *Import) build(k *rdb.Key, s settings, fill func(*builder)) error {
 			b.err = im.holdPolicy(b.key)
 		}
 	}
+	if typeOf(k).hasSettings && b.err == nil {
+		b.holdsEmpty, b.err = im.knowsDeleteEmpty(b.key)
+	}
 	if s.local != nil { // first, because the stream may be larger than the disks
 		b.add(append([]string{"XCFGSET", b.key}, s.local...)...)
 	}
@@ -97,7 +103,11 @@ func (b *builder) finish(k *rdb.Key, s settings) {
 		b.add("RENAME", b.key, key)
 	}
 	if typeOf(k).hasSettings {
-		b.add(s.limits(key)...)
+		limits := s.limits(key)
+		if b.holdsEmpty && s.own(protocol.DeleteEmpty) == "DEFAULT" {
+			limits = append(limits, protocol.DeleteEmpty, "DEFAULT")
+		}
+		b.add(limits...)
 	}
 	if k.ExpireAtMS != 0 {
 		b.add("PEXPIREAT", key, fmt.Sprint(k.ExpireAtMS))

@@ -69,6 +69,9 @@ func (s settings) limits(key string) []string {
 	for _, option := range limitOptions {
 		words = append(words, option, s.own(option))
 	}
+	if value := s.own(protocol.DeleteEmpty); value != "DEFAULT" { // a cluster below level.EmptyStreamsGo refuses even DEFAULT
+		words = append(words, protocol.DeleteEmpty, value)
+	}
 	return words
 }
 
@@ -132,7 +135,7 @@ func (s settings) of(stream *rdb.Stream) settings {
 
 // lacksRuleOf reports whether a rule is in force at the source, but not in s.
 func (s settings) lacksRuleOf(source settings) bool {
-	return slices.ContainsFunc(append([]string{"trim-refs"}, limitOptions...), func(option string) bool {
+	return slices.ContainsFunc(append([]string{"trim-refs", protocol.DeleteEmpty}, limitOptions...), func(option string) bool {
 		value := field(source.policy, option)
 		return value != "" && value != "DELREF" && value != field(s.policy, option)
 	})
@@ -168,7 +171,14 @@ func (im *Import) holdPolicy(key string) error {
 	if _, err := im.target.do("XGROUP", "CREATE", key, group, "0", "MKSTREAM"); err != nil && !admin.Refused(err, "BUSYGROUP") {
 		return err
 	}
-	_, err := im.target.doAll([]string{"XGROUP", "DESTROY", key, group}, off)
+	knows, err := im.knowsDeleteEmpty(key)
+	if err != nil {
+		return err
+	}
+	if knows { // otherwise the stream could go before its first entry, and these options with it
+		off = append(off, protocol.DeleteEmpty, "OFF")
+	}
+	_, err = im.target.doAll(off, []string{"XGROUP", "DESTROY", key, group})
 	return err
 }
 

@@ -36,6 +36,8 @@ type verdict struct {
 	cause string // of a difference
 }
 
+var onlyAtSource = verdict{missing, "only the source has it"}
+
 // maxMended bounds the keys that are copied again after a comparison, because their names are in memory.
 const maxMended = 1_000_000
 
@@ -153,8 +155,10 @@ func (c *comparer) compareKey(key string) (verdict, error) {
 		v.kind = notCompared + "left out"
 	case leftOut:
 		v = verdict{missing, fmt.Sprintf("%s; --allow-left-out goes on without it", reason)}
+	case typ.hasSettings:
+		v, err = c.compareMissingStream(key)
 	default:
-		v = verdict{missing, "only the source has it"}
+		v = onlyAtSource
 	}
 	return v, keyError(key, err)
 }

@@ -45,10 +45,11 @@ var durations = map[string]func(ms int64) bool{
 	"EVERY":        isSettingInSeconds,
 	"TRIM-MAXAGE":  isSettingInSeconds,
 	"LOCAL-MAXAGE": isSettingInSeconds,
+	"DELETE-EMPTY": isSettingInSeconds,
 }
 
 // leastMS has the shortest values that the commands take. A smaller number cannot have been meant as milliseconds.
-var leastMS = map[string]int64{"ACK-TIMEOUT": 100, "EVERY": second, "TRIM-MAXAGE": second, "LOCAL-MAXAGE": second}
+var leastMS = map[string]int64{"ACK-TIMEOUT": 100, "EVERY": second, "TRIM-MAXAGE": second, "LOCAL-MAXAGE": second, "DELETE-EMPTY": second}
 
 // Check returns an error that shows the right spelling, if the value of an option is a bare number in the wrong unit. The name
 // of the option may have any case. A time is judged against nowMS.

@@ -119,6 +119,7 @@ func RestorePolicy(tx *store.Tx, h *store.Head, own protocol.RuleSet) error {
 		p = &store.Policy{}
 	}
 	p.Own, p.Sizes, p.Ages, p.Local.Ages = own, store.SizesHead{}, store.AgesHead{}, store.AgesHead{}
+	p.EmptySinceMS = 0
 	return tx.SetPolicy(h, p)
 }
 

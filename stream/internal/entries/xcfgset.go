@@ -11,18 +11,18 @@ import (
 
 // XCfgSet is XCFGSET key [IDMP-DURATION seconds] [IDMP-MAXSIZE n] [TRIM-MAXLEN n] [TRIM-MAXBYTES bytes]
 // [TRIM-MAXAGE duration] [TRIM-REFS KEEPREF | DELREF | ACKED] [FULL-BYTES bytes] [COMPACT field]
-// [LOCAL-MAXBYTES bytes] [LOCAL-MAXAGE duration]: sets how long a stream remembers
+// [DELETE-EMPTY duration] [LOCAL-MAXBYTES bytes] [LOCAL-MAXAGE duration]: sets how long a stream remembers
 // idempotent IDs, and how many for each producer. A change forgets all of them. The other options are Millrace's own. They
 // say which entries the stream deletes by itself; see protocol/xcfgset.go and retention/compaction.go. OFF takes one back.
-// The last two say which entries move to the bucket; see retention/local.go.
+// DELETE-EMPTY deletes the stream itself; see retention/empty.go. The last two say which entries move to the bucket; see retention/local.go.
 var XCfgSet = keyspace.Command{
 	Command: command.Command{
 		Name: "xcfgset", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field] [LOCAL-MAXBYTES localbytes] [LOCAL-MAXAGE localage]",
+		Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field] [DELETE-EMPTY emptyage] [LOCAL-MAXBYTES localbytes] [LOCAL-MAXAGE localage]",
 		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
 		Categories: []string{"write", "stream", "fast"},
 		Since:      "8.6.0", Group: "stream",
-		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, and which entries it deletes by itself or moves to the bucket.",
+		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, which entries it deletes by itself or moves to the bucket, and how long it may stay empty.",
 		Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
 		Check:      protocol.Resolver(resolveCfgSet).Check,
 		Resolve:    protocol.Resolver(resolveCfgSet).Resolve,
@@ -44,6 +44,9 @@ func runXCfgSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return keyspace.ErrNoSuchKey, nil
 	}
 	seconds, size, change, refusal := protocol.ParseCfgSet(argv[2:])
+	if refusal == nil {
+		refusal = retention.RefuseEmptyLevel(tx, &change)
+	}
 	if refusal != nil {
 		return *refusal, nil
 	}

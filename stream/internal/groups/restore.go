@@ -21,11 +21,16 @@ func RestoredPolicy(g *rdb.Group) (p *store.RetryPolicy, turns map[streamid.ID]p
 	return p, turns, ok
 }
 
-// LacksLevelFor reports whether the dumped stream s, which may be nil, has unfiltered entries or counters that the feature level does
-// not know.
+// LacksLevelFor reports whether the dumped stream s, which may be nil, has unfiltered entries, counters or options that the feature
+// level does not know.
 func LacksLevelFor(tx *store.Tx, s *rdb.Stream) bool {
 	if s != nil && tx.Level < level.CopiesKeepCounts && protocol.HasCounts(s) {
 		return true
+	}
+	if s != nil && tx.Level < level.EmptyStreamsGo {
+		if own, _ := protocol.ParseRules(s.Policy); own.EmptyMS != 0 {
+			return true
+		}
 	}
 	if s == nil || tx.Level >= level.FilterFailuresStay {
 		return false

@@ -8,6 +8,7 @@ import (
 
 	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
+	"millrace/stream/internal/retention"
 	"millrace/stream/internal/store"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -143,6 +144,10 @@ func (c *valueCheck) Finish() error {
 	c.checkChunks(&err)
 	c.checkCold(&err)
 	c.checkSpared(&err)
+	if p := h.Policy; p != nil && p.EmptySinceMS != 0 {
+		err.That(h.Length == 0, "it has entries, and counts as empty since %d", p.EmptySinceMS)
+		err.That(h.AgendaMS != 0 || !retention.IsUnused(h), "DELETE-EMPTY applies to it, and it is not on the agenda")
+	}
 	err.Count("deadlines of entries", h.Ends.Count, uint64(len(c.keys)))
 	for _, e := range c.keys {
 		err.That(h.Ends.First.AtMS < e.AtMS || h.Ends.First.AtMS == e.AtMS && !e.ID.Less(h.Ends.First.ID), "a deadline is before the first, %v", h.Ends.First)

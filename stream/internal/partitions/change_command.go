@@ -33,6 +33,7 @@ var (
 	errOrderedByOther = resp.Err("ERR ORDERED must name the partition field")
 	errFairByOther    = resp.Err("ERR FAIR must name the partition field")
 	errCompactByOther = resp.Err("ERR COMPACT must name the partition field")
+	errChangeEmpty    = resp.Err("ERR DELETE-EMPTY is not supported on a partitioned stream")
 )
 
 // changeByCommand begins an XGROUP or an XCFGSET.
@@ -40,6 +41,9 @@ func changeByCommand(tx *store.Tx, h *store.Head, l *partition.Layout, words [][
 	cmd, _, refusal := changeCommand(tx, h.Name, words)
 	if refusal == nil {
 		refusal = refuseOnRoot(h, cmd, words)
+	}
+	if refusal == nil && cmd == &entries.XCfgSet {
+		refusal = refuseDeleteEmpty(tx, h, words[2:])
 	}
 	if refusal != nil {
 		return *refusal, nil
@@ -82,6 +86,23 @@ func changeCommand(tx *store.Tx, name []byte, words [][]byte) (cmd *keyspace.Com
 		refusal = cmd.Check(words)
 	}
 	return cmd, cmd.Keys.First, refusal
+}
+
+// refuseDeleteEmpty returns the refusal of options that give the root h a DELETE-EMPTY, which would have no effect. A root can still have
+// one from before its CONVERT. A program may repeat that, and a mirror copies it.
+func refuseDeleteEmpty(tx *store.Tx, h *store.Head, options [][]byte) *resp.Value {
+	_, _, c, refusal := protocol.ParseCfgSet(options)
+	if refusal != nil {
+		return nil // the root's XCFGSET refuses them
+	}
+	own := OptionsOf(h).Rules
+	next := own
+	c.Apply(&next)
+	isNew := next.EmptyMS > protocol.LimitOff && next.EmptyMS != own.EmptyMS
+	if isNew && !tx.Mirroring {
+		return &errChangeEmpty
+	}
+	return retention.RefuseEmptyLevel(tx, &c)
 }
 
 // refuseOnRoot returns the refusal of a command that an ordinary stream might take, or nil.

@@ -57,7 +57,8 @@ func parseRestore(tx *store.Tx, name []byte, words [][]byte) (*restoration, *res
 	tooLow := func(g protocol.GroupTemplate) bool {
 		return groups.RefuseLimitsOver(tx, g.Rules.Limits, l.Len()) != nil
 	}
-	if !ok || !bytes.Equal(l.Name, name) || slices.ContainsFunc(t.Groups, tooLow) {
+	lacksLevel := t.Options.Rules.EmptyMS != 0 && tx.Level < level.EmptyStreamsGo
+	if !ok || lacksLevel || !bytes.Equal(l.Name, name) || slices.ContainsFunc(t.Groups, tooLow) {
 		return nil, &errDefinition
 	}
 	return &restoration{l, t, adoptions, replace}, nil

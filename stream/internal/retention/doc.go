@@ -21,6 +21,7 @@
 //	full.go            FULL-BYTES, and writes that make their own room
 //	entry_ttl.go       deadlines of entries
 //	compaction.go      COMPACT, which keeps the newest entry for each value of a field
+//	empty.go           DELETE-EMPTY, which deletes a stream that has stayed empty
 //	local.go           LOCAL-MAXBYTES and LOCAL-MAXAGE
 //	finder.go          looking up and deleting single entries
 //	references.go      the groups that still need an entry; missed.go counts what they lose

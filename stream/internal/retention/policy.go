@@ -61,7 +61,7 @@ func ApplyPolicies(tx *store.Tx) error {
 		r := policyRun{tx: tx, h: h, left: retainChunks}
 		if tx.MirrorOf(h.Name) != nil {
 			r.nextMS = tx.NowMS + store.MirroredPauseMS
-		} else if err := r.run(); err != nil {
+		} else if err := r.afterCall(); err != nil {
 			return err
 		}
 		if err := keyspace.FirstError(tx.Resume(h, r.nextMS), noteTiered(tx, h)); err != nil {
@@ -116,6 +116,16 @@ func (r *policyRun) at(atMS int64) {
 	if r.nextMS == 0 || atMS < r.nextMS {
 		r.nextMS = atMS
 	}
+}
+
+// afterCall is run, after which the stream may be empty.
+func (r *policyRun) afterCall() error {
+	if err := r.run(); err != nil {
+		return err
+	}
+	_, atMS, err := WatchEmpty(r.tx, r.h, 0)
+	r.nextMS = keyspace.Earliest(r.nextMS, atMS)
+	return err
 }
 
 // run deletes the entries that the policy does not keep.

@@ -46,6 +46,9 @@ func SetPolicies(tx *store.Tx, text []byte) (resp.Value, error) {
 	if tx.Level < level.Tiering && protocol.AnyRule(text, func(r protocol.PolicyRule) bool { return r.NamesLocal }) {
 		return errLocalLevel, nil
 	}
+	if tx.Level < level.EmptyStreamsGo && protocol.AnyRule(text, func(r protocol.PolicyRule) bool { return r.NamesEmpty }) {
+		return errEmptyLevel, nil
+	}
 	return resp.OK, setPolicies(tx, text)
 }
 

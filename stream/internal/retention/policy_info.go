@@ -36,6 +36,9 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 	if p.Own.Refs != 0 {
 		own = append(own, resp.BulkString("trim-refs"))
 	}
+	if p.Own.EmptyMS != 0 {
+		own = append(own, resp.BulkString(protocol.DeleteEmpty))
+	}
 	for _, o := range protocol.LocalOptions {
 		if *o.Field(&p.Own) != 0 {
 			own = append(own, resp.BulkString(strings.ToLower(o.Name)))
@@ -66,6 +69,9 @@ func PolicyFields(tx *store.Tx, h *store.Head, p *store.Policy) resp.Value {
 		resp.BulkString("fence"), protocol.NumberOrNull(h.Fence),
 		resp.BulkString("walk"), protocol.YesOrNo(c.Walking || p.Sized(h) && !p.Sizes.Complete()),
 		resp.BulkString("next-step-ms"), next)
+	if tx.Level >= level.EmptyStreamsGo {
+		out = append(out, resp.BulkString(protocol.DeleteEmpty), p.EmptyMS.Value())
+	}
 	if tx.Level >= level.Tiering {
 		out = append(out, tierFields(p, h)...)
 	}

@@ -157,6 +157,7 @@ func (tx *Tx) PutEntry(h *Head, id streamid.ID, words [][]byte, size uint64, end
 		tx.State.withRecent++
 	}
 	if p := h.Policy; p != nil {
+		p.EmptySinceMS = 0
 		if n, ok := p.MaxAgeMS.Get(); ok {
 			p.Ages.added(id, tx.addedMS(id), int64(n))
 		}

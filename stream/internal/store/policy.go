@@ -19,6 +19,7 @@ import (
 //	| own, given: each a protocol.RuleSet | trimmed uvarint | TrimmedPending uvarint |
 //	| sizes (policy_sizes.go) | ages (policy_ages.go)                                |
 //	| only if own or given has a local limit: a localHead                            |
+//	| only if own or given has DELETE-EMPTY: EmptySinceMS uvarint                    |
 //	+--------------------------------------------------------------------------------+
 //
 // A head of version 4 without a policy has a zero in its place.
@@ -33,6 +34,8 @@ type Policy struct {
 	Sizes SizesHead
 	Ages  AgesHead
 	Local localHead
+
+	EmptySinceMS int64 // the time from which DELETE-EMPTY counts; zero: it does not. See retention/empty.go.
 
 	Noted bool // in memory only: whether it is in Tx.Ruled. A duty sets it for a while to keep its stream out of that list.
 }
@@ -85,6 +88,9 @@ func (p *Policy) append(b []byte) []byte {
 	if b = p.Ages.append(p.Sizes.append(b)); p.HasLocal() {
 		b = p.Local.append(b)
 	}
+	if p.EmptyMS != 0 {
+		b = binary.AppendUvarint(b, uint64(p.EmptySinceMS))
+	}
 	return b
 }
 
@@ -101,6 +107,9 @@ func readPolicy(r *keyspace.Reader) *Policy {
 	if p.HasLocal() {
 		p.Local = readLocal(r)
 	}
+	if p.EmptyMS != 0 {
+		p.EmptySinceMS = int64(r.Uvarint())
+	}
 	return p
 }
 
@@ -108,8 +117,12 @@ func (p *Policy) print() string {
 	if p == nil {
 		return ""
 	}
+	more := p.printLocal()
+	if p.EmptyMS != 0 {
+		more += fmt.Sprintf(" emptyMS=%d emptySinceMS=%d", p.EmptyMS, p.EmptySinceMS)
+	}
 	return fmt.Sprintf(" policy=[maxLen=%d maxBytes=%d maxAgeMS=%d fullBytes=%d refs=%d trimmed=%d,%d bytes=%d upTo=%v ages=%s%s]",
-		p.MaxLen, p.MaxBytes, p.MaxAgeMS, p.FullBytes, p.Refs, p.Trimmed, p.TrimmedPending, p.Sizes.Bytes, p.Sizes.UpTo, p.Ages.print(), p.printLocal())
+		p.MaxLen, p.MaxBytes, p.MaxAgeMS, p.FullBytes, p.Refs, p.Trimmed, p.TrimmedPending, p.Sizes.Bytes, p.Sizes.UpTo, p.Ages.print(), more)
 }
 
 // SetPolicy gives h the policy p, of which Own or Given has changed. The work that follows from it begins at once.
@@ -140,6 +153,9 @@ func (tx *Tx) SetPolicy(h *Head, p *Policy) error {
 func (p *Policy) start(h *Head, nowMS int64) {
 	if !p.Sized(h) {
 		p.Sizes = SizesHead{}
+	}
+	if p.EmptyMS <= protocol.LimitOff {
+		p.EmptySinceMS = 0
 	}
 	p.startLocal(h, nowMS)
 	if p.MaxAgeMS <= protocol.LimitOff {

@@ -37,7 +37,7 @@ var plainOutage = outage{
 
 // outages has a row for each feature.
 var outages = map[string]outage{
-	"policy": {}, "pattern": {}, "expiry": {}, "compaction": {}, "everything": {}, "sets": {}, "lists": {},
+	"policy": {}, "delete-empty": {}, "pattern": {}, "expiry": {}, "compaction": {}, "everything": {}, "sets": {}, "lists": {},
 
 	"delayed":   {dropped: `XSCHED LIST KEY => @[^@]*,task,remind`},
 	"repeating": {dropped: `XRANGE KEY - + COUNT 1 => .*,task,report,.*`},

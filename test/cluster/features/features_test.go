@@ -79,6 +79,11 @@ var features = []feature{
 			until XRANGE KEY - + => 2-0,.*,4-0,a,b`,
 	},
 	{
+		name:   "delete-empty",
+		before: `XCFGSET KEY DELETE-EMPTY 1h`,
+		shows:  `XINFO STREAM KEY POLICY => .*,own,delete-empty,.*,delete-empty,3600000,.*`,
+	},
+	{
 		name:  "pattern",
 		shows: `XINFO STREAM KEY POLICY => trim-maxlen,3,.*`,
 		works: `XADD KEY 4-0 a b

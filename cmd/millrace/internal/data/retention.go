@@ -133,9 +133,12 @@ func replaceRules(in *cli.Invocation, p admin.Plan, old string) (string, error) 
 	return admin.Plain(reply), err
 }
 
-// ruleColumns returns the table of rules. It has the local limits only if a rule names one.
+// ruleColumns returns the table of rules. It has DELETE-EMPTY and the local limits only if a rule names them.
 func ruleColumns(rules []admin.Rule) columns.Of[admin.Rule] {
 	head, options := "PATTERN,#MAX AGE,#MAX ENTRIES,#MAX SIZE,#FULL AT,REFS", []string{"max-age", "max-entries", "max-size", "full-size", "refs"}
+	if slices.ContainsFunc(rules, func(r admin.Rule) bool { return r.Values()["delete-empty"] != "" }) {
+		head, options = head+",#DELETE EMPTY", append(options, "delete-empty")
+	}
 	if slices.ContainsFunc(rules, func(r admin.Rule) bool { return r.Values()["local-age"] != "" || r.Values()["local-size"] != "" }) {
 		head, options = head+",#LOCAL AGE,#LOCAL SIZE", append(options, "local-age", "local-size")
 	}
