@@ -186,6 +186,9 @@ func TestWorkOfKeys(t *testing.T) {
 			if c.Name == "_setstate" || c.Name == "_mirrordue" { // see TestWorkOfMirroredState
 				continue
 			}
+			if strings.HasPrefix(c.Name, "_purge") { // the tests of package purge check each call
+				continue
+			}
 			if len(keyWorkLines[c.Name]) == 0 && !strings.HasPrefix(c.Name, "_tier") { // see TestWorkOfUploads
 				t.Errorf("%s: add its hardest call to keyWorkLines, so that its Work is checked", c.Name)
 			}

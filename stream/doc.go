@@ -6,7 +6,7 @@
 //
 // # The stack
 //
-//	stream                the list of commands, the steps of a call, and the work that becomes due
+//	stream                the list of commands, the steps of a call, the work that becomes due, and purges
 //	internal/feed         the two ends of a mirror, which copies streams between clusters
 //	internal/inspect      the consistency check, the printer of records, MEMORY USAGE, the census
 //	internal/partitions   roots and partitions: IDs, redirects, changes, and the pieces of merged reads

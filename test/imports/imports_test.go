@@ -146,6 +146,12 @@ var packageRules = []rule{
 		why:    "it knows a shard only by the commands of package cold",
 	},
 	{
+		pkg:    "millrace/node/internal/purge",
+		forbid: []string{"millrace/…"},
+		allow:  []string{"millrace/internal/base/…", "millrace/internal/format/remains", "millrace/internal/protocol/call", "millrace/resp"},
+		why:    "it knows a shard only by the commands of package remains",
+	},
+	{
 		pkg:    "millrace/internal/lang/filter",
 		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
 		why:    "every replica must come to the same verdict",

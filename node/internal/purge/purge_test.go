@@ -3,7 +3,11 @@ package purge
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -291,6 +295,108 @@ func TestMalformedCommands(t *testing.T) {
 	r.wantPurged(all)
 }
 
+func TestMirroredStream(t *testing.T) {
+	r := newRig(t)
+	r.do(adds("s", 1, 5, 3), "XDEL s 3-0", "XADD s PX 1 * f expired", "_MIRROR m following s host:1 c")
+	r.NowMS++
+	r.wantPurged(all, "XLEN s") // only its source may delete the expired entry
+}
+
+func TestPartitions(t *testing.T) {
+	r := newRig(t)
+	_, err := courier.Finish(oneShard{r}, r.Do("_XCHANGE s CREATE k 0"))
+	must(t, err)
+	r.do("XADD {p0.0}s * k a f v;XADD {p0.0}s * k § f §;XADD {p0.0}s * k a f v")
+	r.do("XDEL {p0.0}s " + string(r.Do("XRANGE {p0.0}s - +").Elems[1].Elems[0].Str))
+	r.sleeping = r.couriers
+	r.wantPurged("XRANGE {p0.0}s - +")
+}
+
+// TestRandomHistories draws commands on a stream, and checks after each purge that exactly the values of its entries are stored.
+func TestRandomHistories(t *testing.T) {
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r, random := newRig(t), rand.New(rand.NewPCG(seed, 0))
+			if seed%2 == 1 {
+				r.useBucket()
+			}
+			r.State.LowerTrimBound(2 + random.IntN(20))
+			r.do("XGROUP CREATE s g 0 MKSTREAM", "_SETTING stream-node-max-entries 7")
+			if seed%3 == 0 {
+				r.do("XGROUP CFGSET s g ACK-TIMEOUT 1h")
+			}
+			h := history{rig: r, Rand: random}
+			for range 4 {
+				for range 25 {
+					h.step()
+				}
+				must(t, r.purge())
+				r.Check(t)
+				live := valuePattern.FindAllString(r.show(all), -1)
+				stored := valuePattern.FindAllString(r.stored(), -1)
+				slices.Sort(live)
+				slices.Sort(stored)
+				if stored = slices.Compact(stored); !slices.Equal(stored, live) {
+					t.Fatalf("stored: %v\nlive: %v", stored, live)
+				}
+			}
+		})
+	}
+}
+
+var (
+	seeds        = flag.Int("seeds", 6, "number of histories in TestRandomHistories")
+	valuePattern = regexp.MustCompile(`<value\d+>`)
+)
+
+// history draws commands on the stream s.
+type history struct {
+	*rig
+	*rand.Rand
+	last, values int // the greatest ID, and the number of entries ever added
+}
+
+func (h *history) step() {
+	id := max(1, h.last-h.IntN(60))
+	refs := []string{"KEEPREF", "DELREF", "ACKED"}[h.IntN(3)]
+	switch h.IntN(14) {
+	case 0, 1, 2, 3:
+		var cmds []string
+		for range 1 + h.IntN(20) {
+			h.last++
+			h.values++
+			option := ""
+			if h.bucket == nil && h.IntN(8) == 0 {
+				option = "PX 1"
+			}
+			cmds = append(cmds, fmt.Sprintf("XADD s %s %d-0 f <value%d>", option, h.last, h.values))
+		}
+		h.do(strings.Join(cmds, ";"))
+		h.NowMS++
+	case 4, 5:
+		h.do(fmt.Sprintf("XDEL s %d-0 %d-0 %d-0", id, id+1, id+h.IntN(9)))
+	case 6:
+		h.do(fmt.Sprintf("XTRIM s MINID %d %s", id-h.IntN(id), refs))
+	case 7:
+		h.do(fmt.Sprintf("XTRIM s MAXLEN %s %d %s", []string{"~", "="}[h.IntN(2)], h.IntN(80), refs))
+	case 8:
+		h.do(fmt.Sprintf("XREADGROUP GROUP g c COUNT %d STREAMS s >", 1+h.IntN(30)))
+	case 9:
+		h.do("XACK s g" + statetest.IDList(id, 20, 1))
+	case 10:
+		h.NowMS += int64(h.IntN(40_000))
+		h.do("_DUE")
+	case 11:
+		h.do(fmt.Sprintf("XDELEX s %s IDS 2 %d-0 %d-0", refs, id, h.last+1-h.IntN(2)))
+	default:
+		if h.bucket != nil {
+			h.cool("s")
+		} else if entries := h.Do("XREVRANGE s + - COUNT 1").Elems; len(entries) > 0 {
+			h.Do("XSETID s " + string(entries[0].Elems[0].Str)) // it may be refused
+		}
+	}
+}
+
 // oneShard is a fanout.Cluster whose only shard is a rig.
 type oneShard struct{ r *rig }
 
@@ -419,6 +525,17 @@ func TestUploadUnderWay(t *testing.T) {
 			r.wantPurged(all)
 		})
 	}
+}
+
+func TestRestOfAColdTrim(t *testing.T) {
+	r := coldRig(t, 22)
+	r.State.LowerTrimBound(1)
+	r.do("XGROUP CREATE s g $", "XTRIM s MINID 25 DELREF;XLEN s")
+	r.away = errors.New("unmounted")
+	r.wantRefused("unmounted")
+	r.away = nil
+	r.wantPurged("XRANGE s 25 +")
+	r.WantShown("XLEN s", ":6")
 }
 
 func TestColdDeletionsKeepComing(t *testing.T) {

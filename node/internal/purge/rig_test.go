@@ -35,9 +35,10 @@ const (
 // rig is one shard without Raft, with a directory as its bucket. It is the Clock and the Bucket of a purge.
 type rig struct {
 	*statetest.Rig
-	t      *testing.T
-	bucket *tier.Bucket
-	keeper *keeper.Keeper
+	t       *testing.T
+	bucket  *tier.Bucket
+	keeper  *keeper.Keeper
+	written map[string][]cold.Row // the blocks of all objects, also of those that no manifest names any more
 
 	noSpace           bool
 	away, notOwner    error
@@ -76,7 +77,7 @@ func (r *rig) useBucket() {
 		},
 	})
 	must(r.t, r.keeper.Check(r.t.Context()))
-	r.sleeping = r.upload
+	r.written, r.sleeping = make(map[string][]cold.Row), r.upload
 }
 
 func (r *rig) env() Env {
@@ -151,13 +152,24 @@ func (r *rig) run(argv [][]byte) resp.Value {
 	}
 	v := r.Run(argv)
 	miss := r.State.Missed()
+	for _, ref := range r.State.Wishes() {
+		r.load(ref)
+	}
 	if miss == nil {
 		return v
 	}
-	stored, err := r.bucket.Get(r.t.Context(), miss.Need[0])
-	must(r.t, err)
-	r.Apply(cold.LoadCommand(miss.Need[0], stored))
+	r.load(miss.Need[0])
 	return r.run(argv)
+}
+
+// load loads a block, unless the bucket is away.
+func (r *rig) load(ref cold.Ref) {
+	if r.away != nil {
+		return
+	}
+	stored, err := r.bucket.Get(r.t.Context(), ref)
+	must(r.t, err)
+	r.Apply(cold.LoadCommand(ref, stored))
 }
 
 // do runs commands, in which "§" stands for the secret. The commands of a line with semicolons share a record.
@@ -249,7 +261,7 @@ func (r *rig) begin(name []byte) (commit func()) {
 	}
 	if len(rows) > 0 {
 		must(r.t, r.bucket.Put(r.t.Context(), object, func(w io.Writer) error { _, err := w.Write(content); return err }))
-		written[r.bucket.Address()+object] = rows
+		r.written[object] = rows
 	}
 	if u.Rewrite {
 		r.rewrites++
@@ -260,38 +272,50 @@ func (r *rig) begin(name []byte) (commit func()) {
 	}
 }
 
-// written has the blocks of all objects, also of those that no manifest names any more.
-var written = make(map[string][]cold.Row)
-
-// places returns the live records and the objects that have the secret. A loaded block is compressed, so it counts in any case.
-func (r *rig) places() (found []string) {
+// each calls f with the bytes of each live record, and of each entry in the bucket. A loaded block is compressed, so it is shown as the secret.
+func (r *rig) each(f func(place string, content []byte)) {
 	r.t.Helper()
-	has := func(b []byte) bool { return bytes.Contains(b, []byte(secret)) }
 	it, err := r.DB.NewIter(nil)
 	must(r.t, err)
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		if has(it.Key()) || has(it.Value()) || bytes.HasPrefix(it.Key(), kv.SystemKey(0, kv.SystemBlock)) {
-			found = append(found, state.PrintKey(it.Key()))
+		content := slices.Concat(it.Key(), it.Value())
+		if bytes.HasPrefix(it.Key(), kv.SystemKey(0, kv.SystemBlock)) {
+			content = []byte(secret)
 		}
+		f(state.PrintKey(it.Key()), content)
 	}
 	if r.bucket == nil {
-		return found
+		return
 	}
 	objects, err := r.bucket.List(r.t.Context())
 	must(r.t, err)
 	for object := range objects {
-		s := cold.Segment{Object: object, Rows: written[r.bucket.Address()+object]}
+		s := cold.Segment{Object: object, Rows: r.written[object]}
 		for _, ref := range s.Refs() {
 			stored, err := r.bucket.Get(r.t.Context(), ref)
 			must(r.t, err)
 			block, err := ref.Decode(stored)
 			must(r.t, err)
-			if slices.ContainsFunc(block.Values, has) {
-				found = append(found, object)
-			}
+			f(object, bytes.Join(block.Values, nil))
 		}
 	}
+}
+
+// stored returns all that each shows.
+func (r *rig) stored() string {
+	var all strings.Builder
+	r.each(func(_ string, content []byte) { all.Write(content) })
+	return all.String()
+}
+
+// places returns the records and the objects that have the secret.
+func (r *rig) places() (found []string) {
+	r.each(func(place string, content []byte) {
+		if bytes.Contains(content, []byte(secret)) {
+			found = append(found, place)
+		}
+	})
 	return found
 }
 

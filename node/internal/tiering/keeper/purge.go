@@ -45,7 +45,7 @@ func (c *collection) whyLeft() error {
 	var reasons []error
 	if c.held > 0 {
 		reasons = append(reasons, fmt.Errorf("backups or restored clusters hold %d of them, the oldest of which has been garbage since %s; "+
-			"prune the backups up to now, or drop the hold %s with millrace tier release if nothing needs it",
+			"take a backup and prune all older ones, or drop the hold %s with millrace tier release if nothing needs it",
 			c.held, time.UnixMilli(c.heldSinceMS).UTC().Format(time.RFC3339), c.holder))
 	}
 	if c.foreign > 0 {
