@@ -18,6 +18,8 @@
 //
 // The rows of asynq.go and bull.go measure whole jobs of a framework. A turn fails unless each of its jobs was done exactly once.
 //
+// Row events (events.go) appends to many aggregates under a condition. A turn fails unless the category has as many events as were acknowledged.
+//
 // The rows of failover.go kill or suspend a leader, and measure how long writes stop. Redis gets sentinels for them.
 //
 // With -scale it measures one node of Millrace instead, and how the costs of its commands rise

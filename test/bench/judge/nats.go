@@ -116,11 +116,14 @@ func (js *jetStream) ask(ctx context.Context, subject string, request, reply any
 	return json.Unmarshal(m.body, reply)
 }
 
-// streamInfo is the part of JetStream's description of a stream that names its leader.
+// streamInfo is the part of JetStream's description of a stream that names its leader and its length.
 type streamInfo struct {
 	Cluster struct {
 		Leader string `json:"leader"`
 	} `json:"cluster"`
+	State struct {
+		Messages int64 `json:"messages"`
+	} `json:"state"`
 }
 
 // leader asks for the address of the present leader of a stream. It is empty if there is none.
@@ -136,17 +139,18 @@ func (js *jetStream) home(ctx context.Context, stream string) (string, error) {
 	if addr, ok := js.homes[stream]; ok {
 		return addr, nil
 	}
-	return js.create(ctx, stream, uncapped)
+	return js.create(ctx, stream, stream, uncapped)
 }
 
 // uncapped is JetStream's max_msgs for a stream without a cap.
 const uncapped = -1
 
-// create makes a stream that keeps its newest maxMessages, and returns the address of its leader.
-func (js *jetStream) create(ctx context.Context, stream string, maxMessages int) (string, error) {
+// create makes a stream for a subject, which may have wildcards. The stream keeps its newest maxMessages.
+// It returns the address of the leader.
+func (js *jetStream) create(ctx context.Context, stream, subject string, maxMessages int) (string, error) {
 	var info streamInfo
 	err := js.ask(ctx, "STREAM.CREATE."+stream, map[string]any{
-		"name": stream, "subjects": []string{stream}, "storage": "file", "num_replicas": natsNodes, "retention": "limits", "max_msgs": maxMessages,
+		"name": stream, "subjects": []string{subject}, "storage": "file", "num_replicas": natsNodes, "retention": "limits", "max_msgs": maxMessages,
 	}, &info)
 	if err != nil {
 		return "", err

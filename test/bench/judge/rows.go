@@ -227,6 +227,9 @@ var rows = append([]row{
 		key: "multi", title: "1,000 XADDs over 10 streams in MULTI and EXEC, 3 clients; plain: a pipeline", unit: "/s",
 		load: on(load{turn: paired(batches(true), batches(false))}, millrace),
 	}, {
+		key: "events", title: "an event with a condition and a category, 100,000 aggregates, 50 clients that wait for each reply", unit: "/s", slow: true,
+		load: on(eventsLoad(), millrace, nats),
+	}, {
 		key: "nodes", title: "XADD to one partitioned stream: processor time for an entry with 6 nodes, by that with 3", unit: "", less: true, once: true, slow: true, long: true, several: true,
 		load: on(load{turn: nodesTurn(keyedDepth)}, millrace),
 	}, {

@@ -56,7 +56,7 @@ func (cs cappedStreams) fill(ctx context.Context, _ *bench, s *system) error {
 // fillNATS is the counterpart of fill, for 16 streams of small values. JetStream trims at every message, so nothing needs to be put out of step.
 func (cs cappedStreams) fillNATS(ctx context.Context, b *bench, s *system) error {
 	for _, name := range names(cs.key, cs.streams) {
-		if _, err := s.js.create(ctx, name, cs.maxLen); err != nil {
+		if _, err := s.js.create(ctx, name, name, cs.maxLen); err != nil {
 			return err
 		}
 	}
