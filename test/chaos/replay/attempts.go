@@ -39,6 +39,9 @@ func withAttempts(s *Shard) {
 		m.NowMS = max(m.NowMS, r.NowMS)
 		for i := range r.Calls {
 			call := &r.Calls[i]
+			if m.lostCondition(call.Commands) != nil {
+				continue
+			}
 			for _, words := range call.Commands {
 				v, _ := seen.do(m, *call, words) // Check reports the error
 				last := lastRecall[call.attempt]

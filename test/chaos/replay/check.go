@@ -242,28 +242,38 @@ func (c *checker) bounds(calls []*Op) {
 	}
 }
 
-// run runs a call in the model, and compares the model's reply with its operation's.
-func (c *checker) run(index uint64, call Call, o *Op) {
+// do runs a call in the model. It returns the reply, and the indexes of the commands whose replies may show an entry that has ended.
+func (c *checker) do(call Call) (reply resp.Value, unsure []int, err error) {
+	if lost := c.model.lostCondition(call.Commands); lost != nil {
+		return *lost, nil, nil
+	}
 	var replies []resp.Value
-	var unsure []int
 	for i, words := range call.Commands {
 		if c.model.mayShowEnded(words) {
 			unsure = append(unsure, i)
 		}
 		v, err := c.attempts.do(c.model, call, words)
 		if err != nil {
-			c.add("record %d: %v", index, err)
-			return
+			return resp.Value{}, nil, err
 		}
 		c.counts.Commands++
 		replies = append(replies, v)
 	}
-	if o == nil {
+	if call.Multi {
+		return resp.Array(replies...), unsure, nil
+	}
+	return replies[0], unsure, nil
+}
+
+// run runs a call in the model, and compares the model's reply with its operation's.
+func (c *checker) run(index uint64, call Call, o *Op) {
+	v, unsure, err := c.do(call)
+	if err != nil {
+		c.add("record %d: %v", index, err)
 		return
 	}
-	v := replies[0]
-	if call.Multi {
-		v = resp.Array(replies...)
+	if o == nil {
+		return
 	}
 	if o.Blocks && v.IsNull() {
 		return // it found no entries; it is tried again, or its time ends

@@ -31,7 +31,7 @@ func (o *Op) dropEmptied(call Call) bool {
 	if len(rest) == len(o.Commands) || !sameCommands(rest, call.Commands) {
 		return false
 	}
-	if o.Outcome != client.Replied {
+	if o.Outcome != client.Replied || o.Reply.IsErr() { // a lost condition answers for all commands
 		return true
 	}
 	if len(o.Reply.Elems) != len(o.Commands) {

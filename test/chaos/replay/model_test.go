@@ -44,7 +44,7 @@ func (quiet) Infof(string, ...any)        {}
 func (quiet) Errorf(string, ...any)       {}
 func (quiet) Fatalf(f string, arg ...any) { pebble.DefaultLogger.Fatalf(f, arg...) }
 
-// do runs commands as one record.
+// do runs commands as one record. A refusal is the only reply.
 func (s *machine) do(nowMS int64, commands [][]string) []resp.Value {
 	s.t.Helper()
 	cmds := make([][][]byte, len(commands))
@@ -63,10 +63,13 @@ func (s *machine) do(nowMS int64, commands [][]string) []resp.Value {
 	if err == nil {
 		err = b.Commit(pebble.NoSync)
 	}
-	if err != nil || refusal != nil {
-		s.t.Fatal(refusal, err)
+	if err != nil {
+		s.t.Fatal(err)
 	}
 	s.state.Committed()
+	if refusal != nil {
+		return []resp.Value{*refusal}
+	}
 	return replies
 }
 
@@ -82,6 +85,15 @@ func TestModel(t *testing.T) {
 		compare := func(commands [][]string) (last []resp.Value) {
 			t.Helper()
 			last = srv.do(m.NowMS, commands)
+			if lost := m.lostCondition(commands); lost != nil {
+				if len(last) != 1 || shown(AsSent(last[0])) != shown(*lost) {
+					t.Fatalf("seed %d: %q\nserver %v\nmodel  %s", seed, commands, last, shown(*lost))
+				}
+				return last
+			}
+			if len(last) != len(commands) {
+				t.Fatalf("seed %d: %q is refused with %v", seed, commands, last)
+			}
 			for i, words := range commands {
 				v, err := m.Do(words)
 				if err != nil {

@@ -160,7 +160,9 @@ func (s *session) perform(c *client.Conn, op *replay.Op) {
 	for range sent {
 		op.Reply, op.Outcome, _ = c.Receive()
 	}
-	if op.Outcome == client.Replied && op.Reply.IsErr() {
+	r := reply{op.Reply}
+	lostCondition := r.refusedAs("WRONGLAST") || r.refusedAs("FENCED") // the log has such a transaction, and must explain its reply
+	if op.Outcome == client.Replied && r.isError() && !lostCondition {
 		op.Outcome = client.Refused // EXECABORT, because a command was refused
 	}
 	s.count(op.Outcome, time.Since(at), 0)
