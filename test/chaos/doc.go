@@ -26,7 +26,7 @@
 // write was not done, and "unknown" that it may have been. Each package lists the invariants that it checks in its doc.go:
 //
 //	check/     S1 to S8, G1 to G8, G10, M1, Q1 to Q4, B1, B2, L7, L8
-//	keyed/     K1 to K5, R1 to R3, D1 to D3, P1, P2, T1, V1 to V4, W1
+//	keyed/     K1 to K5, R1 to R3, D1 to D3, P1, P2, T1, T3, V1 to V4, W1
 //	workload/  G9, M2, T2, E1, reply
 //	fault/     L0 to L3, F9, F10, slip, wire
 //

@@ -200,7 +200,7 @@ func TestInProcess(t *testing.T) {
 	if e.ScriptMoves() == 0 {
 		t.Error("no script has moved a token")
 	}
-	n.mustHaveSeen(t, keyed.SawWrite, keyed.SawRead, keyed.SawOrdered, keyed.SawOrderedParts, keyed.SawPlain, keyed.SawWhole)
+	n.mustHaveSeen(t, keyed.SawWrite, keyed.SawRead, keyed.SawOrdered, keyed.SawOrderedParts, keyed.SawPlain, keyed.SawWhole, keyed.SawAppend)
 	n.report(t)
 }
 
@@ -275,7 +275,7 @@ func TestTransactionsOverCrashes(t *testing.T) {
 	if err := e.Finish(everywhere); err != nil {
 		t.Error(err)
 	}
-	n.mustHaveSeen(t, keyed.SawWhole, keyed.SawUnknown)
+	n.mustHaveSeen(t, keyed.SawWhole, keyed.SawUnknown, keyed.SawAppend, keyed.SawConflict)
 	n.report(t)
 }
 
@@ -297,7 +297,7 @@ func TestTransactionsInBackups(t *testing.T) {
 		t.Error(err)
 	}
 	n.compareWithLogs(t, e, stops)
-	n.mustHaveSeen(t, keyed.SawRestored)
+	n.mustHaveSeen(t, keyed.SawRestored, keyed.SawAppendRestored)
 }
 
 // compareWithLogs stops the nodes, and compares the replies and backups of an ended era with their logs.

@@ -6,6 +6,7 @@
 // and a [Group] the order of deliveries (K4, K5). A [View] is all data of the cluster at rest or of a restored backup,
 // in which each [Transaction] must be whole or absent (T1). A [Limited] checks the limits of a group (R1, R2), a [Reach] their lower bound (R3), a [Queue]
 // delayed entries and dead letters (D1, D2), and a [Trimmed] the trims of a partitioned stream (D3).
+// An [EventStore] checks conditional transactions (T3).
 //
 // The checkers of other small loads share the [Tally]: a [Counter], a [Lock] and a [Set] check a [Key] of one database (V1 to V4),
 // a [Backlog] checks FULL-BYTES and DEAD-PAUSE (P1, P2), and [Deliveries] checks workers that never claim (W1).
@@ -46,6 +47,9 @@
 // Transactions, and other values than streams:
 //
 //   - T1: a transaction over several shards is whole or absent, also in restored backups.
+//   - T3: a category has exactly the events that its aggregates have stored, in each aggregate's order, also in restored backups.
+//     An aggregate has each acked transaction, none that was refused or lost its condition, and each of the others whole or not at
+//     all. Each one follows the ID of its IFLAST.
 //   - V1: a counter that is raised by INCR, or under WATCH, lies between the acked increments and those that may have run; no two
 //     have the same result.
 //   - V2: SET NX replaces no value; a key expires within 5 s of its time while clocks are right, and otherwise within three hours.

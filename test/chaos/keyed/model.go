@@ -44,6 +44,11 @@ const (
 	SawRestored       Sight = "T1 transactions found whole in backups"
 	SawWithoutIntents Sight = "T2 times that no intent was open"
 
+	SawAppend         Sight = "T3 conditional transactions found at rest"
+	SawConflict       Sight = "T3 transactions that lost their condition"
+	SawAppendInDoubt  Sight = "T3 conditional transactions with an unknown outcome"
+	SawAppendRestored Sight = "T3 conditional transactions found in backups"
+
 	SawLimited         Sight = "R1 R2 deliveries of groups with limits"
 	SawRate            Sight = "R1 times that RATE was reached, ordinary stream"
 	SawRateParts       Sight = "R1 times that RATE was reached, partitioned stream"
@@ -77,6 +82,7 @@ const (
 var sights = []Sight{
 	SawWrite, SawRepeat, SawPipelined, SawScale, SawMove, SawRead, SawEnd, SawOrdered, SawOrderedParts, SawRedelivery,
 	SawPlain, SawLag, SawWhole, SawUnknown, SawRefused, SawReceipt, SawRestored, SawWithoutIntents,
+	SawAppend, SawConflict, SawAppendInDoubt, SawAppendRestored,
 	SawLimited, SawRate, SawRateParts, SawMaxPending, SawMaxPendingParts, SawKeyPending, SawKeyPendingParts, SawReached,
 	SawDelayed, SawHandedOver, SawLetter, SawDone, SawTrimmed,
 	SawIncr, SawWatched, SawAborted, SawExpired, SawKept, SawSet, SawDatabase, SawFull, SawPaused, SawBacklogLetter,

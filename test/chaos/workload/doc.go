@@ -6,7 +6,8 @@
 // when the nodes have stopped.
 //
 // The files keyed*.go have the clients of a partitioned stream, of ordered groups and of transactions over
-// several shards. They tell a keyed.Model instead of the book.
+// several shards. They tell a keyed.Model instead of the book. With them run the rivals of events.go, who append to
+// aggregates and categories under a condition. They tell a keyed.EventStore.
 //
 // The clients of limits.go work in groups with RATE, MAX-PENDING and KEY-PENDING. They tell a keyed.Limited.
 //

@@ -38,6 +38,8 @@ type keyedLoad struct {
 	billing *team // ordered, on orders
 	audit   *team // plain, on orders
 	workers *team // ordered, on jobs; acknowledges in transactions
+
+	events *eventLoad
 }
 
 // team is a group and the habits of its workers.
@@ -78,7 +80,9 @@ func (e *Era) newKeyedLoad(ctx context.Context) (*keyedLoad, error) {
 			return nil, err
 		}
 	}
-	return k, nil
+	var err error
+	k.events, err = e.newEventLoad(ctx)
+	return k, err
 }
 
 // setup returns the commands that create the streams and groups.
@@ -109,6 +113,7 @@ func (k *keyedLoad) run(writer, reader func(func(context.Context, uint64))) {
 	}
 	writer(k.transfer)
 	writer(k.scale)
+	k.events.run(writer)
 	for _, block := range []bool{false, true} {
 		reader(func(ctx context.Context, id uint64) { k.follow(ctx, id, block) })
 	}

@@ -58,6 +58,9 @@ func (k *keyedLoad) finish() error {
 		}
 	}
 	v.view.CheckFinal()
+	if err := k.events.finish(ctx, v.s); err != nil {
+		return err
+	}
 	for _, st := range k.streams() {
 		if _, err := k.ask(ctx, v.s, "DEL", st.Name); err != nil {
 			return err
@@ -211,7 +214,7 @@ func (k *keyedLoad) checkBackup(repo *backup.Repository, p *backup.Point, name s
 		return err
 	}
 	v.view.CheckRestored()
-	return nil
+	return k.events.checkRestored(ctx, v.s, name)
 }
 
 // openRestored restores a point to dir, and opens a node on it with the bucket and the password of env.
