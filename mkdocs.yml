@@ -33,6 +33,7 @@ nav:
       - tutorials/three-nodes.md
       - tutorials/work-queue.md
       - tutorials/partitions.md
+      - tutorials/event-store.md
   - How-to:
       - how-to/applications.md
       - how-to/clients.md

@@ -13,8 +13,8 @@ import (
 // step is a command of a console block, with the output that the page shows below it.
 // A block has this notation:
 //
-//   - "$ command": a command, with its output below it. It goes on after "\", and from "<<EOF" to "EOF". Empty lines, the width of
-//     spaces and lines that begin with "waiting" do not count.
+//   - "$ command": a command, with its output below it. It goes on after "\", and from "<<EOF" or "<<'EOF'" to "EOF". Empty lines,
+//     the width of spaces and lines that begin with "waiting" do not count.
 //   - "..." in a line of output: any text.
 //   - "..." as a line: any number of lines.
 //   - an entry ID such as "1781870400000-0": the ID that the run first prints in this place, also in later commands and output.
@@ -42,6 +42,7 @@ const interrupt = "^C"
 var (
 	commentPattern  = regexp.MustCompile(`(?m)\s# (.*)$`)
 	exitCodePattern = regexp.MustCompile(`exits with (\d+)`)
+	hereDocument    = regexp.MustCompile(`<<'?EOF`)
 	entryID         = regexp.MustCompile(`\b\d{13}-\d+\b`)
 	// variable matches the parts of a shown line that differ from run to run.
 	variable = regexp.MustCompile(`\.\.\.|` + entryID.String() + `|\b[0-9a-f]{8}\b`)
@@ -79,7 +80,7 @@ func parseSteps(page string) ([]step, error) {
 
 // isOpen reports whether the command goes on in the next line: after a backslash, or in a here-document.
 func (s *step) isOpen() bool {
-	return strings.HasSuffix(s.command, `\`) || strings.Contains(s.command, "<<EOF") && !strings.HasSuffix(s.command, "\nEOF")
+	return strings.HasSuffix(s.command, `\`) || hereDocument.MatchString(s.command) && !strings.HasSuffix(s.command, "\nEOF")
 }
 
 func (s *step) readComment() {
