@@ -117,6 +117,7 @@ nav:
           - design/lists.md
           - design/queues.md
           - design/tiering.md
+          - design/erasure.md
           - design/databases.md
           - design/partitions.md
           - design/transactions.md

@@ -165,7 +165,7 @@ func (p *purge) do(ctx context.Context, kind call.Kind, argv [][]byte) (resp.Val
 		case err == nil:
 			return v, p.sleep(ctx, min(p.Clock.Now().Sub(began), maxPause))
 		case errors.Is(err, call.ErrMoved):
-			return v, errors.New("it was split meanwhile; repeat the vacuum")
+			return v, fmt.Errorf("%w; repeat the vacuum", call.ErrMoved)
 		case p.Clock.Now().Sub(first) >= retryTimeout:
 			return v, fmt.Errorf("%w; repeat the vacuum when millrace status shows no problem", err)
 		}

@@ -246,7 +246,9 @@ func TestInterruptions(t *testing.T) {
 	r.before = func(string) error { return call.ErrTimeout }
 	r.wantRefused("millrace status")
 	r.before = func(string) error { return call.ErrMoved }
-	r.wantRefused("split")
+	if err := r.wantRefused("split"); !errors.Is(err, call.ErrMoved) {
+		t.Errorf("%v does not tell its caller of the split", err)
+	}
 	calls := 0
 	r.before = func(string) error {
 		if calls++; calls%2 == 0 {
