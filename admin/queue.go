@@ -8,7 +8,7 @@ const (
 	SortedQueue = "zset"
 )
 
-// Unknown is the value of a figure of a Queue that nobody knows. It never counts as zero.
+// Unknown is the value of a figure of a Queue or of Traffic that nobody knows. It never counts as zero.
 const Unknown = -1
 
 // Queue is a row of MILLRACE QUEUES: a list or a sorted set, in which job frameworks keep their jobs. A queue that has

@@ -11,41 +11,6 @@ import (
 	"millrace/resp"
 )
 
-// Client is a row of CLIENT LIST.
-type Client struct {
-	Node        string `json:"node"` // the address of its node; the caller sets it
-	ID          int64  `json:"id"`
-	Addr        string `json:"addr"`
-	Name        string `json:"name"`
-	User        Text   `json:"user"`
-	AgeSeconds  int64  `json:"age_seconds"`
-	IdleSeconds int64  `json:"idle_seconds"`
-	Command     string `json:"command"` // the last one
-	Blocked     bool   `json:"blocked"`
-	MemoryBytes int64  `json:"memory_bytes"`
-}
-
-// Clients returns the clients of the node.
-func (c *Conn) Clients() ([]Client, error) {
-	v, err := c.Do("CLIENT", "LIST")
-	out, f := []Client{}, map[string]string{}
-	number := func(name string) int64 { n, _ := strconv.ParseInt(f[name], 10, 64); return n }
-	for line := range strings.Lines(string(v.Str)) {
-		if strings.Contains(line, " node=") { // a numbered database also lists the clients of other nodes
-			continue
-		}
-		for pair := range strings.FieldsSeq(line) {
-			name, value, _ := strings.Cut(pair, "=")
-			f[name] = value
-		}
-		out = append(out, Client{
-			ID: number("id"), Addr: f["addr"], Name: f["name"], User: Text(f["user"]), AgeSeconds: number("age"), IdleSeconds: number("idle"),
-			Command: f["cmd"], Blocked: strings.Contains(f["flags"], "b"), MemoryBytes: number("tot-mem"),
-		})
-	}
-	return out, err
-}
-
 // Slow is a row of SLOWLOG GET.
 type Slow struct {
 	Node    string    `json:"node"` // the address of its node; the caller sets it

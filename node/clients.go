@@ -12,6 +12,7 @@ import (
 	"millrace/node/internal/gather"
 	"millrace/node/internal/members"
 	"millrace/node/internal/subcommand"
+	"millrace/node/internal/usage"
 	"millrace/node/placement"
 	"millrace/resp"
 	"millrace/router"
@@ -31,10 +32,10 @@ type otherRouters struct {
 // routerParts returns the parts with which r answers them.
 func routerParts(r *router.Router) subcommand.Table {
 	return subcommand.Table{
-		"clients":  {Max: limit.ClientListWords, Run: clientsPart(r)},
-		askersPart: {Min: 1, Max: 1, Run: slotAskersPart(r)},
-		"review":   {Min: 2, Max: 1 + placement.MaxUsers, Run: reviewPart(r)},
-		"pubsub":   {Min: 1, Max: 1 + router.MaxPubSubWords, Run: pubsubPart(r)},
+		usage.ClientLinesPart: {Max: limit.ClientListWords, Run: clientsPart(r)},
+		askersPart:            {Min: 1, Max: 1, Run: slotAskersPart(r)},
+		"review":              {Min: 2, Max: 1 + placement.MaxUsers, Run: reviewPart(r)},
+		"pubsub":              {Min: 1, Max: 1 + router.MaxPubSubWords, Run: pubsubPart(r)},
 	}
 }
 
@@ -45,7 +46,7 @@ func clientsPart(r *router.Router) subcommand.Func {
 
 // clientListParts implements router.Config.ClientListParts.
 func (o otherRouters) clientListParts(ctx context.Context, words []string) resp.Value {
-	return o.gatherer.Arrays(ctx, o.members.Others(), "clients", words)
+	return o.gatherer.Arrays(ctx, o.members.Others(), usage.ClientLinesPart, words)
 }
 
 // reviewPart returns the function that answers the request "review version user …" of reviewOthers.

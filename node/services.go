@@ -97,6 +97,7 @@ func (n *Node) addMonitoring(s *services) {
 	s.usage = usage.NewReports(usage.Env{
 		Members: ms, Gatherer: n.gatherer, State: n.disks.state, Scripts: rs.Counts.Scripts, Keys: rs.Counts.Keys, Databases: &n.disks.used,
 		LedShards: rs.LedShards, ShardOf: shards.ShardOf, LeaderOf: shards.ConfirmedLeader, ReadReplica: shards.ReadReplica, ReadableWith: n.router.ReadableWith,
+		Traffic: n.router.Traffic(), ClientLines: n.router.ClientLines,
 	})
 }
 

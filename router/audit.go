@@ -26,7 +26,7 @@ var (
 	polled = map[string]bool{
 		"info": true, "millrace|status": true, "millrace|ready": true, "millrace|events": true, "millrace|feed": true,
 		"millrace|backups": true, "millrace|mirrors": true, "millrace|tiering": true, "millrace|scripts": true, "millrace|databases": true,
-		"millrace|keysizes": true, "millrace|doctor": true,
+		"millrace|clients": true, "millrace|keysizes": true, "millrace|doctor": true,
 	}
 )
 

@@ -11,6 +11,7 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/resp"
 	"millrace/router/fanout"
+	"millrace/router/traffic"
 )
 
 // In a numbered database, CLIENT LIST has the clients of all nodes, because dashboards find their workers with it.
@@ -84,6 +85,12 @@ func (r *Router) ClientListPart(words []string) resp.Value {
 	}
 	return resp.Array(resp.Bulk(lines))
 }
+
+// ClientLines returns the lines of CLIENT LIST for all clients of this node.
+func (r *Router) ClientLines() string { return r.describeClients(func(*conn) bool { return true }) }
+
+// Traffic returns the commands and bytes of this node's clients and users.
+func (r *Router) Traffic() *traffic.Ledger { return r.access.traffic }
 
 // listFilter returns the filter for the options of CLIENT LIST, or the text of a refusal.
 func listFilter(options [][]byte) (f clientFilter, refusal string) {

@@ -39,6 +39,7 @@ func millraceLines() []line {
 		serverLine("tiering", 2, operator|command.NoMulti, command.OwnSince, "Shows the cold data, the garbage and the holds of tiered storage, and each node's use of the bucket.", runMillrace).costs("O(N) for N nodes and objects that are garbage.").since("0.2.0"),
 		serverLine("scripts", 2, operator|command.NoMulti, command.OwnSince, "Shows calls, cost and refusals of each script, with its beginning.", runMillrace).costs("O(N) for N nodes.").since("1.0.0"),
 		count("hotkeys", 2, "Lists the keys with the most calls, of those that the user may read.").since("1.0.0"),
+		serverLine("clients [LOCAL]"+listing, -2, operator|command.NoMulti, command.OwnSince, "Lists the clients and users of all nodes with their commands and bytes, the busiest first. LOCAL, which takes no other option, lists all of this node. It also needs the right to CLIENT LIST.", runMillraceClients).costs("O(N log N) for N connections.").since("1.3.0"),
 		look("databases", "Shows the keys of each database, and an estimate of its bytes on disk.").since("1.0.0"),
 		serverLine("keysizes cursor [MATCH pattern:pattern] [DB db:int]", -3, operator|command.NoMulti, command.OwnSince, "Lists the largest keys of all types and databases step by step, regardless of the user's key patterns.", runMillrace).costs("O(N) for a whole walk over N keys. A call takes about a second at most.").since("1.1.0"),
 		look("doctor", "Checks the file system and the limits of each node, and names settings that differ between nodes.").since("1.1.0"),
@@ -71,6 +72,17 @@ func runMillrace(c *conn, q *request, argv [][]byte) {
 	ctx := context.WithValue(c.r.ctx, userKey{}, c.session.user.Name)
 	ctx = context.WithValue(ctx, databaseKey{}, c.session.db)
 	c.serially(q, func() ([]byte, error) { return encode(c.r.operate(ctx, argv[1:]), q.proto), nil })
+}
+
+// runMillraceClients demands the right to CLIENT LIST too, so that a rule such as -client|list still hides the clients.
+func runMillraceClients(c *conn, q *request, argv [][]byte) {
+	list := [][]byte{[]byte("CLIENT"), []byte("LIST")}
+	cmd, _ := c.r.table.Lookup(list)
+	if d := c.session.check(q, c.r.access.overview, cmd, list); d.Reason != acl.Allowed {
+		c.refuse(q, "NOPERM "+denial(c.session.user.Name, d, false))
+		return
+	}
+	runMillrace(c, q, argv)
 }
 
 // checkDrop asks whether the user may give up entries of a stored key: it must be allowed XDEL on the key, or on the stream whose

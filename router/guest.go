@@ -34,7 +34,7 @@ func (g *Guest) refuses(cmd *command.Command) bool {
 
 // looks are administrative commands that the console sends, and that change nothing.
 var looks = map[string]bool{
-	"client|list": true, "slowlog|get": true, "config|get": true, "acl|list": true,
+	"client|list": true, "millrace|clients": true, "slowlog|get": true, "config|get": true, "acl|list": true,
 	"millrace|events": true, "millrace|backups": true, "millrace|mirrors": true, "millrace|tiering": true, "millrace|scripts": true,
 }
 

@@ -37,6 +37,7 @@ import (
 	"millrace/router/internal/socket"
 	"millrace/router/internal/spikes"
 	"millrace/router/sentinel"
+	"millrace/router/traffic"
 )
 
 // RedisVersion is the version of Redis whose commands, replies and error texts Millrace
@@ -160,9 +161,10 @@ func New(cfg Config) (*Router, error) {
 	r.stats = newStats(r.table)
 	r.access = &access{
 		shared: &r.shared, table: r.table, source: cfg.Users, first: acl.NewDefault(cfg.RequirePass), otherForm: otherForms(cfg.RequirePass, cfg.SecondPass),
-		pendingPass: cfg.PendingPass, passDiffers: cfg.PassDiffers, diskUsed: cfg.DiskUsed, auditLog: cfg.Audit, seats: seats{taken: make(map[string]int64)},
+		pendingPass: cfg.PendingPass, passDiffers: cfg.PassDiffers, diskUsed: cfg.DiskUsed, auditLog: cfg.Audit,
 		overview: acl.Place{Home: r.defaultDB},
 	}
+	r.access.traffic = traffic.NewLedger(r.access.users)
 	if cfg.Users == nil {
 		r.access.source = &usersInMemory{}
 	}
@@ -336,6 +338,7 @@ func (r *Router) register(nc net.Conn, sentinelOnly bool, isOpen func() bool) (c
 		c.use(0) // whatever the default is
 	}
 	r.conns[c.session.id] = c
+	r.access.traffic.Open(c.session.id, c.session.counts)
 	if !open || c.session.unverified {
 		r.crowd()
 		r.lobby.Enter(c, c.sock.From)
@@ -356,7 +359,8 @@ func (r *Router) launch(c *conn) {
 func (r *Router) forget(c *conn) {
 	r.monitors.remove(c.pipe)
 	c.hub().Leave(c.session.subscriber.Load())
-	r.access.seats.leave(&c.session.seat)
+	r.access.seats.Leave(&c.session.seat)
+	r.access.traffic.Close(c.session.id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.conns, c.session.id)
@@ -410,6 +414,7 @@ func (r *Router) sweep() {
 				users, mapped = now, mapped || first
 				r.review()
 			}
+			r.access.traffic.Tick()
 			r.access.logins.Forget(time.Now())
 			r.resumeTaking()
 			for _, c := range r.clients() {

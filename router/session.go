@@ -14,6 +14,7 @@ import (
 	"millrace/router/internal/pubsub"
 	"millrace/router/internal/socket"
 	"millrace/router/internal/trail"
+	"millrace/router/traffic"
 )
 
 // sessionHost is what a session needs from its connection.
@@ -48,7 +49,7 @@ type session struct {
 	tx       *transaction // nil outside of MULTI
 	watched  watchSet
 	failures int        // of AUTH
-	seat     string     // the user among whose clients it counts; see seats
+	seat     string     // the user among whose clients it counts; see package seats
 	users    *acl.Users // the newest list at the last command
 	user     *acl.User  // with the rules of users; see current
 
@@ -121,8 +122,13 @@ func (s *session) reset() {
 	s.endTx()
 	s.readOnly, s.mute = false, muteNone
 	s.update(func(s *session) { s.proto, s.name, s.tracking, s.askedSlots = 2, "", tracking{}, false })
-	s.access.seats.leave(&s.seat)
+	s.access.seats.Leave(&s.seat)
 	s.become(s.access.users().Get(acl.Default), s.access.open())
+}
+
+// counts returns the traffic of the connection so far. Any goroutine may call it.
+func (s *session) counts() traffic.Counts {
+	return traffic.Counts{Commands: s.commands.Load(), BytesIn: s.sock.BytesIn.Load(), BytesOut: s.sock.BytesOut.Load()}
 }
 
 // clientName returns the name that CLIENT SETNAME gave. Any goroutine may call it.
@@ -226,7 +232,7 @@ const textNoSeat = "OVERLOADED The user has reached its limit of clients on this
 
 // enter logs in as a user whose password was checked. It returns the text of a refusal, or "".
 func (s *session) enter(u *acl.User) (refusal string) {
-	if !s.access.seats.take(&s.seat, u) {
+	if !s.access.seats.Take(&s.seat, u) {
 		s.access.stats.beyondQuota.Add(1)
 		return textNoSeat
 	}
@@ -244,6 +250,7 @@ func (s *session) become(user *acl.User, authed bool) {
 		}
 	})
 	s.users = nil
+	s.access.traffic.Assign(s.id, user)
 	if changed {
 		s.host.authChanged(authed)
 	}

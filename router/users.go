@@ -16,6 +16,8 @@ import (
 	"millrace/internal/protocol/command"
 	"millrace/router/internal/acllog"
 	"millrace/router/internal/logins"
+	"millrace/router/internal/seats"
+	"millrace/router/traffic"
 )
 
 // Users keeps the rules of the cluster's users. Package acl reads them.
@@ -113,7 +115,8 @@ type access struct {
 	list    atomic.Pointer[accessList]
 
 	logins   logins.Debts // wrong passwords
-	seats    seats
+	seats    seats.Table
+	traffic  *traffic.Ledger
 	denials  acllog.Log
 	refusals refusals // in the audit log
 }
@@ -217,44 +220,6 @@ func (a *access) verify(from netip.Prefix, user, pass []byte, hold func(time.Dur
 	a.stats.authFailures.Add(1)
 	a.logins.Failed(from, time.Now())
 	return nil
-}
-
-// seats counts the connections that have logged in, by user, for the rule limit:clients.
-type seats struct {
-	mu    sync.Mutex
-	taken map[string]int64
-}
-
-// take moves a connection from the user named in seat to u. It returns false if u has as many
-// clients on this node as it may have.
-func (s *seats) take(seat *string, u *acl.User) bool {
-	if *seat == u.Name {
-		return true
-	}
-	s.mu.Lock()
-	ok := u.Quota.Clients(s.taken[u.Name])
-	if ok {
-		s.taken[u.Name]++
-	}
-	s.mu.Unlock()
-	if ok {
-		s.leave(seat)
-		*seat = u.Name
-	}
-	return ok
-}
-
-// leave undoes take.
-func (s *seats) leave(seat *string) {
-	if *seat == "" {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.taken[*seat]--; s.taken[*seat] == 0 {
-		delete(s.taken, *seat)
-	}
-	*seat = ""
 }
 
 // Open reports whether a connection needs no password.

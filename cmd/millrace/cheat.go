@@ -15,7 +15,9 @@ millrace top
 millrace events
 millrace doctor
 
-# Which scripts, keys and databases load it?
+# Which users, clients, scripts, keys and databases load it?
+millrace client users
+millrace client list --all --sort in --count 10
 millrace script list
 millrace hotkeys
 millrace database list

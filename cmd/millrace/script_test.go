@@ -125,7 +125,7 @@ func decodes(ts *testscript.TestScript, _ bool, args []string) {
 		&[]admin.Entry{}, &[]admin.Pending{}, &[]admin.Consumer{}, &[]admin.Client{}, &[]admin.Slow{}, &[]admin.Setting{}, &[]admin.User{}, &[]admin.Event{},
 		&[]admin.Digest{}, &cluster.Report{}, &node.Upgrade{}, &top.Sample{}, &cli.Outcome{}, &[]repair.Finding{}, &[]cli.ContextRow{}, &repair.Bundle{}, &[]transfer.BackupRow{},
 		&admin.Retention{}, &[]admin.Rule{}, &admin.Retry{}, &admin.Scheduled{}, &[]admin.Scheduled{}, &[]admin.DeadGroup{},
-		&bench.Report{}, &[]admin.Queue{}, &data.QueueInfo{},
+		&bench.Report{}, &[]admin.Queue{}, &[]admin.UserTraffic{}, &data.QueueInfo{},
 	} {
 		if out := ts.ReadFile("stdout"); scriptName(v) == args[0] && !strings.Contains(out, "null") {
 			d := json.NewDecoder(strings.NewReader(out))

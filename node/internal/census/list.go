@@ -137,8 +137,15 @@ const MaxPattern = 256
 const maxNameBytes = 1 << 20
 
 // Parse reads the options of MILLRACE STREAMS, GROUPS or QUEUES.
-func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
-	q = admin.Query{Match: "*", Sort: "name", Count: 100}
+func (k Kind[T]) Parse(words []string) (admin.Query, error) {
+	q, err := ParseQuery(words, slices.Sorted(maps.Keys(k.sorts)), k.db != nil)
+	q.Sort = cmp.Or(q.Sort, "name")
+	return q, err
+}
+
+// ParseQuery reads the options of a listing. sorts are the words that SORT takes beside "name". Without that option, Sort is empty.
+func ParseQuery(words, sorts []string, takesDB bool) (q admin.Query, err error) {
+	q = admin.Query{Match: "*", Count: 100}
 	for ; len(words) > 0; words = words[1:] {
 		typed := words[0]
 		option := strings.ToUpper(typed)
@@ -155,15 +162,15 @@ func (k Kind[T]) Parse(words []string) (q admin.Query, err error) {
 				err = fmt.Errorf("the pattern is longer than %d bytes", MaxPattern)
 			}
 		case "SORT":
-			if q.Sort = strings.ToLower(words[0]); q.Sort != "name" && k.sorts[q.Sort] == nil {
-				err = fmt.Errorf("SORT takes name, %s: got %s", strings.Join(slices.Sorted(maps.Keys(k.sorts)), ", "), detail.Quote(words[0]))
+			if q.Sort = strings.ToLower(words[0]); q.Sort != "name" && !slices.Contains(sorts, q.Sort) {
+				err = fmt.Errorf("SORT takes name, %s: got %s", strings.Join(sorts, ", "), detail.Quote(words[0]))
 			}
 		case "OFFSET":
 			q.Offset, err = upTo(option, words[0], admin.MaxOffset)
 		case "COUNT":
 			q.Count, err = upTo(option, words[0], admin.MaxCount)
 		case "DB":
-			if k.db == nil {
+			if !takesDB {
 				return q, fmt.Errorf("%w: unexpected %s", errSyntax, detail.Quote(typed))
 			}
 			var n int

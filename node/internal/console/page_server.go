@@ -1,32 +1,10 @@
 package console
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"millrace/admin"
 )
-
-func clientsPage(v *view) error {
-	v.Title = "Clients of this node"
-	s := v.add(&section{ID: "clients", Head: head("ID", "Address", "Name", "User", "Last command", "#Age", "#Idle", "#Memory", "Actions"), Empty: "Nothing was found.",
-		Form: v.search("Search", input{Name: "match", Label: "Part of an address, name, user or command", Type: "search"})})
-	clients, err := v.conn.Clients()
-	clients = slices.DeleteFunc(clients, func(c admin.Client) bool {
-		return !strings.Contains(fmt.Sprintln(c.Addr, c.Name, c.User, c.Command), v.param("match"))
-	})
-	for _, c := range pageOf(v, s, clients) {
-		actions := []string{"kill"}
-		if c.Blocked {
-			actions = append(actions, "unblock")
-		}
-		s.row(text(c.ID), token(c.Addr), code(c.Name), code(c.User), token(c.Command), figure(admin.Seconds(float64(c.AgeSeconds))), figure(admin.Seconds(float64(c.IdleSeconds))),
-			figure(admin.Size(uint64(c.MemoryBytes))), cell{Links: v.offer(args{"id": fmt.Sprint(c.ID), "addr": c.Addr}, actions...)})
-	}
-	return err
-}
 
 // pageOf returns the rows that the request asks for, and adds a pager to s.
 func pageOf[T any](v *view, s *section, rows []T) []T {

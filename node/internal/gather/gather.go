@@ -116,6 +116,11 @@ func (g *Gatherer) work(ctx context.Context, queue <-chan waitingPart) {
 // All asks all nodes for a part, and answers the JSON of the result of merge. merge gets the parts by node ID, and the
 // nodes that did not answer. If a node refuses the request, that is the answer.
 func All[T any](ctx context.Context, g *Gatherer, request []string, merge func(parts map[string]T, missing []string) any) resp.Value {
+	return AllWith(ctx, g, func(ctx context.Context, node string) resp.Value { return g.AskPart(ctx, node, request) }, merge)
+}
+
+// AllWith is All for a part that may take more than one request. ask returns the reply of a node, or null if none comes.
+func AllWith[T any](ctx context.Context, g *Gatherer, ask func(ctx context.Context, node string) resp.Value, merge func(parts map[string]T, missing []string) any) resp.Value {
 	if g.members.Dir.ClusterID() == "" {
 		return subcommand.Reply(nil, members.ErrNoCluster)
 	}
@@ -131,7 +136,7 @@ func All[T any](ctx context.Context, g *Gatherer, request []string, merge func(p
 	replies := make([]resp.Value, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
-		wg.Go(func() { replies[i] = g.AskPart(ctx, node.ID, request) })
+		wg.Go(func() { replies[i] = ask(ctx, node.ID) })
 	}
 	wg.Wait()
 	got, missing := make(map[string]T), []string{}

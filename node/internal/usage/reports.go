@@ -9,6 +9,7 @@ import (
 	"millrace/node/internal/subcommand"
 	"millrace/raftlog/disk"
 	"millrace/resp"
+	"millrace/router/traffic"
 )
 
 // Env is what the reports need of their node.
@@ -20,9 +21,12 @@ type Env struct {
 	Scripts   *Scripts
 	Keys      *Keys
 	Databases *Databases
+	Traffic   *traffic.Ledger
 
 	LedShards func() []uint32 // the data shards that this node leads
 	ShardOf   func(key []byte) (uint32, bool)
+	// ClientLines returns the lines of CLIENT LIST for the clients of this node.
+	ClientLines func() string
 	// LeaderOf asks the leader of a shard for its node's ID.
 	LeaderOf func(ctx context.Context, shard uint32) (string, error)
 	// ReadReplica runs a command on this node's replica of a shard.
@@ -31,26 +35,28 @@ type Env struct {
 	ReadableWith func(user string, reads ...string) func(key []byte) bool
 }
 
-// Reports runs MILLRACE SCRIPTS, HOTKEYS, DATABASES and KEYSIZES, and makes the metrics of scripts and databases.
+// Reports runs MILLRACE SCRIPTS, HOTKEYS, DATABASES, KEYSIZES and CLIENTS, and makes the metrics of scripts, databases and users.
 type Reports struct {
 	scripts   scriptUsage
 	hotKeys   hotKeys
 	databases databaseSizes
 	keySizes  keySizes
+	clients   clientTraffic
 }
 
 // NewReports returns the reports on the counts in env.
 func NewReports(env Env) *Reports {
 	return &Reports{
 		scripts: scriptUsage{env}, hotKeys: hotKeys{env}, databases: databaseSizes{Env: env},
-		keySizes: keySizes{Env: env, running: make(chan struct{}, 1)},
+		keySizes: keySizes{Env: env, running: make(chan struct{}, 1)}, clients: clientTraffic{env},
 	}
 }
 
-// Collect writes the metrics of scripts and databases.
+// Collect writes the metrics of scripts, databases and users.
 func (u *Reports) Collect(s metrics.Scrape) {
 	u.scripts.collect(s)
 	u.databases.collect(s)
+	u.clients.collect(s)
 }
 
 // Commands returns the subcommands of MILLRACE that u runs.
@@ -60,6 +66,7 @@ func (u *Reports) Commands() subcommand.Table {
 		"hotkeys":   {Usage: "HOTKEYS", Summary: "Show the keys with the most calls.", Run: u.hotKeys.show},
 		"databases": {Usage: "DATABASES", Summary: "Show the keys and the estimated bytes of each database.", Run: u.databases.show},
 		"keysizes":  {Usage: "KEYSIZES cursor [MATCH pattern] [DB n]", Summary: "Show the largest of some keys of all types and databases. The first cursor is 0, and so is the one after the last step.", Min: 1, Max: 5, Run: u.keySizes.show},
+		"clients":   {Usage: "CLIENTS [LOCAL | [MATCH pattern] [SORT by [DESC]] [OFFSET n] [COUNT n]]", Summary: "Show the commands and bytes of the clients and users of all nodes, or of this one.", Max: 9, Run: u.clients.show},
 	}
 }
 
@@ -70,5 +77,6 @@ func (u *Reports) Parts() subcommand.Table {
 		"hotkeys":   {Min: 1, Max: 1, Run: u.hotKeys.part},
 		"databases": {Run: u.databases.part},
 		"keysizes":  {Min: 1, Max: 5, Run: u.keySizes.part},
+		trafficPart: {Max: 9, Run: u.clients.part},
 	}
 }

@@ -61,8 +61,14 @@ var (
 	Queues = Of[admin.Queue]{"#DB,QUEUE,TYPE,#DEPTH,#ADDED/S,#TAKEN/S,#WAITING,#LEASES,#OLDEST", func(q admin.Queue) []any {
 		return []any{q.DB, q.Name, q.Type, q.Depth, figures.QueueRate(q.InRate), figures.QueueRate(q.OutRate), Count(q.Waiting), Count(q.Leases), figures.OldestWait(&q)}
 	}}
-	Clients = Of[admin.Client]{"#ID,ADDRESS,NAME,USER,COMMAND,#IDLE,#MEMORY,BLOCKED,NODE", func(c admin.Client) []any {
-		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
+	Clients = Of[admin.Client]{"#ID,ADDRESS,NAME,USER,COMMAND,#COMMANDS/S,#IN/S,#OUT/S,#COMMANDS,#IN,#OUT,#IDLE,#MEMORY,BLOCKED,NODE", func(c admin.Client) []any {
+		r, t := figures.TrafficCells(&c.Traffic, false)
+		return []any{c.ID, c.Addr, c.Name, c.User, c.Command, r[0], r[1], r[2], t[0], t[1], t[2],
+			admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Blocked, c.Node}
+	}}
+	Users = Of[admin.UserTraffic]{"USER,#CLIENTS,#COMMANDS/S,#IN/S,#OUT/S,#COMMANDS,#IN,#OUT", func(u admin.UserTraffic) []any {
+		r, t := figures.TrafficCells(&u.Traffic, u.Partial)
+		return []any{u.User, u.Clients, r[0], r[1], r[2], t[0], t[1], t[2]}
 	}}
 )
 

@@ -107,9 +107,7 @@ func (m *model) body() []string {
 	case "queues":
 		return table(m, columns.Queues, s.Queues)
 	case "clients":
-		return table(m, columns.Clients, chosen(m, columns.Clients, s.Clients, func(c admin.Client) float64 {
-			return float64(map[string]int64{"memory": c.MemoryBytes, "idle": c.IdleSeconds}[m.by()])
-		}))
+		return append(m.busiestUsers(), table(m, clientColumns, s.Clients)...)
 	}
 	var nodes []string
 	if s.NoStatus == "" {
@@ -160,6 +158,22 @@ func (m *model) deepestQueues() []string {
 	return append(lines, "")
 }
 
+// maxUsers bounds the users above the clients.
+const maxUsers = 5
+
+// busiestUsers returns the lines for users. Only they show a producer that opens a connection for each command.
+func (m *model) busiestUsers() []string {
+	users := m.sample.Users
+	if len(users) == 0 {
+		return nil
+	}
+	lines := table(m, columns.Users, users[:min(len(users), maxUsers)])
+	if more := len(users) - maxUsers; more > 0 {
+		lines = append(lines, styled(faint, fmt.Sprintf("and %d more: see millrace client users", more)))
+	}
+	return append(lines, "")
+}
+
 // chosen returns the rows that have the filter in a cell, those with the greatest number first.
 func chosen[T any](m *model, t columns.Of[T], rows []T, number func(T) float64) []T {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r T) bool { return !strings.Contains(fmt.Sprint(t.Row(r)), m.filter) })
@@ -176,6 +190,12 @@ func table[T any](m *model, t columns.Of[T], rows []T) []string {
 // groupColumns have the state before the numbers, because a narrow screen cuts the last columns off.
 var groupColumns = columns.Of[admin.Group]{Head: "STREAM,GROUP,STATE,#CONSUMERS,#LAG,#LAG AGE,#PENDING,#OLDEST,#EVER DEAD", Row: func(g admin.Group) []any {
 	return []any{g.Stream, g.Name, figures.GroupState(&g), g.Consumers, columns.Lag(&g), g.LagAgeText(), g.Pending, admin.Age(g.OldestPendingMS), g.DeadLetters}
+}}
+
+// clientColumns have the rates early, for the same reason.
+var clientColumns = columns.Of[admin.Client]{Head: "USER,NAME,ADDRESS,#COMMANDS/S,#IN/S,#OUT/S,COMMAND,#IDLE,#MEMORY,NODE,#ID,BLOCKED", Row: func(c admin.Client) []any {
+	r, _ := figures.TrafficCells(&c.Traffic, false)
+	return []any{c.User, c.Name, c.Addr, r[0], r[1], r[2], c.Command, admin.Seconds(float64(c.IdleSeconds)), admin.Size(uint64(c.MemoryBytes)), c.Node, c.ID, c.Blocked}
 }}
 
 var shardColumns = columns.Of[admin.ShardStatus]{Head: "#SHARD,SLOTS,LEADER,#TERM,#SIZE,#CALLS/S,#BUSY,#HEALTHY", Row: func(s admin.ShardStatus) []any {

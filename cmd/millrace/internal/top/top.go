@@ -23,10 +23,10 @@ var Views = []string{"overview", "shards", "streams", "groups", "clients", "queu
 // sorts are the orders of each view. The key s chooses the next.
 var sorts = map[string][]string{
 	"overview": {"state"}, "shards": {"slots", "calls", "bytes"}, "streams": {"rate", "entries", "bytes", "lag", "name"},
-	"groups": {"state", "lag", "pending", "age", "name"}, "clients": {"memory", "idle"}, "queues": {"depth", "age", "in", "out", "name"},
+	"groups": {"state", "lag", "pending", "age", "name"}, "clients": admin.ClientSorts, "queues": {"depth", "age", "in", "out", "name"},
 }
 
-// maxRows is the number of streams, groups or queues in a sample.
+// maxRows is the number of streams, groups, queues or clients in a sample.
 const maxRows = 100
 
 // Choice is the part of the cluster that a person looks at.
@@ -40,13 +40,14 @@ func (c Choice) by() string { return sorts[c.View][c.sort%len(sorts[c.View])] }
 
 // Sample is the cluster at one moment. It has only the lists that its view shows.
 type Sample struct {
-	Status  admin.Status   `json:"status,omitzero"`
-	History admin.History  `json:"history"`
-	Streams []admin.Stream `json:"streams,omitzero"`
-	Groups  []admin.Group  `json:"groups,omitzero"`
-	Queues  []admin.Queue  `json:"queues,omitzero"`
-	Clients []admin.Client `json:"clients,omitzero"`
-	Gaps    string         `json:"gaps"` // why a list is not complete
+	Status  admin.Status        `json:"status,omitzero"`
+	History admin.History       `json:"history"`
+	Streams []admin.Stream      `json:"streams,omitzero"`
+	Groups  []admin.Group       `json:"groups,omitzero"`
+	Queues  []admin.Queue       `json:"queues,omitzero"`
+	Clients []admin.Client      `json:"clients,omitzero"`
+	Users   []admin.UserTraffic `json:"users,omitzero"`
+	Gaps    string              `json:"gaps"` // why a list is not complete
 	// NoStatus is the refusal for a user who may not ask for Status.
 	NoStatus string `json:"no_status,omitempty"`
 }
@@ -75,10 +76,7 @@ func (s *Sample) Take(c *admin.Conn, choice Choice) error {
 	case "queues":
 		err = s.takeQueues(c, q)
 	case "clients":
-		s.Clients, err = c.Clients()
-		for i := range s.Clients {
-			s.Clients[i].Node = fmt.Sprintf("%.8s", s.Status.NodeID)
-		}
+		err = s.takeClients(c, q)
 	}
 	if s.NoStatus != "" && choice.View != "overview" {
 		return err // only the overview shows the history, and this user may lack that right too
@@ -94,6 +92,16 @@ func (s *Sample) takeQueues(c *admin.Conn, q admin.Query) error {
 		return nil
 	}
 	s.Queues, s.Gaps = l.Rows, cmp.Or(s.Gaps, l.Gaps())
+	return err
+}
+
+// takeClients fills s.Clients and s.Users.
+func (s *Sample) takeClients(c *admin.Conn, q admin.Query) error {
+	l, err := c.ClusterClients(q)
+	for i := range l.Rows {
+		l.Rows[i].Node = cmp.Or(l.Rows[i].Node, fmt.Sprintf("%.8s", s.Status.NodeID)) // CLIENT LIST names none
+	}
+	s.Clients, s.Users, s.Gaps = l.Rows, l.Users, l.Gaps()
 	return err
 }
 
