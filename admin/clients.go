@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,11 +133,19 @@ var ClientSorts = []string{"commands", "in", "out", "memory", "idle"}
 func (t *Traffic) compare(o *Traffic, by string) int {
 	switch by {
 	case "in":
-		return cmp.Or(cmp.Compare(t.InRate, o.InRate), cmp.Compare(t.BytesIn, o.BytesIn))
+		return cmp.Or(cmp.Compare(rank(t.InRate), rank(o.InRate)), cmp.Compare(t.BytesIn, o.BytesIn))
 	case "out":
-		return cmp.Or(cmp.Compare(t.OutRate, o.OutRate), cmp.Compare(t.BytesOut, o.BytesOut))
+		return cmp.Or(cmp.Compare(rank(t.OutRate), rank(o.OutRate)), cmp.Compare(t.BytesOut, o.BytesOut))
 	}
-	return cmp.Or(cmp.Compare(t.CommandRate, o.CommandRate), cmp.Compare(t.Commands, o.Commands))
+	return cmp.Or(cmp.Compare(rank(t.CommandRate), rank(o.CommandRate)), cmp.Compare(t.Commands, o.Commands))
+}
+
+// rank puts an unknown rate just above zero, so that idle clients do not hide one that may be busy.
+func rank(rate float64) float64 {
+	if rate == Unknown {
+		return math.SmallestNonzeroFloat64
+	}
+	return rate
 }
 
 func (c *Client) compare(o *Client, by string) int {

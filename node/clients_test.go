@@ -38,9 +38,9 @@ func TestTrafficOfClosedConnections(t *testing.T) {
 	var err error
 	closed := leadercall.Await(t.Context(), func() bool {
 		l, err = conn.ClusterClients(admin.Query{Sort: "in", Desc: true, Count: 1})
-		return err != nil || l.Users[0].Clients == 0
+		return err != nil || l.Users[0].Clients == 0 && l.Total == 2
 	})
-	if !closed || err != nil || l.Gaps() != "" || len(l.Rows) != 1 || l.Total != 2 || l.Rows[0].InRate <= 0 {
+	if !closed || err != nil || l.Gaps() != "" || len(l.Rows) != 1 || l.Rows[0].InRate <= 0 {
 		t.Fatalf("%+v, %v", l, err)
 	}
 	// The node may read a packet just before it settles its counts, and so give one log-in to the default user.

@@ -21,6 +21,8 @@ func clientsPage(v *view) error {
 		[]string{"User", "Name", "Address", "#Commands/s", "#In/s", "#Out/s", "Last command", "#Age", "#Idle", "#Memory", "Node", "ID", "Actions"},
 		"name", "", "", "commands", "in", "out", "", "", "idle", "memory")
 	s.Title, s.Empty = "Connections", "Nothing was found."
+	users.Head[0] = s.Head[0]
+	copy(users.Head[2:], s.Head[3:6]) // the headings of the rates sort both tables
 	search.Form, s.Form = s.Form, nil // it chooses the rows of both tables
 	search.Form.Inputs[0].Label = "Part of a user, name, address, command or node"
 	l, err := v.conn.ClusterClients(q)
@@ -34,7 +36,7 @@ func clientsPage(v *view) error {
 		search.Live, s.Live = false, false // each CLIENT LIST is a line in the audit log
 	} else {
 		users.Hint = "Rates cover the last five to ten seconds. Totals count from the start of each node."
-		s.Hint = "You can close the clients of this node, " + l.Node + ". For another one, open the console of its node."
+		s.Hint = "Only the clients of this node, " + l.Node + ", can have actions. For another client, open the console of its node."
 	}
 	users.Empty, s.Empty = emptyUnless(l.Gaps(), users.Empty), emptyUnless(l.Gaps(), s.Empty)
 	for _, u := range l.Users[:min(len(l.Users), userRows)] {

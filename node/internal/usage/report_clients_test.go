@@ -62,9 +62,10 @@ func TestClientsOfAnOlderNode(t *testing.T) {
 		return func(request ...string) resp.Value { return table.Run(t.Context(), "PART", leadercall.Words(request)) }
 	}
 	const line = "id=4 user=bob tot-net-in=900 tot-net-out=50 tot-cmds=30 node=old\n"
+	idle, busy := admin.Client{Traffic: admin.Traffic{Commands: 99}}, admin.Client{Traffic: admin.Traffic{CommandRate: 0.1}}
 	l := mergeClients(map[string]admin.ClientList{
 		"old": decodePart(t, askClients(q, "old", olderNode(resp.BulkString(line+line)))),
-		"new": {Users: []admin.UserTraffic{{User: "ann", Traffic: admin.Traffic{Commands: 9, CommandRate: 2}}}},
+		"new": {Rows: []admin.Client{idle, busy}, Users: []admin.UserTraffic{{User: "ann", Traffic: admin.Traffic{Commands: 9, CommandRate: 2}}}},
 	}, nil, q)
 	const u = admin.Unknown
 	client := admin.Client{Node: "old", ID: 4, User: "bob", Traffic: admin.Traffic{Commands: 30, BytesIn: 900, BytesOut: 50, CommandRate: u, InRate: u, OutRate: u}}
@@ -72,7 +73,7 @@ func TestClientsOfAnOlderNode(t *testing.T) {
 		{User: "ann", Partial: true, Traffic: admin.Traffic{Commands: 9, BytesIn: u, BytesOut: u, CommandRate: 2, InRate: u, OutRate: u}},
 		{User: "bob", Partial: true, Clients: 2, Traffic: admin.Traffic{Commands: u, BytesIn: u, BytesOut: u, CommandRate: u, InRate: u, OutRate: u}},
 	}
-	if !slices.Equal(l.Rows, []admin.Client{client, client}) || !slices.Equal(l.Users, users) || !slices.Equal(l.Uncounted, []string{"old"}) {
+	if !slices.Equal(l.Rows, []admin.Client{busy, client, client, idle}) || !slices.Equal(l.Users, users) || !slices.Equal(l.Uncounted, []string{"old"}) {
 		t.Errorf("%+v", l)
 	}
 	if v := askClients(q, "old", olderNode(resp.Err("ERR too many"))); !v.IsNull() {
