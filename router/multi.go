@@ -195,7 +195,7 @@ func runExec(c *conn, q *request, _ [][]byte) {
 			c.fail(q, err)
 			return
 		}
-		inWriter = true
+		inWriter, q.sendsAcks = true, len(watched) == 0
 		c.serially(q, func() ([]byte, error) { return c.execGuarded(q, tx.queue, watched) })
 		return
 	}

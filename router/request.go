@@ -39,12 +39,15 @@ type request struct {
 	closes bool // the rule errors:close holds for it; see close.go
 	// noTakes: its scripts are refused if they take a job, because of a planned stop.
 	noTakes bool
-	// withNext: the reply to this AUTH is sent with that to the next command, or not at all; see close.go.
+	// withNext: its reply is sent with that to the next command, or not at all. close.go says why an AUTH needs that.
 	withNext bool
-	start    int64      // r.now() when it was read
-	memory   int        // bytes that it takes, with its words
-	quota    *acl.Quota // that the reply is taken from; nil: none
-	span     *call.Span // nil: not traced
+	// sendsAcks: the unsent replies to the MULTI and the commands of this EXEC go with its own, which saves a write.
+	sendsAcks bool
+
+	start  int64      // r.now() when it was read
+	memory int        // bytes that it takes, with its words
+	quota  *acl.Quota // that the reply is taken from; nil: none
+	span   *call.Span // nil: not traced
 
 	end   int64 // r.now() when it was done
 	ran   workTime

@@ -1,8 +1,10 @@
 package router
 
 import (
+	"bytes"
 	"errors"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,7 +35,7 @@ type writer struct {
 	// observe counts a command and its reply, before the reply is sent.
 	observe func(q *request, reply []byte)
 	box     outbox
-	early   []byte // a reply that waits for the next one; see request.withNext
+	early   []byte // replies that wait for the next one; see request.withNext
 }
 
 // run sends replies until a write fails, or the reader has ended and every request is answered. Then it ends the connection.
@@ -90,7 +92,9 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 		}
 		done = p.takeDone(done[:0])
 		held := out.held[:0]
+		joinsExec := p.head != nil && p.head.sendsAcks && len(done) <= maxJoinedAcks && !slices.ContainsFunc(done, isNoAck)
 		for _, q := range done {
+			q.withNext = q.withNext || joinsExec
 			if q.join == nil {
 				held = p.takeBuffer(held, q, q.reply)
 			}
@@ -108,6 +112,14 @@ func (w *writer) serve(deliver func(*output) bool) (orderly bool) {
 		clear(out.parts)
 		clear(out.held)
 	}
+}
+
+// maxJoinedAcks bounds the replies to MULTI and its commands that wait for the reply to their EXEC; see request.sendsAcks.
+const maxJoinedAcks = 32
+
+// isNoAck reports whether the reply of q says more than that a transaction was begun, or a command queued.
+func isNoAck(q *request) bool {
+	return !bytes.Equal(q.reply, replyQueued) && (q.cmd == nil || q.cmd.Name != "multi" || q.code != nil)
 }
 
 // render returns o with the replies of done.
@@ -131,6 +143,10 @@ func (w *writer) render(done []*request, o output) output {
 		if q.confirmation != nil && q.code == nil {
 			o.leases = append(o.leases, *q.confirmation)
 		}
+		if q.withNext && !q.mute {
+			w.early = append(w.early, reply...)
+			continue
+		}
 		if w.early != nil {
 			o.parts, w.early = append(o.parts, w.early), nil
 		}
@@ -139,11 +155,7 @@ func (w *writer) render(done []*request, o output) output {
 				o.parts, o.freed = append(o.parts, frame), o.freed+frameBytes+len(frame)
 			}
 		}
-		switch {
-		case q.mute:
-		case q.withNext:
-			w.early = reply
-		default:
+		if !q.mute {
 			o.parts = append(o.parts, reply)
 		}
 	}

@@ -17,7 +17,7 @@ const deferFor = 500 * time.Millisecond
 func newCache(cfg *Config, reads *readWatch) *writeback.Cache {
 	maxBytes := func() int { return cfg.Machine.CacheBytes() }
 	return writeback.New(writeback.Config{
-		DB: cfg.State, MaxBytes: maxBytes, Delay: deferFor, Urgent: isOfIntents, Waiting: reads.edge,
+		DB: cfg.State, MaxBytes: maxBytes, Delay: deferFor, Urgent: isUrgent, Waiting: reads.edge,
 		Written: func(bytes, ranges int, work time.Duration) {
 			if cfg.Flusher != nil {
 				cfg.Flusher.Wrote(bytes)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/internal/format/intent"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
 )
@@ -77,16 +78,19 @@ func testDeferredWritesAreSeen(t *testing.T) {
 	}
 }
 
-func TestIntentsAreNotDeferred(t *testing.T) {
+func TestUrgentWrites(t *testing.T) {
+	plain, ordered := new(intent.Intent).Append(nil), (&intent.Intent{Keys: [][]byte{[]byte("s")}}).Append(nil)
 	for tag, want := range map[byte]bool{
-		kv.SystemIntents: true, kv.SystemLedger: true, kv.SystemIntent: true, kv.SystemAccount: true, kv.SystemReceipt: true,
-		kv.SystemCutTime: true, kv.SystemApplied: false, kv.SystemState: false, kv.SystemSection: false, kv.SystemLease: false,
+		kv.SystemIntent: true, kv.SystemCutTime: true, kv.SystemLedger: false, kv.SystemReceipt: false, kv.SystemApplied: false, kv.SystemState: false,
 	} {
-		if got := isOfIntents(kv.SystemKey(64, tag)); got != want {
+		if got := isUrgent(kv.SystemKey(64, tag), plain); got != want {
 			t.Errorf("tag %c: %v", tag, got)
 		}
 	}
-	if isOfIntents([]byte("\x00\x40\x00\x01I")) {
-		t.Error("the key of the name I counts as an intent")
+	if isUrgent(kv.SystemKey(64, kv.SystemIntent), ordered) {
+		t.Error("the intent of a conditional transaction is not deferred")
+	}
+	if isUrgent([]byte("\x00\x40\x00\x01J"), plain) {
+		t.Error("the key of the name J counts as an intent")
 	}
 }

@@ -10,14 +10,17 @@ import (
 	"millrace/internal/kv/pebblekv"
 )
 
-// isOfIntents reports whether key holds intents or receipts. Writes of such keys are not deferred, so that the functions below
-// can read Pebble as it is. A write-back may wait for the disk, and the status must not.
-func isOfIntents(key []byte) bool {
+// isUrgent reports whether a write must not be deferred. Backups and the functions below read Pebble as it is, because a write-back may
+// wait for the disk, and the status must not. They must see the cut time, and an intent that a courier is woken for.
+//
+// The intents of conditional transactions come and go by thousands a second, and most never need to reach Pebble. They may
+// show up to deferFor late, which is before a courier would take them. The same holds for receipts.
+func isUrgent(key, value []byte) bool {
 	if len(key) < 5 || binary.BigEndian.Uint16(key[2:]) != kv.SystemLen {
 		return false
 	}
 	tag := key[4]
-	return tag == kv.SystemIntents || tag == kv.SystemCutTime || kv.SystemLedger <= tag && tag <= kv.SystemReceipt
+	return tag == kv.SystemCutTime || tag == kv.SystemIntent && !intent.IsOrdered(value)
 }
 
 // OpenIntents returns the number of open intents in this replica, and the age of the oldest.

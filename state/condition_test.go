@@ -1,12 +1,14 @@
 package state_test
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/ownerror"
+	"millrace/internal/kv"
 	"millrace/resp"
 	"millrace/state/statetest"
 )
@@ -56,16 +58,25 @@ func TestFailedConditionUndoesItsTransaction(t *testing.T) {
 
 // The entries of one record share an open block. An undone call must take only its own ones out of it.
 func TestFailedConditionSparesItsRecord(t *testing.T) {
-	s := statetest.NewSession(t, statetest.RecordWhole)
-	s.Do(statetest.Commands("XADD s 1-1 f v")...)
-	s.Do(statetest.Commands("XADD s 2-1 f lost", "XADD s IFLAST 1-1 * f lost")...)
-	s.Do(statetest.Commands("XADD s IFLAST 0-0 * f lost", "XADD s 2-2 f lost")...)
-	s.Do(statetest.Commands("XADD s IFLAST 1-1 3-1 f v", "XADD s 4-1 f v", "XADD s IFLAST 4-1 5-1 f v")...)
-	got := resp.Print(s.Do(statetest.Commands("XRANGE s - +")...)[0], 2)
-	if strings.Count(got, "-1") != 4 || strings.Contains(got, "lost") {
+	r := statetest.NewRig(t)
+	r.Commit(func(b kv.Batch) error {
+		r.State.BeginRecord()
+		for _, call := range [][]string{
+			{"XADD s 1-1 f v"},
+			{"XADD s 2-1 f lost", "XADD s IFLAST 1-1 * f lost"},
+			{"XADD s IFLAST 0-0 * f lost", "XADD s 2-2 f lost"},
+			{"XADD s IFLAST 1-1 3-1 f v", "XADD s 4-1 f v", "XADD s IFLAST 4-1 5-1 f v"},
+		} {
+			if _, _, err := r.State.Apply(b, r.NowMS, statetest.Commands(call...)); err != nil {
+				return err
+			}
+		}
+		return errors.Join(r.State.EndRecord(b), r.State.Flush(b))
+	})
+	if got := r.Show("XRANGE s - +"); strings.Count(got, "-1") != 4 || strings.Contains(got, "lost") {
 		t.Errorf("the stream has %s", got)
 	}
-	s.Check(t)
+	r.Check(t)
 }
 
 func TestOtherErrorsSpareTheTransaction(t *testing.T) {

@@ -117,7 +117,7 @@ func storeIntent(tx *keyspace.Tx, home uint16, in *intent.Intent) ([]byte, error
 	if in.Unattended {
 		stateOf(tx).unattended = true
 	}
-	return encoded, keyspace.FirstError(tx.Batch.Set(intentKey(in.ID), encoded), book(tx, home, &l, 1, len(encoded)))
+	return encoded, keyspace.FirstError(tx.Batch.Set(tx.NewKey(intentKey(in.ID)), encoded), book(tx, home, &l, 1, len(encoded)))
 }
 
 // sumLedgers returns the sum of the shard's ledgers. used is false if it has never had an intent or a receipt.
@@ -205,13 +205,25 @@ func dropIntent(tx *keyspace.Tx, in *intent.Intent, bytes int) error {
 	case l.open == 1:
 		l.low = l.next
 	case l.low == id.Seq:
-		lo, hi := intentKey(intent.ID{Home: id.Home, Seq: id.Seq + 1}), kv.SystemKey(id.Home, kv.SystemIntent+1)
-		err = tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
-			l.low = binary.BigEndian.Uint64(key[keyspace.SystemPrefixLen:])
-			return false, nil
-		})
+		l.low, err = secondOpen(tx, id.Home, &l)
 	}
 	return keyspace.FirstError(err, tx.Batch.Delete(intentKey(id)), book(tx, id.Home, &l, -1, -bytes))
+}
+
+// secondOpen returns the Seq of the second oldest open intent of a section that has several.
+func secondOpen(tx *keyspace.Tx, home uint16, l *ledger) (seq uint64, err error) {
+	if l.open == 2 { // it is nearly always the latest one, and a look at that is much cheaper than a scan
+		if _, open, err := tx.KV.Get(intentKey(intent.ID{Home: home, Seq: l.next - 1})); open || err != nil {
+			return l.next - 1, err
+		}
+	}
+	seq = l.low
+	lo, hi := intentKey(intent.ID{Home: home, Seq: l.low + 1}), kv.SystemKey(home, kv.SystemIntent+1)
+	err = tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
+		seq = binary.BigEndian.Uint64(key[keyspace.SystemPrefixLen:])
+		return false, nil
+	})
+	return seq, err
 }
 
 // Split gives the two shards that follow a split before slot at their sums of ledgers.

@@ -39,7 +39,10 @@ func runDeliver(tx *keyspace.Tx, home uint16, payload []byte, args [][]byte) (re
 	if err != nil || d.ID.Seq < a.floor {
 		return answer(tx, intent.Forgotten, nil), err
 	}
-	c, _, err := loadReceipt(tx, home, d.ID, d.Path)
+	var c receipt
+	if d.ID.Seq < a.next { // otherwise the account has no receipt of this intent
+		c, _, err = loadReceipt(tx, home, d.ID, d.Path)
+	}
 	if mutant.PartRepeated && c.ran == uint64(len(d.Cmds)) {
 		c = receipt{}
 	}

@@ -35,9 +35,17 @@ func storeOrdered(tx *keyspace.Tx, home uint16, in *intent.Intent) (*resp.Value,
 	case len(in.Parts) == 0, len(in.After) > 0, in.Then != nil, slices.ContainsFunc(in.Keys, isForeign):
 		return &errMalformed, nil
 	}
+	l, err := loadLedger(tx, home)
+	if err != nil {
+		return nil, err
+	}
 	keys := chainKeys(home, in.Keys)
 	chains := make([]chain, len(keys))
 	for i, key := range keys {
+		if l.open == 0 { // the section has no chains, so the store need not be searched
+			tx.NewKey(key)
+			continue
+		}
 		c := &chains[i]
 		found, err := loadCounts(tx.KV, key, c.fields())
 		switch {
@@ -105,7 +113,11 @@ func runSettled(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Null(), nil
 	}
 	for _, name := range argv[1:] {
-		_, open, err := tx.KV.Get(chainKey(tx.Home(name), name))
+		l, err := loadLedger(tx, tx.Home(name))
+		open := false
+		if err == nil && l.open > 0 {
+			_, open, err = tx.KV.Get(chainKey(tx.Home(name), name))
+		}
 		if err != nil || open {
 			return resp.Null(), err
 		}

@@ -17,6 +17,7 @@ import (
 	"millrace/router/courier"
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
+	"millrace/state"
 )
 
 // commitIf commits in under the conditions of some XADDs.
@@ -93,6 +94,33 @@ func TestOrderedIntentNeedsItsLevel(t *testing.T) {
 	}
 	r.settle()
 	r.wantLengths(0, "a", "b")
+}
+
+// The dump and the consistency check read open intents and their chains. FLUSHALL and a split keep both.
+func TestOpenChainOutlastsFlushAndSplit(t *testing.T) {
+	r := newRig(t)
+	r.event("b", "a", 1)
+	r.event("b", "a", 2)
+	r.Do([]fanout.Call{{Kind: call.Write, Cmds: [][][]byte{fanouttest.Words("_FLUSH")}, Proto: 3}})
+	r.Split(0, kv.SectionSlots)
+	var dump strings.Builder
+	r.View(func(v kv.Reader) error {
+		it, err := v.Iter([]byte{0}, []byte{0xff})
+		r.must(err)
+		defer it.Close()
+		for ok := it.First(); ok; ok = it.Next() {
+			dump.WriteString(state.PrintRecord(it.Key(), it.Value()) + "\n")
+		}
+		return state.Check(v, r.Shards[3].First, r.Shards[3].Last)
+	})
+	for _, want := range []string{"chain slot=3264 ", `keys=["b"] after=`} {
+		if !strings.Contains(dump.String(), want) {
+			t.Errorf("the dump lacks %s:\n%s", want, &dump)
+		}
+	}
+	r.must(r.deliver(r.event("b", "a", 3)))
+	r.wantNumbers("a", "1 2 3")
+	r.settle()
 }
 
 // The routers of the first events die after their commits.

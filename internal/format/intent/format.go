@@ -67,6 +67,9 @@ func Decode(b []byte) (*Intent, error) {
 // IsUnattended reports whether an encoded intent is Unattended, without decoding it.
 func IsUnattended(b []byte) bool { return len(b) > 1 && b[1] == 1 }
 
+// IsOrdered reports whether an encoded intent has Keys, without decoding it.
+func IsOrdered(b []byte) bool { return len(b) > 0 && b[0] == formatOrdered }
+
 // Append appends the ten bytes of id. Their order is that of the homes, and then of the numbers.
 func (id ID) Append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(b, id.Home), id.Seq)

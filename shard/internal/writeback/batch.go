@@ -225,7 +225,11 @@ func (b *Batch) change(key []byte, v version) {
 	}
 	if !e.changed {
 		b.changed = append(b.changed, e)
-		b.urgent = b.urgent || b.cache.cfg.Urgent(key)
+		value := v.value
+		if !v.present {
+			value = e.committed.value
+		}
+		b.urgent = b.urgent || b.cache.cfg.Urgent(key, value)
 	}
 	e.changed, e.next = true, v
 }

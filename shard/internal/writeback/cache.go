@@ -33,8 +33,9 @@ type Config struct {
 	MaxBytes func() int
 	// Delay is the time after which the cache writes back. It frees its memory if no batch has run for that long.
 	Delay time.Duration
-	// Urgent reports whether a batch that writes key must reach Pebble with its commit.
-	Urgent func(key []byte) bool
+	// Urgent reports whether a batch that writes key must reach Pebble with its commit. For a deletion, value is the
+	// deleted one, or empty if the cache does not have it.
+	Urgent func(key, value []byte) bool
 	// Written is called after each commit to Pebble, with its bytes, its range deletions, and the time that its batches took
 	// to compute. It must not block.
 	Written func(bytes, ranges int, work time.Duration)

@@ -51,7 +51,7 @@ const maxBytes = 1 << 20
 
 // newCache returns a cache for which the keys that begin with ! are urgent.
 func newCache(db *pebble.DB, delay time.Duration, written func(time.Duration)) *Cache {
-	return New(Config{DB: db, MaxBytes: func() int { return maxBytes }, Delay: delay, Urgent: func(key []byte) bool { return key[0] == '!' }, Written: func(_, _ int, work time.Duration) { written(work) }, Waiting: func() {}})
+	return New(Config{DB: db, MaxBytes: func() int { return maxBytes }, Delay: delay, Urgent: func(key, _ []byte) bool { return key[0] == '!' }, Written: func(_, _ int, work time.Duration) { written(work) }, Waiting: func() {}})
 }
 
 func dump(t fataler, db *pebble.DB) string {
