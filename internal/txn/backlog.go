@@ -3,6 +3,7 @@ package txn
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"millrace/internal/format/intent"
 	"millrace/internal/format/remains"
@@ -68,8 +69,8 @@ func endOfData(tx *keyspace.Tx, home uint16, floor intent.ID, left *int) (end ui
 	return end, err
 }
 
-// onlyConfirms reports whether each of the encoded replies is OK, null, 0, 1, or the ID of a new entry. Most receipts are of that sort,
-// and need not hold up a purge for half a minute.
+// onlyConfirms reports whether each of the encoded replies has only counts, statuses and the IDs of new entries. Most receipts are of
+// that sort, and need not hold up a purge for half a minute.
 func onlyConfirms(replies []byte, nowMS int64) bool {
 	if len(replies) > maxInspectedBytes {
 		return false
@@ -86,10 +87,10 @@ func onlyConfirms(replies []byte, nowMS int64) bool {
 
 func isConfirmation(v resp.Value, nowMS int64) bool {
 	switch v.Kind {
-	case resp.KindNull, resp.KindNullArray, resp.KindSimple:
+	case resp.KindNull, resp.KindNullArray, resp.KindSimple, resp.KindInt: // no command of an intent answers a number that a client has stored
 		return true
-	case resp.KindInt:
-		return v.Int == 0 || v.Int == 1
+	case resp.KindArray:
+		return !slices.ContainsFunc(v.Elems, func(e resp.Value) bool { return !isConfirmation(e, nowMS) })
 	case resp.KindBulk:
 		msText, seqText, _ := bytes.Cut(v.Str, []byte("-"))
 		ms, hasTime := keyspace.ParseUnsigned(msText)

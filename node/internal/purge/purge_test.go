@@ -449,6 +449,7 @@ func TestIntentsAndReceipts(t *testing.T) {
 func TestReceiptsWithoutDataAreNotAwaited(t *testing.T) {
 	r := newRig(t)
 	r.commit("XADD s * f §")
+	r.commit("XACKDEL s g IDS 2 1-0 2-0")
 	r.commit("DEL s")
 	r.sleeping = r.couriers
 	start := r.NowMS
