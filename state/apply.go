@@ -72,7 +72,8 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	if replies, err = tx.runAll(cmds); tx.redirected && len(cmds) == 1 {
 		return nil, &replies[0], nil
 	}
-	if err == nil && tx.Spent <= tx.Budget && tx.Miss() == nil {
+	mustUndo := tx.refused != nil && tx.wrote
+	if err == nil && tx.Spent <= tx.Budget && tx.Miss() == nil && !mustUndo {
 		if err = tx.EndCall(); errors.Is(err, keyspace.ErrOverspent) {
 			tx.Spent, err = tx.Budget+1, nil
 		}
@@ -89,6 +90,10 @@ func (s *State) Apply(b kv.Batch, nowMS int64, cmds [][][]byte) (replies []resp.
 	}
 	if err == nil && (tx.Spent > tx.Budget || s.scripts.Aborted()) {
 		return nil, tx.refusalOfUndone(cmds), s.undo(b, point)
+	}
+	if err == nil && mustUndo {
+		tx.Spent += undoCost
+		return nil, tx.refused, s.undo(b, point)
 	}
 	if refusal := tx.NoSpaceRefusal(); refusal != nil && err == nil && len(cmds) > 1 { // a single XADD has changed nothing
 		return nil, refusal, s.undo(b, point)
@@ -199,7 +204,6 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 	if tx.several = len(cmds) > 1; len(cmds) != 1 {
 		replies = make([]resp.Value, len(cmds))
 	}
-	wrote := false // whether an earlier command may have changed something
 	for i, argv := range cmds {
 		in := invoke(argv)
 		tx.DB = in.DB
@@ -220,35 +224,21 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 		case ran && !tx.SpendOn(in.Args, &v):
 			return nil, nil
 		}
-		if tx.several && tx.endsExec(&in, &v, wrote) {
+		if tx.several && tx.undoesExec(&in, &v) {
+			tx.aborted, tx.Spent = execUndone(&v), tx.Budget+1
 			return nil, nil
 		}
-		replies[i], wrote = v, wrote || !onlyReads(in.Cmd)
+		if tx.refused = tx.refusalOfExec(&in, &v); tx.refused != nil {
+			return nil, nil
+		}
+		replies[i] = v
+		tx.wrote = tx.wrote || !onlyReads(in.Cmd)
 		if guardFails(in.Cmd, v) {
 			setNull(replies[i+1:])
 			break
 		}
 	}
 	return replies, nil
-}
-
-// endsExec reports whether the reply to a command refuses its whole EXEC, and then notes the refusal. wrote says that an
-// earlier command may have changed something.
-func (tx *call) endsExec(in *keyspace.Invocation, reply *resp.Value, wrote bool) bool {
-	if tx.undoesExec(in, reply) {
-		tx.aborted, tx.Spent = execUndone(reply), tx.Budget+1
-		return true
-	}
-	refusal := tx.refusalOfExec(in, reply)
-	switch {
-	case refusal == nil:
-		return false
-	case wrote:
-		tx.aborted, tx.Spent = refusal, tx.Budget+1
-	default: // rivals lose conditions all the time, and an undo would drop the caches of the shard
-		tx.refused = refusal
-	}
-	return true
 }
 
 // placeReply passes ExpectReply on to the command c of the call, if that is an XREADGROUP. A script must not get it, because it looks

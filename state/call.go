@@ -28,7 +28,8 @@ type call struct {
 	added      int           // bytes; see noteGrowth
 	removals   removals      // see growth.go
 	aborted    *resp.Value   // the refusal that abort has got, or nil
-	refused    *resp.Value   // the refusal of an EXEC that has nothing to undo, or nil
+	refused    *resp.Value   // the refusal of an EXEC that has lost a condition, or nil; see condition.go
+	wrote      bool          // whether a command before that one may have changed something
 	changes    uint64        // the commands that have changed something
 	overspent  bool          // whether the call was undone because it has exceeded the budgets of an EXEC or a script
 	reply      [1]resp.Value // of a call with one command
@@ -49,7 +50,7 @@ func (tx *call) begin(s *State, r kv.Reader, nowMS int64) {
 	tx.KV, tx.Types, tx.Machine, tx.Budget = r, types, tx, math.MaxInt
 	tx.redirected, tx.aborted, tx.removed, tx.claimed = false, nil, false, 0
 	tx.overspent, tx.Trial = false, false
-	tx.refused, tx.changes = nil, 0
+	tx.refused, tx.wrote, tx.changes = nil, false, 0
 	tx.removals, tx.added = removals{}, 0
 }
 

@@ -43,7 +43,7 @@ func execUndone(refusal *resp.Value) *resp.Value {
 func (tx *call) refusalOfExec(in *keyspace.Invocation, reply *resp.Value) *resp.Value {
 	failed := reply.IsErr() || reply.IsNull()
 	switch {
-	case !failed, in.Cmd == nil, in.Malformed != nil:
+	case !failed, !tx.several, in.Cmd == nil, in.Malformed != nil:
 		return nil
 	case txn.IsBegin(in.Cmd):
 		return new(*reply)
@@ -56,6 +56,10 @@ func (tx *call) refusalOfExec(in *keyspace.Invocation, reply *resp.Value) *resp.
 	}
 	return nil
 }
+
+// undoCost is the number of units for undoing such an EXEC, which drops the caches and rebuilds the batch. Rivals lose conditions all
+// the time, so there is no undo if the append is the first write.
+const undoCost = 1024
 
 // onlyReads reports whether c, which may be nil, leaves nothing to undo.
 func onlyReads(c *keyspace.Command) bool {

@@ -48,6 +48,9 @@ func TestFailedConditionUndoesItsTransaction(t *testing.T) {
 			if woken, published := r.Touched(), r.State.Published(); woken != untouched.Touched() || len(published) > 0 || changes.Load() > 0 {
 				t.Errorf("%q wakes %q, publishes %q and counts %d changes", lines, woken, published, changes.Load())
 			}
+			if spent := r.State.Spent(); spent > 2000 || at == 0 && spent > 100 {
+				t.Errorf("%q has cost %d units, so its record would take few other calls", lines, spent)
+			}
 			statetest.SameRecords(t, r, untouched)
 			r.Apply(statetest.Commands(others...)...) // the caches have nothing of the first try
 			untouched.Apply(statetest.Commands(others...)...)
