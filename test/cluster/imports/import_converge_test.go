@@ -104,6 +104,15 @@ func TestImportScansMillrace(t *testing.T) {
 	lines(t, source, "XDEL old 3-0")
 	r.run(12, `different +1 +old`, "verify", from, "--match=old")
 
+	addEntries(t, source, "vast", 1, 80, 64<<10)
+	lines(t, source, "XADD void MAXLEN 0 * f v; XCFGSET void DELETE-EMPTY 1h")
+	r.run(0, `keys +2 `, from, "--scan", "--match=v*")
+	r.run(0, `equal +2 `, "verify", from, "--match=v*")
+	lines(t, r.target, "DEL void") // as its policy does before that of the source
+	r.run(0, `equal but for .* 1 +void`, "verify", from, "--match=void")
+	lines(t, source, "XADD void * f v")
+	r.run(12, `missing +1 +void`, "verify", from, "--match=void")
+
 	cluster.MustSend(t, source, "CONFIG", "SET", "keyspace-scope", "node")
 	r.run(0, `equal +3 `, "verify", from, "--match=[bct]*")
 }
