@@ -72,6 +72,7 @@ var (
 	lostByExport = map[string]loss{
 		"script":            lostScripts,
 		"policy":            {migrationPage, notExported, "a stream's retention"},
+		"delete-empty":      {migrationPage, notExported, "a stream's retention"},
 		"everything":        {migrationPage, notExported, "a stream's retention"},
 		"retries":           {migrationPage, notExported, "retry policies"},
 		"letters":           {migrationPage, notExported, "retry policies"},
