@@ -10,8 +10,9 @@ import (
 // words as _XRECALL. That answers the entries of the attempt which the consumer still owns. If there are none, it counts as a read
 // that has found nothing, the attempt never runs afterwards, and the router may make another.
 
-// withAttempts turns these calls of s into the client's XREADGROUP, in place. It returns the last recall of each attempt that has one.
-func withAttempts(s *Shard) map[string]*Call {
+// withAttempts turns these calls of s into the client's XREADGROUP, in place, and marks those whose replies no client has got. Of an
+// attempt with recalls, only the last recall can have answered the client, and only with entries.
+func withAttempts(s *Shard) {
 	lastRecall, read := map[string]*Call{}, map[string][][]string{}
 	for call := range s.calls {
 		if words := call.Commands[0]; len(words) > 2 && words[1] == "_ATTEMPT" {
@@ -28,28 +29,17 @@ func withAttempts(s *Shard) map[string]*Call {
 			call.Commands = commands
 		}
 	}
-	return lastRecall
-}
-
-// rehearse runs the log of s through a model of its own, and notes in place what became of its calls:
-//
-//   - It marks those whose replies no client has got. Of an attempt with recalls, only the last recall can have answered the
-//     client, and only with entries.
-//   - It removes those that did not run. A transaction that loses a condition behind a write is undone. That is so expensive that
-//     it ends its record, and the leader proposes the other calls again.
-func rehearse(s *Shard, lastRecall map[string]*Call) {
+	if len(lastRecall) == 0 {
+		return
+	}
 	var seen attempts
 	m := NewModel()
 	m.PeakMS = s.ClockMS
-	for n := range s.Log {
-		r := &s.Log[n]
-		m.advance(r.NowMS)
-		for i := 0; i < len(r.Calls); i++ {
+	for _, r := range s.Log {
+		m.NowMS = max(m.NowMS, r.NowMS)
+		for i := range r.Calls {
 			call := &r.Calls[i]
-			if lost, at := m.lostCondition(call.Commands); lost != nil {
-				if at > 0 { // a Player begins each transaction with a write
-					r.Calls = r.Calls[:i+1]
-				}
+			if m.lostCondition(call.Commands) != nil {
 				continue
 			}
 			for _, words := range call.Commands {

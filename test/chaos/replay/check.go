@@ -89,7 +89,7 @@ type read struct {
 // Check compares a shard's history with its log, and calls add for each problem.
 func Check(s *Shard, add func(format string, args ...any)) Counts {
 	s = withoutTries(s)
-	rehearse(s, withAttempts(s))
+	withAttempts(s)
 	c := &checker{s: s, add: add, model: NewModel(), writes: map[uint64][]*Op{}, refused: map[uint64][]*Op{}, found: map[*Op][]resp.Value{}}
 	calls := c.order()
 	c.bounds(calls)
@@ -244,7 +244,7 @@ func (c *checker) bounds(calls []*Op) {
 
 // do runs a call in the model. It returns the reply, and the indexes of the commands whose replies may show an entry that has ended.
 func (c *checker) do(call Call) (reply resp.Value, unsure []int, err error) {
-	if lost, _ := c.model.lostCondition(call.Commands); lost != nil {
+	if lost := c.model.lostCondition(call.Commands); lost != nil {
 		return *lost, nil, nil
 	}
 	var replies []resp.Value

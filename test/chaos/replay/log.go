@@ -36,7 +36,7 @@ type Call struct {
 	Multi    bool
 	Commands [][]string
 
-	// Check sets these; see withAttempts and rehearse.
+	// Check sets these; see withAttempts.
 	attempt string // of an XREADGROUP; may be empty
 	recalls bool   // it asks what that attempt has delivered
 	unheard bool   // its reply has reached no client

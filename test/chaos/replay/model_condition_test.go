@@ -8,32 +8,28 @@ import (
 	"millrace/test/chaos/client"
 )
 
-// In each case, session 1 loses a condition. The XADD of session 2 stands behind it in the same record, and again in the next one.
+// A transaction adds an entry and then loses a condition. The ID of the next entry shows whether the first one was kept.
 func TestLostConditionInLog(t *testing.T) {
-	add, lose, other := strings.Fields("XADD s * p s1.1"), strings.Fields("XADD s IFLAST 1-0 * p s1.1"), strings.Fields("XADD s * p s2.1")
-	first := strings.Fields("XADD s * p first")
+	first, next := strings.Fields("XADD s * p first"), strings.Fields("XADD s * p s1.2")
+	loser := [][]string{strings.Fields("XADD s * p s1.1"), strings.Fields("XADD s IFLAST 5-0 * p s1.1")}
 	wrongLast := resp.Err("WRONGLAST The last ID is 5-1. The command was not done.")
 	for _, c := range []struct {
-		name     string
-		commands [][]string
-		reply    resp.Value
-		problem  bool
+		name    string
+		reply   resp.Value
+		nextID  string
+		problem bool
 	}{
-		{"an undo ends the record", [][]string{add, lose}, wrongLast, false},
-		{"the other command is kept", [][]string{add, lose}, resp.Array(resp.BulkString("5-1"), wrongLast), true},
-		{"without an undo, the XADD runs twice", [][]string{lose, add}, resp.Err("WRONGLAST The last ID is 5-0. The command was not done."), true},
+		{"all is undone", wrongLast, "5-1", false},
+		{"the entry is kept", wrongLast, "5-2", true},
+		{"the reply announces the entry", resp.Array(resp.BulkString("5-1"), wrongLast), "5-1", true},
 	} {
-		again := Call{Commands: [][]string{other}}
 		s := Shard{
 			Setup: [][]string{first},
 			Ops: []Op{
-				{Session: 1, Commands: c.commands, Outcome: client.Replied, Reply: c.reply},
-				{Session: 2, Commands: again.Commands, Outcome: client.Replied, Reply: resp.BulkString("6-0")},
+				{Session: 1, Commands: loser, Outcome: client.Replied, Reply: c.reply},
+				{Session: 1, Commands: [][]string{next}, Outcome: client.Replied, Reply: resp.BulkString(c.nextID)},
 			},
-			Log: []Record{
-				{NowMS: 5, Calls: []Call{{Commands: [][]string{first}}, {Commands: c.commands, Multi: true}, again}},
-				{NowMS: 6, Calls: []Call{again}},
-			},
+			Log: []Record{{NowMS: 5, Calls: []Call{{Commands: [][]string{first}}, {Commands: loser, Multi: true}, {Commands: [][]string{next}}}}},
 		}
 		problem := false
 		Check(&s, func(string, ...any) { problem = true })

@@ -85,7 +85,7 @@ func TestModel(t *testing.T) {
 		compare := func(commands [][]string) (last []resp.Value) {
 			t.Helper()
 			last = srv.do(m.NowMS, commands)
-			if lost, _ := m.lostCondition(commands); lost != nil {
+			if lost := m.lostCondition(commands); lost != nil {
 				if len(last) != 1 || shown(AsSent(last[0])) != shown(*lost) {
 					t.Fatalf("seed %d: %q\nserver %v\nmodel  %s", seed, commands, last, shown(*lost))
 				}

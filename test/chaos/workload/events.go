@@ -88,9 +88,6 @@ func (l *eventLoad) race(ctx context.Context, id uint64) {
 func (l *eventLoad) commands(s *session, a *keyed.Append) (commands [][]string, first int) {
 	categories := l.categories[a.Aggregate]
 	place := s.rng.IntN(len(categories) + 1)
-	if l.load.Recorded > 0 {
-		place = 0 // a condition that fails behind a write ends its record, and the replay sees that only on its own streams
-	}
 	for _, stream := range slices.Insert(slices.Clone(categories), place, a.Aggregate) {
 		for _, payload := range a.Payloads {
 			commands = append(commands, []string{"XADD", stream, "*", keyField, a.Aggregate, "p", payload})
