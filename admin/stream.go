@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,6 +63,14 @@ func (e *Entry) Summary() string {
 	return strings.Join(pairs, " ")
 }
 
+// Bytes returns the size of the names and values of e.
+func (e *Entry) Bytes() (n int) {
+	for _, f := range e.Fields {
+		n += len(f[0]) + len(f[1])
+	}
+	return n
+}
+
 // Time returns the time in the ID, in UTC, or "-" if the ID is too large for one.
 func (e *Entry) Time() string {
 	first, _, _ := strings.Cut(e.ID, "-")
@@ -85,12 +91,6 @@ func (c *Conn) Range(key, from, to string, count int) ([]Entry, error) {
 func (c *Conn) Newest(key, from string, count int) ([]Entry, error) {
 	v, err := c.glance(nil, "XREVRANGE", key, from, "-", "COUNT", strconv.Itoa(count))
 	return each(v, entryOf), err
-}
-
-// Await returns up to BriefElems entries after an ID. It returns none if none comes within wait.
-func (c *Conn) Await(key, after string, wait time.Duration) ([]Entry, error) {
-	v, err := c.glance(nil, "XREAD", "COUNT", strconv.Itoa(BriefElems), "BLOCK", fmt.Sprint(wait.Milliseconds()), "STREAMS", key, after)
-	return each(at(at(v, 0), 1), entryOf), err
 }
 
 // Walk yields the entries from one bound of XRANGE to another, and reads page of them at a time. If back is set, it walks
@@ -125,7 +125,7 @@ func (c *Conn) Replay(key, from, to string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for count := firstReplayed; from != "("+maxID; {
 			v, err := c.Do("XRANGE", key, from, to, "COUNT", strconv.Itoa(count))
-			if count > 1 && Refused(err, "ERR", "TIERLOST") { // the reply is too large, or only its first entries can be read
+			if count > 1 && wantsFewer(err) {
 				count /= 2
 				continue
 			}
@@ -145,6 +145,10 @@ func (c *Conn) Replay(key, from, to string) iter.Seq2[Entry, error] {
 		}
 	}
 }
+
+// wantsFewer reports whether a read that has failed with err may succeed with a lower count: its reply is too large, or only its
+// first entries can be read.
+func wantsFewer(err error) bool { return Refused(err, "ERR", "TIERLOST") }
 
 const (
 	// firstReplayed is the number of entries in the first page of Replay.
@@ -283,16 +287,3 @@ func isUnset(name string, value resp.Value) bool {
 		return text == "NO" && name != "dead-letter" && name != "compact" // a stream or a field may be called NO
 	}
 }
-
-var idForm = regexp.MustCompile(`^\d+(-\d+)?$`)
-
-// CompareIDs orders two IDs. Anything else counts as 0-0.
-func CompareIDs(a, b string) int {
-	var x, y [2]uint64
-	_, _ = fmt.Sscanf(a, "%d-%d", &x[0], &x[1])
-	_, _ = fmt.Sscanf(b, "%d-%d", &y[0], &y[1])
-	return slices.Compare(x[:], y[:])
-}
-
-// IsID reports whether s has the form of an ID: 17-0, or 17.
-func IsID(s string) bool { return idForm.MatchString(s) }

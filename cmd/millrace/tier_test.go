@@ -119,6 +119,21 @@ func TestTierVerify(t *testing.T) {
 	}
 }
 
+// A filter finds cold entries. A tail that cannot read them says so, and shows the local matches.
+func TestFilterOfColdEntries(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	segment, away := n.segment(), filepath.Join(t.TempDir(), "segment")
+	const filter = " --timeout 1m --filter id_ms==2||id_ms==40"
+	must(t, os.Rename(segment, away))
+	n.want("stream tail s --count 1 -f %i"+filter, cli.ExitOK, `^40-0warning: the entries up to \S+ were not searched: TIERLOST`)
+	n.want("stream export s"+filter, cli.ExitDiffers, `TIERLOST`)
+	must(t, os.Rename(away, segment))
+	n.want("tier verify", cli.ExitOK)
+	n.want("stream tail s --count 2 -f %i,"+filter, cli.ExitOK, `^2-0,40-0,$`)
+	n.want("stream export s"+filter, cli.ExitOK, `^\{"id":"2-0".*\n\{"id":"40-0".*\n$`)
+}
+
 // No client reads the segment, so only verify can raise the problem.
 func TestTierVerifyRaisesProblem(t *testing.T) {
 	t.Parallel()

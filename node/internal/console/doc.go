@@ -5,5 +5,5 @@
 //
 // A page is a function in page_*.go that adds sections (view.go), and a line in menu.go; one template shows them all.
 // element.go reads keys other than streams, and package job knows the formats of job frameworks.
-// A change is a line in the table of actions.go. Everything works without JavaScript; static/console.js only keeps pages fresh, and copies.
+// A change is a line in the table of actions.go. Everything works without JavaScript; static/console.js only keeps pages fresh, continues searches, and copies.
 package console

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxSearched bounds the entries that a page reads to find those that match a filter.
+	// maxSearched bounds the entries that a page reads to find the dead letters of one group.
 	maxSearched = 900
 	// maxShownBytes of HTML end a list of large entries early.
 	maxShownBytes = 1 << 20
@@ -63,7 +63,7 @@ func rowOf(e *admin.Entry, most int) *entryRow {
 	v := entryValue(&shown, most)
 	return &entryRow{
 		Time: strings.TrimSuffix(strings.Replace(e.Time(), "T", " ", 1), "Z"), ID: e.ID, Preview: v.preview(), Tree: v.tree(), Cut: e.Cut,
-		Size: admin.Counted(int64(len(e.Fields)), "field") + ", " + admin.Size(uint64(entryBytes(e))),
+		Size: admin.Counted(int64(len(e.Fields)), "field") + ", " + admin.Size(uint64(e.Bytes())),
 	}
 }
 
@@ -84,13 +84,6 @@ func wholeRunes(t admin.Text) admin.Text {
 		}
 	}
 	return t
-}
-
-func entryBytes(e *admin.Entry) (n int) {
-	for _, f := range e.Fields {
-		n += len(f[0]) + len(f[1])
-	}
-	return n
 }
 
 func downloadLink(key, id string) link {
@@ -160,7 +153,7 @@ func entryPage(v *view) error {
 	v.Title, v.Above = admin.Text(id).String(), []link{aboveStream, streamLink(key)}
 	v.conn.Brief = false
 	found, err := v.conn.Range(key, id, id, 1)
-	if err == nil && len(found) > 0 && (entryBytes(&found[0]) > maxEntryBytes || len(found[0].Fields) > maxEntryFields) {
+	if err == nil && len(found) > 0 && (found[0].Bytes() > maxEntryBytes || len(found[0].Fields) > maxEntryFields) {
 		v.conn.Brief = true
 		found, err = v.conn.Range(key, id, id, 1)
 	}

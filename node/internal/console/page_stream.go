@@ -3,9 +3,6 @@ package console
 import (
 	"cmp"
 	"errors"
-	"slices"
-	"strings"
-	"time"
 
 	"millrace/admin"
 )
@@ -39,13 +36,18 @@ func streamPage(v *view) error {
 	}
 	v.streamTabs(key)
 	v.Actions = append([]link{{Text: "Export", Href: href("export", "key", key)}}, v.offer(args{"key": key}, "produce", "trim", "delete-stream")...)
-	var entries *section
 	var column partitionColumn
 	if p := info.Partitioning; p != nil {
 		column = newPartitionColumn(p.Cut)
 	}
+	list := browser{v, &section{ID: "entries", Head: column.head(), Empty: "No entries were found."}, key, &info, column}
+	if v.continuesSearch() {
+		v.add(list.s)
+		list.fill()
+		return nil
+	}
 	if !v.poll {
-		entries = v.add(&section{ID: "entries", Head: column.head(), Empty: "No entries were found."})
+		v.add(list.s)
 	}
 	v.add(&section{ID: "info", Side: true, Live: true, Facts: append([]admin.Fact{
 		{Label: "Entries", Value: admin.Number(info.Entries)}, {Label: "Ever added", Value: admin.Number(info.Added)},
@@ -65,8 +67,8 @@ func streamPage(v *view) error {
 	if info.Partitioning != nil {
 		v.partitions(info.Partitioning, nil)
 	}
-	if entries != nil { // last, because cold entries may use up the time of the page
-		v.browse(entries, key, column)
+	if !v.poll { // last, because cold entries may use up the time of the page
+		list.fill()
 	}
 	return nil
 }
@@ -102,55 +104,6 @@ func (v *view) change(a args, action string) []link {
 		links[i].Text = "Change"
 	}
 	return links
-}
-
-// browse fills s with entries, the newest first. It reads with XREVRANGE, so that no group notices.
-func (v *view) browse(s *section, key string, column partitionColumn) {
-	s.Form = v.search("Show",
-		input{Name: "key", Type: "hidden"},
-		input{Name: "filter", Label: "With a text", Placeholder: "status=paid", Type: "search"},
-		input{Name: "until", Label: "Up to", Placeholder: "an ID, a time, or 15m"})
-	until, filter := "+", v.param("filter")
-	if place := v.param("until"); place != "" {
-		var err error
-		if until, err = v.conn.PlaceIn(key, place, time.Now()); s.failed(err) {
-			return
-		}
-		s.Links = []link{{Text: "Newest", Href: v.here("until", "")}}
-	}
-	v.entryRows(s, key, until, "until", func(e *admin.Entry) *entryRow {
-		if !matches(e, filter) {
-			if e.Cut && s.Notes == nil {
-				s.warn("Of large entries, only the beginning was searched.")
-			}
-			return nil
-		}
-		row := newEntryRow(key, e, column.cells(e)...)
-		row.Tools = append(row.Tools, v.offer(args{"key": key, "id": e.ID}, "delete-entry")...)
-		return row
-	})
-}
-
-// matches reports whether filter is a part of the fields of e, written as name=value. Such a filter also finds a
-// member of JSON in a field: status=paid finds {"status": "paid"}.
-func matches(e *admin.Entry, filter string) bool {
-	if filter == "" || strings.Contains(e.Summary(), filter) {
-		return true
-	}
-	name, want, pair := strings.Cut(filter, "=")
-	if !pair {
-		return slices.ContainsFunc(e.Fields, func(f [2]admin.Text) bool { return strings.Contains(string(f[1]), filter) })
-	}
-	key := quote(name)
-	var named admin.Entry // only these fields are worth parsing
-	for _, f := range e.Fields {
-		isNamed := string(f[0]) == name || f[0].String() == name
-		if isNamed || strings.Contains(string(f[1]), key) {
-			named.Fields = append(named.Fields, f)
-		}
-	}
-	root := entryValue(&named, pageValues)
-	return root.has(key, want)
 }
 
 // export sends a small stream, or one entry, as JSON lines.

@@ -96,7 +96,8 @@ const textSkipped = "Entries are left out here, because more than 200 came in a 
 // following returns the next entries after an ID, the oldest first. If more wait than a tail sends at once, it skips
 // to the newest ones. Otherwise the tail of a busy stream would fall ever further behind, and still look live.
 func (v *view) following(key, after string) (entries []admin.Entry, skipped bool, err error) {
-	entries, err = v.conn.Await(key, after, tailWait)
+	batch, err := v.conn.Await(key, after, "", tailWait)
+	entries = batch.Entries
 	if err != nil || len(entries) < admin.BriefElems {
 		return entries, false, err
 	}

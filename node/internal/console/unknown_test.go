@@ -82,7 +82,7 @@ func TestLegendsOfAnEmptiedList(t *testing.T) {
 		}
 		return resp.BulkString(`{"step_seconds":10,"nodes":{"a":{"added":[5],"age":[66]}}}`)
 	}
-	if page := request(node, "GET", "list?key=q", "").Body.String(); !strings.Contains(page, ">age <") || !strings.Contains(page, ">added <") || strings.Contains(page, "77") {
+	if page := request(node, "GET", "list?key=q", "").Body.String(); !strings.Contains(page, ">age <") || !strings.Contains(page, ">added <") || strings.Contains(page, "77 s") {
 		t.Error(page)
 	}
 }

@@ -52,9 +52,10 @@ type section struct {
 	Head      []heading // of Rows or of Entries
 	Rows      [][]cell
 	Entries   []*entryRow
-	Elements  bool   // the Entries are elements of a key
-	Empty     string // stands for a table without rows
-	Tail      string // address of events with further entries
+	Elements  bool         // the Entries are elements of a key
+	Empty     string       // stands for a table without rows
+	Tail      string       // address of events with further entries
+	Search    *searchState // nil unless a search for further entries is unfinished
 	Links     []link
 }
 

@@ -100,28 +100,31 @@ func printEntry(o *cli.Operator, w io.Writer, e *admin.Entry, format string) err
 
 func streamTailCommand() *cobra.Command {
 	var o cli.Operator
-	var from, format string
+	var from, format, filter string
 	count := 0
 	cmd := o.Endless(o.Lasting("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *cli.Invocation) error {
-		after, err := tailStart(in, from)
-		if err != nil {
+		if err := checkFilter(in, filter); err != nil {
+			return err
+		}
+		batch, err := tailStart(in, from, filter)
+		if err != nil && in.Cmd.Context().Err() == nil {
 			return err
 		}
 		warnIfMissing(in, in.Args[0])
-		shown := 0
+		shown, after := 0, ""
 		for err == nil {
-			var entries []admin.Entry
-			entries, err = in.Await(in.Args[0], after, 5*time.Second)
+			for _, e := range batch.Entries {
+				shown++
+				if err := printEntry(&o, in.Out, &e, format); err != nil || shown == count {
+					return err
+				}
+			}
+			after = cmp.Or(batch.Reached, after)
+			batch, err = in.Await(in.Args[0], after, filter, 5*time.Second)
 			if admin.Refused(err, "CLUSTERDOWN", "TRYAGAIN") && in.Ctx.Err() == nil {
 				in.Cmd.PrintErrln("waiting:", err)
 				tick.Sleep(in.Ctx, time.Second)
 				err = nil
-			}
-			for _, e := range entries {
-				after, shown = e.ID, shown+1
-				if err := printEntry(&o, in.Out, &e, format); err != nil || shown == count {
-					return err
-				}
 			}
 		}
 		if in.Cmd.Context().Err() != nil {
@@ -135,6 +138,7 @@ func streamTailCommand() *cobra.Command {
 	cmd.Flags().StringVar(&from, "from", "", "begin after this `place`: start, end, an ID, a time, or an age such as 15m")
 	cmd.Flags().StringVarP(&format, "format", "f", defaultFormat, "`text` for each entry: %i is its ID, %t its time, %f all fields, %{name} one value")
 	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of entries")
+	filterFlag(cmd, &filter)
 	return cmd
 }
 
@@ -150,9 +154,24 @@ func warnIfMissing(in *cli.Invocation, name string) {
 	in.Cmd.PrintErrf("waiting: there is no stream %v yet%s\n", admin.Text(name), hint)
 }
 
-// tailStart returns the ID after which a tail begins.
-func tailStart(in *cli.Invocation, from string) (string, error) {
-	back, relative := map[string]int{"": 10, "end": 0}[from]
+// tailEntries older entries begin a tail without --from.
+const tailEntries = 10
+
+// tailStart returns the entries with which a tail begins, and the ID after which it reads on.
+func tailStart(in *cli.Invocation, from, filter string) (b admin.Batch, err error) {
+	if from != "" || filter == "" {
+		b.Reached, err = tailPlace(in, from)
+		return b, err
+	}
+	if b.Reached, err = tailPlace(in, "end"); err == nil {
+		b.Entries, err = lastMatches(in, b.Reached, filter, tailEntries)
+	}
+	return b, err
+}
+
+// tailPlace returns the ID that the --from of a tail names.
+func tailPlace(in *cli.Invocation, from string) (string, error) {
+	back, relative := map[string]int{"": tailEntries, "end": 0}[from]
 	if !relative {
 		return placeFlag(in, from)
 	}
@@ -181,8 +200,11 @@ func placeFlag(in *cli.Invocation, from string) (string, error) {
 
 func streamExportCommand() *cobra.Command {
 	var o cli.Operator
-	from := ""
+	var from, filter string
 	cmd := o.Endless(o.Lasting("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *cli.Invocation) error {
+		if err := checkFilter(in, filter); err != nil {
+			return err
+		}
 		s, err := in.Stream(in.Args[0])
 		after, bad := placeFlag(in, from)
 		if err = cmp.Or(bad, err); err != nil {
@@ -190,12 +212,21 @@ func streamExportCommand() *cobra.Command {
 		}
 		out, p, done := bufio.NewWriterSize(in.Out, 64<<10), cli.NewProgress(), uint64(0)
 		defer p.End()
+		showsProgress := p.TTY && !cli.IsScreen(in.Out)
+		entries := in.Replay(in.Args[0], "("+after, s.LastID)
+		if filter != "" {
+			entries = in.ReplayMatches(in.Args[0], after, s.LastID, filter, func(reached string) {
+				if showsProgress {
+					p.Line("%s %d entries", cli.Bar(uint64(admin.PercentAt(s.FirstID, reached, s.LastID)), 100), done)
+				}
+			})
+		}
 		err = rows.WriteExport(out, func(yield func(admin.Entry, error) bool) {
-			for e, err := range in.Replay(in.Args[0], "("+after, s.LastID) {
+			for e, err := range entries {
 				if !yield(e, err) {
 					return
 				}
-				if done++; done%5000 == 0 && p.TTY && !cli.IsScreen(in.Out) {
+				if done++; done%5000 == 0 && showsProgress && filter == "" {
 					p.Line("%s %d entries", cli.Bar(done, max(uint64(s.Entries), done)), done)
 				}
 			}
@@ -203,5 +234,6 @@ func streamExportCommand() *cobra.Command {
 		return errors.Join(err, out.Flush())
 	}))
 	cmd.Flags().StringVar(&from, "from", "start", "begin after this `place`: start, an ID, a time, or an age such as 15m")
+	filterFlag(cmd, &filter)
 	return cmd
 }

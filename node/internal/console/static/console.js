@@ -1,4 +1,4 @@
-// Keeps pages fresh, and copies entries. Every page and action also works without this script.
+// Keeps pages fresh, continues searches, and copies entries. Every page and action also works without this script.
 "use strict";
 
 const pollMS = 2000;
@@ -78,6 +78,69 @@ function tail(rows) {
   addEventListener("pagehide", () => events.close());
 }
 
+// search follows the link of an unfinished search again and again, and adds the rows to the list. The link changes only together
+// with the rows, so a request that fails or is stopped can be repeated.
+function search(bar) {
+  const part = bar.parentElement;
+  const rows = part.querySelector(".entries > :last-child");
+  const [progress, text, link, button] = bar.children;
+  const trouble = document.getElementById("trouble");
+  let running = null;
+
+  // step returns what to do next.
+  async function step(signal) {
+    const headers = { "Millrace-Poll": "1", "Millrace-Search": rows.children.length };
+    const answer = await fetch(link.href, { headers, signal: AbortSignal.any([signal, AbortSignal.timeout(15000)]) });
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const fresh = page.getElementById(part.id);
+    signal.throwIfAborted();
+    if (!fresh) {
+      trouble.textContent = answer.redirected ? "The session has ended. Reload the page to log in." : (page.getElementById("error")?.textContent ?? answer.statusText);
+      return answer.status >= 500 ? "retry" : "halt";
+    }
+    rows.append(...fresh.querySelectorAll(".entry"));
+    for (const note of fresh.querySelectorAll(":scope > .note:not(#trouble)")) {
+      if (![...part.children].some((old) => old.isEqualNode(note))) trouble.before(note);
+    }
+    const next = fresh.querySelector("[data-search]");
+    if (!next) return finish(fresh);
+    progress.value = next.querySelector("progress").value;
+    text.textContent = next.querySelector("span").textContent;
+    link.href = next.querySelector("a").href;
+    trouble.textContent = page.getElementById("trouble").textContent;
+    return next.dataset.search;
+  }
+
+  function finish(fresh) {
+    for (const old of [trouble, ...part.querySelectorAll(":scope > .links")]) old.remove();
+    if (!rows.children.length) rows.parentElement.replaceWith(...fresh.querySelectorAll(".empty"));
+    part.append(...fresh.querySelectorAll(":scope > .links"));
+    return "halt";
+  }
+
+  async function run(next) {
+    const { signal } = (running = new AbortController());
+    button.textContent = "Stop";
+    while (next !== "halt" && !signal.aborted) {
+      if (next === "retry") await new Promise((wake) => setTimeout(wake, pollMS));
+      next = await step(signal).catch(() => {
+        if (!signal.aborted) trouble.textContent = "The search waits, because its node does not answer.";
+        return "retry";
+      });
+    }
+    if (!signal.aborted) stop();
+  }
+
+  function stop() {
+    running.abort();
+    button.textContent = link.textContent;
+  }
+
+  button.hidden = false;
+  button.addEventListener("click", () => (running.signal.aborted ? run("on") : stop()));
+  run(bar.dataset.search);
+}
+
 // copy puts a text on the clipboard, and reports whether it could. Browsers offer navigator.clipboard only with TLS or on localhost.
 async function copy(text) {
   if (await navigator.clipboard?.writeText(text).then(() => true, () => false)) return true;
@@ -128,6 +191,8 @@ if (document.querySelector("[data-live], [data-tail]")) {
   if (rows) tail(rows);
   else setTimeout(poll, pollMS);
 }
+
+document.querySelectorAll("[data-search]").forEach(search);
 
 addEventListener("keydown", (e) => {
   if (e.target.matches("input, select, textarea") || e.ctrlKey || e.metaKey || e.altKey) return;
