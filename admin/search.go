@@ -19,7 +19,8 @@ const FilterExample = `f.status == "paid"`
 
 // CheckFilter returns an error if the node would refuse to read the stream at key with a filter. It reads no entry.
 func (c *Conn) CheckFilter(key, filter string) error {
-	_, err := c.Do("XREAD", "FILTER", filter, "STREAMS", key, maxID)
+	after := parseID(maxID).before() // a partitioned stream answers a read after maxID without a look at the filter
+	_, err := c.Do("XREAD", "FILTER", filter, "STREAMS", key, after.String())
 	if BadFilter(err) {
 		return fmt.Errorf("%w. An example of a filter is %s", err, FilterExample)
 	}

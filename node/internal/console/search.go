@@ -52,7 +52,9 @@ func (b *browser) fill() {
 		if until, err = v.conn.PlaceIn(b.key, place, time.Now()); s.failed(err) {
 			return
 		}
-		s.Links = []link{{Text: "Newest", Href: v.here("until", "")}}
+		if !v.continuesSearch() {
+			s.Links = []link{{Text: "Newest", Href: v.here("until", "")}}
+		}
 	}
 	if filter != "" {
 		s.Empty = "No entries were found. The filter also passes over an entry on which it fails, as int(f.total) does on 2.50."

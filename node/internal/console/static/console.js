@@ -112,9 +112,12 @@ function search(bar) {
   }
 
   function finish(fresh) {
-    for (const old of [trouble, ...part.querySelectorAll(":scope > .links")]) old.remove();
+    trouble.remove();
+    bar.remove();
     if (!rows.children.length) rows.parentElement.replaceWith(...fresh.querySelectorAll(".empty"));
-    part.append(...fresh.querySelectorAll(":scope > .links"));
+    const [links, older] = [part, fresh].map((p) => p.querySelector(":scope > .links"));
+    if (links && older) links.append(...older.children);
+    else if (older) part.append(older);
     return "halt";
   }
 
