@@ -39,7 +39,9 @@ func (db *DB) useBlobs(p *pebble.Options) {
 	p.EventListener.BlobFileRewriteEnd = func(i pebble.BlobFileRewriteInfo) {
 		if i.Err != nil { // Pebble reports it nowhere else
 			db.background(i.Err)
+			return
 		}
+		db.rewrittenBlobBytes.Add(i.Input.Size)
 	}
 }
 

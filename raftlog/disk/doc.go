@@ -15,4 +15,6 @@
 //
 // After [DB.SeparateValues], large values are kept in blob files. A failed read of one
 // ends in Fatal too, so that no caller sees a value that could not be fetched.
+//
+// [DB.Vacuum] forces deleted keys and values out of all files.
 package disk

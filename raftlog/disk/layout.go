@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // layout lists the files of a database at one moment.
 type layout struct {
 	levels    [][]table // the levels that have tables, from the top; all but level 0 are in the order of keys
 	blobs     []blobFile
-	uncounted bool // Pebble has yet to count the keys of a table
+	uncounted bool          // Pebble has yet to count the keys of a table
+	nextSeq   pebble.SeqNum // above the numbers of all writes in the tables
 }
 
 type table struct {
@@ -30,6 +33,7 @@ type blobFile struct {
 	fileBytes  uint64
 	valueBytes uint64 // before compression
 	liveBytes  uint64 // the part of valueBytes that tables refer to
+	id         uint64 // stays when the file is rewritten
 }
 
 // span is the keys in [lo, hi).
@@ -101,6 +105,7 @@ func (db *DB) withLayout(f func(*layout) error) error {
 			for _, ref := range m.BlobReferences {
 				live[uint64(ref.FileID)] += ref.ValueSize
 			}
+			l.nextSeq = max(l.nextSeq, m.LargestSeqNum+1)
 			level = append(level, t)
 		}
 		if level != nil {
@@ -109,7 +114,7 @@ func (db *DB) withLayout(f func(*layout) error) error {
 	}
 	for m := range v.BlobFiles.All() {
 		p := m.Physical
-		l.blobs = append(l.blobs, blobFile{p.FileNum.String() + blobSuffix, p.Size, p.ValueSize, min(p.ValueSize, live[uint64(m.FileID)])})
+		l.blobs = append(l.blobs, blobFile{p.FileNum.String() + blobSuffix, p.Size, p.ValueSize, min(p.ValueSize, live[uint64(m.FileID)]), uint64(m.FileID)})
 	}
 	return errors.Join(f(&l), it.Close())
 }

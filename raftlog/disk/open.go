@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -42,6 +43,11 @@ type DB struct {
 	rewrites      atomic.Int64 // blob files that Pebble may still rewrite
 	flushed       flushMeter   // for the reclaimer
 	stopReclaimer func()       // nil without a reclaimer
+
+	compacting         sync.Mutex           // held by the reclaimer or a vacuum, from the choice of spans until they are compacted
+	fence              atomic.Pointer[span] // see useFence; nil unless a vacuum compacts
+	freshWALs          atomic.Bool          // a vacuum is replacing the files of the WALs
+	rewrittenBlobBytes atomic.Uint64        // of the blob files that were replaced since Open
 
 	// Flusher forces flushes. It is nil unless the database is written without a WAL.
 	Flusher  *Flusher
@@ -106,7 +112,7 @@ func open(dir string, o Options) (_ *DB, err error) {
 // watch wraps o.FS, so that failures of the WAL go to db.Fail, and slow operations to
 // o.Events.Slow.
 func (db *DB) watch(o Options) vfs.FS {
-	var fs vfs.FS = &walFS{FS: tableFS{markerFS{o.FS}}, armed: &db.armed, fail: db.Fail, fill: o.Synced}
+	var fs vfs.FS = &walFS{FS: tableFS{markerFS{o.FS}}, armed: &db.armed, fail: db.Fail, fill: o.Synced, fresh: &db.freshWALs}
 	if slow := o.Events.Slow; slow != nil {
 		fs, db.slow = vfs.WithDiskHealthChecks(fs, o.SlowAfter, nil, func(i vfs.DiskSlowInfo) {
 			slow(fmt.Sprintf("%s %s", i.OpType, o.FS.PathBase(i.Path)), i.Duration)
@@ -120,6 +126,7 @@ func (db *DB) openPebble(o Options, format pebble.FormatMajorVersion) (err error
 	opts := o.pebbleOptions(db.Fail, db.retries)
 	opts.Lock = db.lock
 	db.useBlobs(opts)
+	db.useFence(opts)
 	logFlush := opts.EventListener.FlushEnd
 	opts.EventListener.FlushEnd = func(i pebble.FlushInfo) {
 		logFlush(i)

@@ -90,7 +90,7 @@ func (r *reclaimer) round(ctx context.Context) error {
 	}
 	if m.Flush.Count == r.flushes && m.Snapshots.EarliestSeqNum != r.flushed {
 		r.flushed = m.Snapshots.EarliestSeqNum
-		if err := r.flush(ctx); err != nil {
+		if err := r.db.flush(ctx); err != nil {
 			return err
 		}
 	}
@@ -102,8 +102,8 @@ func (r *reclaimer) round(ctx context.Context) error {
 }
 
 // flush is Pebble's Flush, but does not outlast ctx on a full disk.
-func (r *reclaimer) flush(ctx context.Context) error {
-	flushed, err := r.db.AsyncFlush()
+func (db *DB) flush(ctx context.Context) error {
+	flushed, err := db.AsyncFlush()
 	if err != nil {
 		return err
 	}
@@ -116,6 +116,8 @@ func (r *reclaimer) flush(ctx context.Context) error {
 }
 
 func (r *reclaimer) compact(ctx context.Context) error {
+	r.db.compacting.Lock()
+	defer r.db.compacting.Unlock()
 	var spans []span
 	err := r.db.withLayout(func(l *layout) error {
 		dead, err := r.survey(ctx, l)
@@ -187,5 +189,5 @@ func (r *reclaimer) rewrite(ctx context.Context) error {
 	if r.db.rewrites.Store(files); files == 0 || err != nil {
 		return err
 	}
-	return r.flush(ctx) // Pebble looks for work only at the end of a flush or a compaction
+	return r.db.flush(ctx) // Pebble looks for work only at the end of a flush or a compaction
 }

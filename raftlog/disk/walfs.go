@@ -23,7 +23,8 @@ type walFS struct {
 	vfs.FS
 	armed *atomic.Bool
 	fail  func(error)
-	fill  bool // Options.Synced
+	fill  bool         // Options.Synced
+	fresh *atomic.Bool // while it is set, a WAL gets a new file, because a reused one keeps old writes behind its end
 }
 
 func isWAL(name string) bool { return strings.HasSuffix(name, ".log") }
@@ -60,6 +61,12 @@ func (w *walFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 }
 
 func (w *walFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if w.fresh.Load() {
+		if err := w.check("remove", from, w.FS.Remove(from)); err != nil {
+			return nil, err
+		}
+		return w.Create(to, c)
+	}
 	f, err := w.FS.ReuseForWrite(from, to, c)
 	return w.wrap("reuse", to, f, err)
 }

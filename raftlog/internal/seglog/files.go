@@ -60,6 +60,8 @@ type files struct {
 	mu       sync.Mutex
 	segments map[uint64]*segment // guarded by mu
 	spares   []spare             // oldest first; guarded by mu
+	// firstSpare is the lowest number of a segment whose file may be recycled; guarded by mu. A vacuum raises it.
+	firstSpare uint64
 }
 
 func (f *files) path(number uint64) string { return f.fs.PathJoin(f.dir, fileName(number)) }
@@ -142,11 +144,18 @@ func (f *files) removeSpares(expired func(spare) bool) error {
 	}
 }
 
+// recycleFrom makes retire remove the files of all segments below a number.
+func (f *files) recycleFrom(number uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.firstSpare = number
+}
+
 // retire keeps the file of a segment that is no longer listed as a spare, or removes it.
 func (f *files) retire(s *segment, recycle bool, now time.Time) error {
 	f.mu.Lock()
 	delete(f.segments, s.number)
-	if recycle = recycle && len(f.spares) < maxSpares; recycle {
+	if recycle = recycle && len(f.spares) < maxSpares && s.number >= f.firstSpare; recycle {
 		f.spares = append(f.spares, spare{s.number, s.size, now})
 	}
 	f.mu.Unlock()
