@@ -63,7 +63,7 @@ func newAdmin(sh *shared, p *proposer, news *announcer, r *reporter) *admin {
 }
 
 // accept takes an Admin call, or returns why it is refused. The calls are STATUS, PROGRESS,
-// MIDDLE, RESETTIME, ADDNONVOTER id index, ADDVOTER id index, REMOVE id index, TRANSFER id and SPLIT slot index heir. index is that
+// MIDDLE, BARRIER, RESETTIME, ADDNONVOTER id index, ADDVOTER id index, REMOVE id index, TRANSFER id and SPLIT slot index heir. index is that
 // of the configuration that the change is meant for; 0 stands for any.
 func (a *admin) accept(c *call.Call) error {
 	term := a.leads()
@@ -103,7 +103,7 @@ func (a *admin) end() {
 func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value, error) {
 	argv := c.Cmds[0]
 	name := strings.ToUpper(string(argv[0]))
-	words := map[string]int{"STATUS": 1, "PROGRESS": 1, "MIDDLE": 1, "RESETTIME": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2, "SPLIT": 4}
+	words := map[string]int{"STATUS": 1, "PROGRESS": 1, "MIDDLE": 1, "BARRIER": 1, "RESETTIME": 1, "ADDNONVOTER": 3, "ADDVOTER": 3, "REMOVE": 3, "TRANSFER": 2, "SPLIT": 4}
 	switch n, ok := words[name]; {
 	case !ok:
 		return resp.Err("ERR unknown shard request"), nil
@@ -133,6 +133,10 @@ func (a *admin) run(ctx context.Context, term uint64, c *call.Call) (resp.Value,
 			return resp.Value{}, err
 		}
 		return resp.Bulk(b), nil
+	case "BARRIER":
+		if index, err = a.barrier(ctx, term); err == nil {
+			return resp.Int(int64(index)), nil
+		}
 	case "RESETTIME":
 		err = a.resetTime(ctx, term)
 	case "ADDNONVOTER":

@@ -86,6 +86,7 @@
 //	raft_snapshot.go   Raft's snapshots: each only notes an index, until one is sent; raft_sending.go follows that one on its way
 //	raft_incoming.go   accepts a snapshot if copyroom.go has room for it, or drops the outdated state first
 //	raft_retain.go     decides which records the log holds for other replicas, and raft_held.go holds them
+//	raft_shed.go       deletes the records from before a vacuum
 //	raft_setbacks.go   remembers which followers are copied again, or have no room
 //	raft_hclog.go      passes Raft's log lines on
 //

@@ -203,15 +203,19 @@ func (r *retention) pin(index uint64) (unpin func()) {
 	}
 }
 
-// reviewLog asks the other replicas how far they are, and deletes the held records that nobody needs any more. It does so
-// in a goroutine of its own, and one at a time.
+// reviewLog asks the other replicas how far they are, and deletes the held records that nobody needs any more.
 func (s *supervisor) reviewLog(inst *instance) {
+	s.reviewWith(inst, func() error { return s.review(inst.ctx, inst.log) })
+}
+
+// reviewWith runs review in a goroutine of its own, unless another review is under way.
+func (s *supervisor) reviewWith(inst *instance, review func() error) {
 	if !inst.reviewing.CompareAndSwap(false, true) {
 		return
 	}
 	inst.bg.Go(func() {
 		defer inst.reviewing.Store(false)
-		if err := s.review(inst.ctx, inst.log); err != nil {
+		if err := review(); err != nil {
 			s.cfg.Logger.Warn("held records were not deleted", "shard", s.cfg.ID, "error", err)
 		}
 	})

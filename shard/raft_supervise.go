@@ -369,6 +369,7 @@ func (s *supervisor) examine(inst *instance) (cause, bool) {
 	if (inst.log.full() || inst.log.quiet()) && s.over.Load() == nil {
 		s.takeSnapshot(inst)
 	}
+	s.shed(inst)
 	if inst.log.wantsReview() {
 		s.reviewLog(inst)
 	}
