@@ -57,7 +57,7 @@ func (sh *shared) flushedIndex() (index uint64, err error) {
 
 // awaitFlush returns once the state is on disk up to index, which is applied. Under load a memtable fills soon, so
 // it first waits for the flush that Pebble makes anyway. It forces one after Timing.FlushWait, when the log has grown
-// by its bound once more, when the disk is nearly full, and when the Raft instance ends.
+// by its bound once more, when the disk is nearly full, when a vacuum waits, and when the Raft instance ends.
 func (s *snapshotStore) awaitFlush(index uint64) error {
 	poll := time.NewTicker(flushPoll)
 	defer poll.Stop()
@@ -69,7 +69,8 @@ func (s *snapshotStore) awaitFlush(index uint64) error {
 			return err
 		}
 		r, b := s.log.size()
-		if s.watch.now() >= until || r >= records+s.cfg.Limits.LogRecords || b >= size+s.cfg.Limits.LogBytes || s.cfg.Scarce() {
+		vacuumWaits := s.orders.shedBefore.Load() > flushed
+		if vacuumWaits || s.watch.now() >= until || r >= records+s.cfg.Limits.LogRecords || b >= size+s.cfg.Limits.LogBytes || s.cfg.Scarce() {
 			return s.forceFlush(poll.C)
 		}
 		select {
