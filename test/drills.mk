@@ -35,7 +35,7 @@ rehearse: ## Decommission, restart and lose nodes, and split shards, under load;
 
 REHEARSE = -count=1 -v -timeout 2h -parallel 3 -rehearse-mib=$(or $(MIB),1024) -rehearse-silence=$(or $(SILENCE),90s)
 
-large: build ## Restart, replace, add, split, trim, back up and restore with a large shard under writes; prints the costs (SIZE=5GiB, STREAMS=20000, RATE=8MB, DIR, ARGS=-keep-going)
+large: build ## Vacuum, restart, replace, add, split, trim, back up and restore with a large shard under writes; prints the costs (SIZE=5GiB, STREAMS=20000, RATE=8MB, DIR, ARGS=-keep-going)
 	$(GO) build -buildvcs=false -o bin/large ./test/large
 	bin/large -size $(or $(SIZE),5GiB) -streams $(or $(STREAMS),20000) -rate $(or $(RATE),8MB) $(if $(DIR),-dir $(DIR)) $(ARGS)
 

@@ -9,6 +9,7 @@
 //   - A node that was away for a minute receives at most twice the bytes that it missed, apart from new writes.
 //   - A new node gets each shard copied at most once.
 //   - The disk of the sender grows by less than 5 % of the shard, apart from the log and from new writes.
+//   - A vacuum after one XDEL replaces at most a tenth of the store, and at most doubles the p99 of writes.
 //   - One XTRIM removes all that it is asked to remove.
 //
 // With -keep-going, it goes on after a missed bound, and lists them all at its end.

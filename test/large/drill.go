@@ -61,13 +61,18 @@ func (d *drill) run(ctx context.Context) error {
 	err := d.steps(ctx, step{"fill large", d.fillLarge}, step{"fill small", d.fillSmall})
 	if err == nil {
 		err = d.underWrites(ctx,
-			step{"node1 stays away", d.stayAway}, step{"restart node2", d.restart(1)}, step{"restart node3", d.restart(2)},
+			step{"vacuum", d.vacuum}, step{"node1 stays away", d.stayAway}, step{"restart node2", d.restart(1)}, step{"restart node3", d.restart(2)},
 			step{"replace", d.replace}, step{"add", d.add}, step{"split", d.split}, step{"trim half", d.trim},
 			step{"backup 1", d.firstBackup}, step{"backup 2", d.secondBackup})
 	}
 	if err == nil {
 		err = d.steps(ctx, step{"compare", d.compareCluster}, step{"verify", d.verify},
 			step{"restore", d.restore}, step{"compare restored", d.compareRestored})
+	}
+	if errors.Is(err, errLastStep) {
+		err = nil
+	} else if err == nil && d.until != "" {
+		err = fmt.Errorf("-until: no step is called %q", d.until)
 	}
 	say("%v in %v", d.ledger, time.Since(began).Round(time.Second))
 	if len(d.missed) > 0 {
@@ -91,6 +96,8 @@ func (d *drill) underWrites(ctx context.Context, steps ...step) error {
 
 func (d *drill) load() load { return load{d.ledger, &d.op.addrs} }
 
+var errLastStep = errors.New("the step of -until is done")
+
 // steps runs steps until one fails.
 func (d *drill) steps(ctx context.Context, steps ...step) error {
 	for _, s := range steps {
@@ -99,6 +106,9 @@ func (d *drill) steps(ctx context.Context, steps ...step) error {
 		}
 		if len(d.missed) > 0 && !d.keepGoing {
 			return errors.New("a bound was missed; ARGS=-keep-going goes on after that")
+		}
+		if s.name == d.until {
+			return errLastStep
 		}
 	}
 	return nil

@@ -114,6 +114,17 @@ func (l *ledger) beginBackup() {
 	l.backupBegun = true
 }
 
+// deleteOne returns the ID of an entry in the middle of the large stream. From now on, that entry must not exist.
+func (l *ledger) deleteOne() check.ID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := &l.streams[large]
+	serial := len(h.ids) / 2
+	serial += max(0, slices.Index(h.outcomes[serial:], acked))
+	h.outcomes[serial] = refused
+	return h.ids[serial]
+}
+
 // trimHalf returns the ID of a write in the middle of the large stream. From now on, no entry below that ID may exist.
 // The number of these entries lies between least and most, because writes in doubt may be among them.
 func (l *ledger) trimHalf() (minID check.ID, least, most int64) {

@@ -27,6 +27,7 @@ type options struct {
 	bin       string
 	dir       string // the drill makes its own directory below it
 	keepGoing bool
+	until     string // the name of the last step; empty: all run
 }
 
 func main() {
@@ -51,6 +52,7 @@ func parse(args []string) (o options, err error) {
 	fs.StringVar(&o.bin, "bin", "bin/millrace", "the server and its tools")
 	fs.StringVar(&o.dir, "dir", os.TempDir(), "directory on the disk that takes the data")
 	fs.BoolVar(&o.keepGoing, "keep-going", false, "go on after a missed bound, and list all of them at the end")
+	fs.StringVar(&o.until, "until", "", "end after the step with this name")
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
