@@ -55,6 +55,7 @@ nav:
       - how-to/tls.md
       - how-to/cluster-secret.md
       - how-to/encryption.md
+      - how-to/erasure.md
       - how-to/monitoring.md
       - how-to/upgrade.md
       - how-to/nodes.md

@@ -122,6 +122,8 @@ type Config struct {
 	// DeadAfter is how long a node must be silent before other nodes get its replicas; 0: for ever.
 	// The node that leads the meta group applies its own value.
 	DeadAfter time.Duration
+	// VacuumEvery is the time between two vacuums of this node, which force deleted data off its disk; 0: only on request.
+	VacuumEvery time.Duration
 	// AutoReplace lets a new node take the place of a silent one that had its peer address, as millrace node replace
 	// would. It waits until each shard of that node has a healthy majority without it.
 	AutoReplace bool
@@ -216,6 +218,9 @@ const (
 
 func (c *Config) leaderTimeout() time.Duration { return cmp.Or(c.LeaderTimeout, minLeaderTimeout) }
 
+// minVacuumEvery is the least VacuumEvery.
+const minVacuumEvery = time.Minute
+
 // minDeadAfter is the least DeadAfter.
 const minDeadAfter = time.Minute
 
@@ -242,6 +247,9 @@ func (c Config) Validate() error {
 	}
 	if c.DeadAfter != 0 && c.DeadAfter < minDeadAfter {
 		return badSetting("dead-after", "%v is less than %v, in which a node can restart", c.DeadAfter, minDeadAfter)
+	}
+	if c.VacuumEvery != 0 && c.VacuumEvery < minVacuumEvery {
+		return badSetting("vacuum-every", "%v is less than %v; 0 means never", c.VacuumEvery, minVacuumEvery)
 	}
 	if !slices.Contains(router.Scopes, c.KeyspaceScope) {
 		return badSetting("keyspace-scope", "%q is not one of %s", c.KeyspaceScope, strings.Join(router.Scopes, ", "))

@@ -27,6 +27,7 @@ type infoSource struct {
 	replicas    *replicas.Set
 	shards      *shardclient.Client
 	memoryBytes int64
+	vacuums     func() []router.InfoField
 }
 
 // ledKeys counts the keys in the shards that this node leads. The sum over all nodes is then the number of all keys,
@@ -64,7 +65,7 @@ func (i *infoSource) fields(section string) []router.InfoField {
 			field("memory_budget", i.memoryBytes),
 		}
 	case "persistence":
-		return []router.InfoField{field("rdb_changes_since_last_save", int64(i.replicas.Counts.Changes.Load()))}
+		return append(i.vacuums(), field("rdb_changes_since_last_save", int64(i.replicas.Counts.Changes.Load())))
 	case "stats":
 		return []router.InfoField{
 			field("expired_keys", i.replicas.Counts.Expired.Load()),

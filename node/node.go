@@ -426,7 +426,7 @@ func (n *Node) shardFailed(id uint32, err error) {
 
 // startRouter makes the router, which takes over the listeners for clients, and the parts that need it.
 func (n *Node) startRouter() (err error) {
-	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes}
+	info := &infoSource{n.members, n.replicas, n.shards, n.cfg.MemoryBytes, func() []router.InfoField { return n.services.vacuum.Info() }}
 	names, _ := sentinel.ParseNames(n.cfg.SentinelNames, n.cfg.DefaultDB) // Open has checked them
 	n.sentinels.directory = sentinel.New(names, &n.sentinels)
 	others := otherRouters{n.members, n.gatherer}

@@ -51,6 +51,7 @@ func (n *Node) tasks() []func(context.Context) error {
 		s.credentials.watchFiles,  // takes new certificates and secrets into use
 		s.password.Run,            // gives a new requirepass to the cluster; saves the history of passwords
 		s.digests.Watch,           // finds replicas with other data
+		s.vacuum.Run,              // forces deleted data off the disks, when asked or at an interval
 		s.census.Run,              // counts streams and groups
 		s.monitor.Recorder.Run,    // adds a point to the history each second
 		s.backups.Watch,           // closes the views that backups have left

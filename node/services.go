@@ -25,6 +25,7 @@ import (
 	"millrace/node/internal/subcommand"
 	"millrace/node/internal/tiering"
 	"millrace/node/internal/usage"
+	"millrace/node/internal/vacuum"
 	"millrace/node/internal/zones"
 )
 
@@ -39,6 +40,7 @@ type services struct {
 	mirrors     *mirrors.Service
 	tier        *tiering.Operator
 	digests     *digests.Service
+	vacuum      *vacuum.Service
 	census      *census.Census
 	monitor     *monitor.Monitor
 	usage       *usage.Reports
@@ -115,8 +117,17 @@ func (n *Node) addDataServices(s *services) {
 		Log: n.log, Tier: n.tier, Members: ms, Shards: shards, Gatherer: g, Census: s.census, Readable: n.router.Readable, SetUnfit: n.fitness.SetWrongTier,
 	})
 	s.digests = &digests.Service{Log: n.log, Members: ms, Replicas: rs, Caller: shards.Caller, Gatherer: g}
+	s.vacuum = n.newVacuum()
 	s.couriers = &couriers.Service{Log: n.log, Replicas: rs, Shards: shards}
 	s.zones = zones.Corrector{Log: n.log, Members: ms, Replicas: rs, Shards: zones.Shards{ReadReplica: shards.ReadReplica, Do: shards.Caller.Do}}
+}
+
+// newVacuum makes the service that forces deleted data off the disks.
+func (n *Node) newVacuum() *vacuum.Service {
+	return vacuum.New(vacuum.Env{
+		Log: n.log, Members: n.members, Replicas: n.replicas, Caller: n.shards.Caller, Gatherer: n.gatherer,
+		RaftLog: n.disks.log, State: n.disks.state, DataDir: n.cfg.DataDir, Tiered: n.tier != nil, Every: n.cfg.VacuumEvery, Purge: n.purgeEnv,
+	})
 }
 
 // addComparisons makes the services that compare this node with the others.

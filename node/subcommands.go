@@ -19,7 +19,7 @@ func (s *services) operations() subcommand.Table {
 		"upgrade finalize": {Usage: "UPGRADE FINALIZE", Summary: "Raise the active level. After that, no node can go back to the version before.", Run: s.upgrades.finalizeNow},
 		"upgrade auto":     {Usage: "UPGRADE AUTO ON|OFF", Summary: "Finalize each upgrade as soon as all nodes have the new version, or only by hand.", Min: 1, Max: 1, Run: s.upgrades.setAuto},
 	}
-	return subcommand.Join(own, s.operator.Commands(), s.monitor.Commands(), s.usage.Commands(), s.digests.Commands(), s.mirrors.Commands(), s.backups.Commands(), s.tier.Commands())
+	return subcommand.Join(own, s.operator.Commands(), s.monitor.Commands(), s.usage.Commands(), s.digests.Commands(), s.vacuum.Commands(), s.mirrors.Commands(), s.backups.Commands(), s.tier.Commands())
 }
 
 // parts returns the requests that a node answers about itself; see package gather.
@@ -35,5 +35,5 @@ func (s *services) parts(r *router.Router) subcommand.Table {
 		"greet":             {Min: 1, Max: 1, Run: s.name.Part},
 		gather.SentinelPart: {Min: 1, Max: 1, Run: s.sentinels.part},
 	}
-	return subcommand.Join(own, routerParts(r), s.operator.Parts(), s.monitor.Parts(), s.usage.Parts(), s.digests.Parts(), s.mirrors.Parts(), s.backups.Parts(), s.tier.Parts())
+	return subcommand.Join(own, routerParts(r), s.operator.Parts(), s.monitor.Parts(), s.usage.Parts(), s.digests.Parts(), s.vacuum.Parts(), s.mirrors.Parts(), s.backups.Parts(), s.tier.Parts())
 }

@@ -44,6 +44,7 @@ func millraceLines() []line {
 		serverLine("keysizes cursor [MATCH pattern:pattern] [DB db:int]", -3, operator|command.NoMulti, command.OwnSince, "Lists the largest keys of all types and databases step by step, regardless of the user's key patterns.", runMillrace).costs("O(N) for a whole walk over N keys. A call takes about a second at most.").since("1.1.0"),
 		look("doctor", "Checks the file system and the limits of each node, and names settings that differ between nodes.").since("1.1.0"),
 		sub("digest action:(start:(START shard [rate:int]) | get:(GET shard token))", "Compares the replicas of a shard."),
+		sub("vacuum action:(start:(START [rate:int]) | status:(STATUS ticket) | NODE)", "Forces deleted data off the disks of all nodes, or of this one.").since("1.3.0"),
 		sub("backup action [word...]", "Reads all data and users for millrace backup, whatever keys the user may read."),
 		sub("feed action [word...]", "Reads all streams for the mirror of another cluster, regardless of the user's key patterns."),
 		sub("mirror action:(LIST | create:(CREATE name from prefix [PAUSED] [EXACT]) | pause:(PAUSE name) | resume:(RESUME name) | promote:(PROMOTE name) | drop:(DROP name))", "Copies streams from another cluster, or takes over from it."),

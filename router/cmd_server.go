@@ -1,6 +1,7 @@
 package router
 
 import (
+	"bytes"
 	"strings"
 	"time"
 
@@ -32,10 +33,7 @@ func serverLines() []line {
 		server("bgsave [SCHEDULE]", -1, operator, "1.0.0",
 			"Answered as begun: every acknowledged write is on disk on a majority of its shard's replicas.", runBgsave).runningOnly().history(
 			"3.2.2 Takes `SCHEDULE`."),
-		server("bgrewriteaof", 1, operator, "1.0.0", "Answered as begun: Millrace trims its logs by itself.",
-			func(c *conn, q *request, _ [][]byte) {
-				c.answer(q, resp.Simple("Background append only file rewriting started"))
-			}).runningOnly(),
+		server("bgrewriteaof", 1, operator, "1.0.0", "Begins a vacuum of this node, which forces deleted data off its disk.", runBgrewriteaof).runningOnly(),
 		server("lastsave", 1, command.Fast, "1.0.0", "Answers the present time: what was acknowledged until now is on disk.",
 			func(c *conn, q *request, _ [][]byte) { c.answer(q, resp.Int(time.Now().Unix())) }).
 			tips("nondeterministic_output").inCategories("admin", "fast", "dangerous"),
@@ -94,6 +92,16 @@ func runBgsave(c *conn, q *request, argv [][]byte) {
 		return
 	}
 	c.answer(q, resp.Simple("Background saving started"))
+}
+
+// BGREWRITEAOF, which the node runs as MILLRACE VACUUM NODE. That does not block, so an EXEC may have it too.
+func runBgrewriteaof(c *conn, q *request, _ [][]byte) {
+	argv := bytes.Fields([]byte("MILLRACE VACUUM NODE"))
+	if q.inExec && c.r.operate != nil {
+		c.answer(q, c.r.operate(c.r.ctx, argv[1:]))
+		return
+	}
+	runMillrace(c, q, argv)
 }
 
 // SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [ABORT]

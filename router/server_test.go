@@ -111,7 +111,7 @@ var serverReplies = []struct{ line, want string }{
 	{"MODULE LIST", "[]"}, {"MODULE LOAD x", "-ERR Millrace loads no modules"},
 	{"SAVE", "+OK"}, {"SAVE x", "-ERR wrong number of arguments for 'save' command"},
 	{"BGSAVE", "+Background saving started"}, {"BGSAVE SCHEDULE", "+Background saving started"}, {"BGSAVE foo", "-ERR syntax error"},
-	{"BGREWRITEAOF", "+Background append only file rewriting started"},
+	{"BGREWRITEAOF", "-ERR MILLRACE is not served here"},
 	{"SHUTDOWN foo", "-ERR syntax error"}, {"SHUTDOWN ABORT", "-ERR No shutdown in progress."}, {"SHUTDOWN NOSAVE SAVE", "-ERR syntax error"},
 	{"SHUTDOWN", "-ERR SHUTDOWN is not allowed: this node was started without --enable-shutdown"},
 	{"REPLICAOF NO ONE", "-ERR REPLICAOF is not supported by Millrace: shards are placed by the cluster itself; see: millrace status"},

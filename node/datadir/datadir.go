@@ -34,6 +34,8 @@ const (
 	TrialDir = "trial"
 	// TierCacheDir holds blocks that were read from the bucket of tiered storage. Each start empties it.
 	TierCacheDir = "tier-cache"
+	// VacuumFile has the time at which the last vacuum of the setting vacuum-every began.
+	VacuumFile = "vacuumed"
 	// AcceptLossFile is made by the operator. It lets the next start go on although data is lost that no other node has.
 	AcceptLossFile = "accept-loss"
 )

@@ -28,6 +28,8 @@ type Set struct {
 	byID atomic.Pointer[map[uint32]*shard.Shard] // replaced as a whole, never changed
 	mu   sync.Mutex                              // held while byID is replaced
 
+	opened atomic.Uint64 // see Opened
+
 	// A shard may leave this node and come back. Its new replica refuses stale reads until it is as far as the old one was.
 	floors    atomic.Pointer[map[uint32]uint64] // the last applied index of each replica that was removed; replaced like byID
 	removed   *shard.Shard                      // the last one, which is not in floors yet; guarded by mu
@@ -105,7 +107,13 @@ func (r *Set) Put(id uint32, s *shard.Shard) {
 		m[id] = s
 	}
 	r.byID.Store(&m)
+	if s != nil {
+		r.opened.Add(1)
+	}
 }
+
+// Opened returns the number of replicas that were added since the start. All shows a replica before Opened counts it.
+func (r *Set) Opened() uint64 { return r.opened.Load() }
 
 // noteRemoved moves the replica that was removed last to floors, because it applies nothing any more. If removes
 // is set, the replica of shard id takes its place. r.mu is held.

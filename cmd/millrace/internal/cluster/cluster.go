@@ -18,7 +18,7 @@ import (
 
 // Command returns millrace cluster.
 func Command() *cobra.Command {
-	return cli.Noun("cluster", "Operate the cluster as one", clusterShowCommand(), clusterSetCommand(), clusterResetTimeCommand(), clusterConfirmCommand(), cli.Noun("upgrade", "Change the version of all nodes, with a way back until the end",
+	return cli.Noun("cluster", "Operate the cluster as one", clusterShowCommand(), clusterSetCommand(), clusterResetTimeCommand(), clusterConfirmCommand(), clusterVacuumCommand(), cli.Noun("upgrade", "Change the version of all nodes, with a way back until the end",
 		upgradeStatusCommand(), upgradeFinalizeCommand(), upgradeAutoCommand()),
 		cli.Noun("secret", "Change the secret with which nodes prove themselves", secretRotateCommand()))
 }

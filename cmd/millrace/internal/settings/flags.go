@@ -39,6 +39,7 @@ func AddFlags(fs *pflag.FlagSet) {
 	fs.String("locality", "", "`places` of this node, the largest first: region=eu,zone=a; the replicas of a shard are spread over them")
 	fs.Duration("leader-timeout", d.LeaderTimeout, "about the `time` for which a leader may be silent before it is replaced, from 1s to 5s; raise it for long links; must be the same on all nodes")
 	fs.Duration("dead-after", d.DeadAfter, "`time` after which a silent node's replicas move to other nodes, if there are enough; 0 means never; must be the same on all nodes")
+	fs.Duration("vacuum-every", 0, "`time` between two vacuums of this node, which force deleted data off its disk, such as 24h; 0 means only on request")
 	fs.Bool("auto-replace", false, "after a start on an empty directory, take the place of the silent node that had this peer address, if its shards have a majority without it")
 	fs.StringSlice("sentinel-names", d.SentinelNames, "`names` of masters for clients of Redis Sentinel, each with the database that its clients select, as in mymaster=1,cache=2; a bare name has --default-db, or else 1")
 	fs.String("sentinel-addr", "", "listen `address` at which the node is only a Sentinel, with the users and the TLS of the client ports; a host alone gets port 26379 (default: none)")
@@ -103,6 +104,7 @@ func Load(fs *pflag.FlagSet) (Server, error) {
 		return Server{}, cli.UsageError("leader-timeout: 0 is too short, and a silent leader is always replaced; give a time from 1s to 5s")
 	}
 	c.DeadAfter, _ = fs.GetDuration("dead-after")
+	c.VacuumEvery, _ = fs.GetDuration("vacuum-every")
 	c.AutoReplace, _ = fs.GetBool("auto-replace")
 	c.SentinelNames, _ = fs.GetStringSlice("sentinel-names")
 	c.SentinelAddr = str("sentinel-addr")
