@@ -68,15 +68,31 @@ func (c *Chooser) Choose(tables map[uint32]*Table) Choice {
 	}
 	top := noteTop(tables, Groups, groupTops, c.Top, c.atTop)
 	reasons := []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.atTop)))}
-	streams, streamsLeftOut := choose(tables, Streams, streamLoad, MaxStreams, reasons)
+	streams, streamsLeftOut := choose(tables, Streams, favouring(Streams, c.choice.Streams, streamLoad), MaxStreams, reasons)
 	groups, groupsLeftOut := choose(tables, Groups, Groups.sorts["lag"], MaxGroups, reasons)
 
 	top = noteTop(tables, Queues, queueTops, c.Top, c.queuesAtTop)
 	reasons = []func(GroupKey) bool{withStreams(top), c.matches, withStreams(slices.Collect(maps.Keys(c.queuesAtTop)))}
-	queues, queuesLeftOut := choose(tables, Queues, queueLoad, maxQueues, reasons)
+	queues, queuesLeftOut := choose(tables, Queues, favouring(Queues, c.choice.Queues, queueLoad), maxQueues, reasons)
 
 	c.counted, c.choice = counted, Choice{streams, groups, queues, streamsLeftOut + groupsLeftOut + queuesLeftOut}
 	return c.choice
+}
+
+// favouring returns load with a head start for the rows that have series already. Otherwise streams that get an entry now and
+// then would take each other's places at each census, and Prometheus would get new series without end.
+func favouring[T any](k Kind[T], holders []*T, load func(*T) float64) func(*T) float64 {
+	const headStart = 1 // entries a second
+	holds := make(map[GroupKey]bool, len(holders))
+	for _, row := range holders {
+		holds[k.key(row)] = true
+	}
+	return func(row *T) float64 {
+		if holds[k.key(row)] {
+			return holderMargin*load(row) + headStart
+		}
+		return load(row)
+	}
 }
 
 func streamLoad(s *admin.Stream) float64 { return loadOf(s.Rate, float64(s.Lag+s.Pending)) }

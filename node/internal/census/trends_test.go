@@ -195,3 +195,24 @@ func TestMetricsFollowTheBusiest(t *testing.T) {
 		}
 	})
 }
+
+func TestMetricsKeepTheirStreamsAmongEquals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, c := newBusyRig(), &Chooser{Patterns: []string{"*"}}
+		r.setRates("old", MaxStreams, 10)
+		r.run(2)
+		c.Choose(r.tables)
+		r.setRates("similar", 5, 12)
+		r.setRates("flood", 1, 100)
+		r.run(2)
+		var newcomers []string
+		for _, s := range c.Choose(r.tables).Streams {
+			if name := string(s.Name); name[:3] != "old" {
+				newcomers = append(newcomers, name)
+			}
+		}
+		if !slices.Equal(newcomers, []string{"flood0"}) {
+			t.Errorf("these streams have got new series: %v", newcomers)
+		}
+	})
+}
