@@ -33,7 +33,7 @@ func serverLines() []line {
 		server("bgsave [SCHEDULE]", -1, operator, "1.0.0",
 			"Answered as begun: every acknowledged write is on disk on a majority of its shard's replicas.", runBgsave).runningOnly().history(
 			"3.2.2 Takes `SCHEDULE`."),
-		server("bgrewriteaof", 1, operator, "1.0.0", "Begins a vacuum of this node, which forces deleted data off its disk.", runBgrewriteaof).runningOnly(),
+		server("bgrewriteaof", 1, operator, "1.0.0", "Answered at once, and begins a vacuum of this node, which forces deleted data off its disk.", runBgrewriteaof).runningOnly(),
 		server("lastsave", 1, command.Fast, "1.0.0", "Answers the present time: what was acknowledged until now is on disk.",
 			func(c *conn, q *request, _ [][]byte) { c.answer(q, resp.Int(time.Now().Unix())) }).
 			tips("nondeterministic_output").inCategories("admin", "fast", "dangerous"),
