@@ -26,6 +26,7 @@ import (
 	"millrace/internal/protocol/call"
 	"millrace/internal/protocol/command"
 	"millrace/resp"
+	"millrace/router/courier"
 	"millrace/router/dispatch"
 	"millrace/router/internal/askers"
 	"millrace/router/internal/confirm"
@@ -102,6 +103,7 @@ type Router struct {
 	confirms *confirm.Confirmer // ends the leases of pops
 	layouts  layoutCache
 	passed   execplan.Passed
+	couriers courier.Board
 	slowlog  slowlog.Log
 	events   spikes.Log
 	monitors monitors

@@ -87,9 +87,12 @@ func takeBegin(in *intent.Intent, reply resp.Value) error {
 // Deliver runs the parts of a committed intent without a Then, behind those of its predecessors, and returns the replies of each part.
 // end is the call that deletes the intent. The caller need not wait for its answer. Each error is a call.ErrInDoubt.
 func Deliver(c fanout.Cluster, in *intent.Intent) (replies [][]resp.Value, end fanout.Call, err error) {
-	t := newTrip(in)
+	return newDriver(c, clientPatience).deliver(newTrip(in))
+}
+
+func (d *driver) deliver(t *trip) (replies [][]resp.Value, end fanout.Call, err error) {
 	t.leaveOpen = true
-	newDriver(c, clientPatience).drive([]*trip{t})
+	d.drive([]*trip{t})
 	if t.err != nil {
 		return nil, end, inDoubt(t.err)
 	}
@@ -99,7 +102,7 @@ func Deliver(c fanout.Cluster, in *intent.Intent) (replies [][]resp.Value, end f
 		}
 		replies = append(replies, p.results())
 	}
-	end, _ = t.end().call(c) // the parts have found their shards, so there is a map
+	end, _ = t.end().call(d.cluster) // the parts have found their shards, so there is a map
 	return replies, end, nil
 }
 
@@ -179,10 +182,14 @@ type driver struct {
 	lost     map[uint32]error // the shards that it has given up on
 	// trips has the trips that others may wait for, so that each predecessor is loaded and delivered once.
 	trips map[intent.ID]*trip
+
+	board       *Board // nil: it shares nothing with other drivers
+	wait        Wait   // for the claims of the board
+	interrupted bool   // whether the caller has cut a pause short, as when its client has left
 }
 
 func newDriver(c fanout.Cluster, p patience) *driver {
-	return &driver{c, p, make(map[uint32]int), make(map[uint32]error), make(map[intent.ID]*trip)}
+	return &driver{cluster: c, patience: p, failures: make(map[uint32]int), lost: make(map[uint32]error), trips: make(map[intent.ID]*trip)}
 }
 
 // outcome is the result of a step. An error is final. A step that is worth repeating has the status NotYet.
@@ -246,16 +253,23 @@ func (d *driver) drive(trips []*trip) {
 		var waiting []stop
 		for i := 0; i < len(trips); i++ {
 			t := trips[i]
+			if t.held != nil && t.delivered() {
+				d.release(t)
+			}
 			trips = append(trips, d.passPredecessors(t)...)
 			for _, s := range t.next() {
 				steps, waiting = append(steps, s.step()), append(waiting, s)
 			}
 		}
 		if len(steps) == 0 {
+			if d.await(trips) {
+				continue
+			}
 			for _, t := range trips {
 				if len(t.after) > 0 {
 					t.err = errBehind
 				}
+				d.release(t)
 			}
 			return
 		}
@@ -269,7 +283,10 @@ func (d *driver) drive(trips []*trip) {
 			continue
 		}
 		pause := min(max(paused, firstPause), maxPause)
-		if paused += pause; paused > d.patience.pauses || !d.cluster.Sleep(pause) {
+		paused += pause
+		exhausted := paused > d.patience.pauses
+		if exhausted || !d.cluster.Sleep(pause) {
+			d.interrupted = d.interrupted || !exhausted
 			for _, s := range waiting {
 				s.take(outcome{err: errPatience})
 			}
@@ -284,6 +301,9 @@ func (d *driver) passPredecessors(t *trip) (added []*trip) {
 		before := d.trips[id]
 		if before == nil {
 			before = &trip{id: id, leaveOpen: true}
+			if d.board != nil {
+				before.held, before.awaited = d.board.claim(id, nil)
+			}
 			d.trips[id], added = before, append(added, before)
 		}
 		if !before.delivered() {

@@ -6,7 +6,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"millrace/internal/base/level"
@@ -287,5 +289,91 @@ func (r rig) wantKeysInOrder(n int) {
 		if want := i%(n/8)*8 + i/(n/8); e.number != want {
 			r.t.Fatalf("entry %d stands in the place of %d", e.number, want)
 		}
+	}
+}
+
+// remote is the cluster as the goroutine of one client sees it. Each of its rounds takes delay.
+type remote struct {
+	rig
+	mu    *sync.Mutex
+	delay time.Duration
+	left  bool // the client has left, so all calls and pauses fail
+}
+
+func (c remote) Do(calls []fanout.Call) []call.Result {
+	if time.Sleep(c.delay); c.left {
+		return slices.Repeat([]call.Result{{Err: call.ErrInDoubt}}, len(calls))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.rig.Do(calls)
+}
+
+func (c remote) Sleep(d time.Duration) bool { return c.wait(d, nil) }
+
+func (c remote) wait(d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-time.After(d):
+	case <-wake:
+	}
+	return !c.left
+}
+
+// A key has a chain of open intents, whose clients all go on at about the same time.
+func TestChainCostsLinearWork(t *testing.T) {
+	const n = 100
+	for name, tc := range map[string]struct {
+		routers   int
+		gap       time.Duration // from the start of one client to that of the next
+		first     remote        // the client of the oldest intent
+		down      bool          // whether the shard of the category fails
+		failures  int
+		callsEach int
+	}{
+		"in order":          {routers: 1, gap: time.Microsecond, callsEach: 1},
+		"newest first":      {routers: 1, gap: -time.Second, callsEach: 3},
+		"three routers":     {routers: 3, gap: time.Microsecond, callsEach: 5},
+		"a client leaves":   {routers: 1, gap: time.Microsecond, first: remote{left: true}, failures: 1, callsEach: 2},
+		"a client is stuck": {routers: 1, gap: time.Microsecond, first: remote{delay: time.Hour}, callsEach: 3},
+		"a shard is down":   {routers: 1, gap: time.Microsecond, down: true, failures: n, callsEach: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				var chain []*intent.Intent
+				var want []string
+				for i := range n {
+					chain, want = append(chain, r.event("b", "a", i)), append(want, fmt.Sprint(i))
+				}
+				calls := r.countCalls(-1)
+				if tc.down {
+					calls = r.countCalls(2)
+				}
+				var mu sync.Mutex
+				var clients sync.WaitGroup
+				boards, errs, took := make([]courier.Board, tc.routers), make([]error, n), make([]time.Duration, n)
+				for i, in := range chain {
+					c := remote{rig: r, mu: &mu, delay: time.Millisecond}
+					if i == 0 {
+						c.delay, c.left = c.delay+tc.first.delay, tc.first.left
+					}
+					clients.Go(func() {
+						time.Sleep(time.Hour + time.Duration(i)*tc.gap)
+						began := time.Now()
+						_, _, errs[i] = boards[i%tc.routers].Deliver(c, c.wait, in)
+						took[i] = time.Since(began)
+					})
+				}
+				clients.Wait()
+				failures := len(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+				total, longest := calls[intent.CmdLoad]+calls[intent.CmdDeliver], slices.Max(took[1:])
+				t.Logf("%d calls", total)
+				if failures != tc.failures || total > n*tc.callsEach || longest > 10*time.Second {
+					t.Errorf("%d failures, the calls %v, and a wait of %v", failures, calls, longest)
+				}
+				r.settle()
+				r.wantNumbers("a", strings.Join(want, " "))
+			})
+		})
 	}
 }

@@ -18,6 +18,9 @@ type trip struct {
 	causeMS   int64 // the latest time of a shard that has run a part
 	leaveOpen bool  // the caller ends the intent
 
+	held    *claim // what other couriers of the Board wait for, or nil
+	awaited *claim // of the courier that delivers the intent in place of this one, or nil
+
 	ended bool
 	reply resp.Value // of Then, once the trip has ended
 	err   error      // the first one; parts that have none go on
@@ -60,7 +63,7 @@ type stop struct {
 
 // next returns the steps that can be taken now.
 func (t *trip) next() (stops []stop) {
-	if len(t.after) > 0 {
+	if len(t.after) > 0 || t.awaited != nil {
 		return nil
 	}
 	for _, p := range t.parts {
