@@ -211,6 +211,7 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 			tx.state.useDatabase(in.DB)
 		}
 		tx.placeReply(in.Cmd)
+		tx.KnewToken = false
 		v, ran, err := tx.run(&in)
 		tx.Unanswered, tx.Lists = false, nil
 		switch {
@@ -229,6 +230,10 @@ func (tx *call) runAll(cmds [][][]byte) ([]resp.Value, error) {
 			return nil, nil
 		}
 		if tx.refused = tx.refusalOfExec(&in, &v); tx.refused != nil {
+			return nil, nil
+		}
+		if tx.repeatsExec(&in, cmds) {
+			tx.refused, tx.wrote = refusalOfRepeat(&in, v, cmds, replies[:i]), true // the stream has counted a duplicate
 			return nil, nil
 		}
 		replies[i] = v

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 
 	"millrace/internal/base/level"
@@ -55,6 +56,32 @@ func (tx *call) refusalOfExec(in *keyspace.Invocation, reply *resp.Value) *resp.
 		return LostCondition(*reply)
 	}
 	return nil
+}
+
+// repeatsExec reports whether the command in, which has just run, is such an append, has found its token known, and has other
+// commands beside it. These must not run again, because their streams may have no tokens, or have forgotten them.
+func (tx *call) repeatsExec(in *keyspace.Invocation, cmds [][][]byte) bool {
+	if !tx.KnewToken || !tx.several || tx.Level < level.ConditionsGuardTransactions {
+		return false
+	}
+	first := invoke(cmds[0]).Cmd
+	onlyGuarded := len(cmds) == 2 && first != nil && first.Is(command.Guard)
+	return !onlyGuarded && HasCondition(&in.Cmd.Command, in.Args)
+}
+
+var errTokenTwice = resp.Err(ownerror.ExecUndone + "an XADD with a condition has the same idempotent ID as an earlier one of the transaction")
+
+// refusalOfRepeat returns the reply to such an EXEC, in which the append has answered id. earlier are the replies before that one.
+func refusalOfRepeat(in *keyspace.Invocation, id resp.Value, cmds [][][]byte, earlier []resp.Value) *resp.Value {
+	for i, reply := range earlier {
+		if !bytes.Equal(reply.Str, id.Str) {
+			continue
+		}
+		if other := invoke(cmds[i]); other.Cmd == in.Cmd && bytes.Equal(other.Args[1], in.Args[1]) {
+			return &errTokenTwice // the entry is about to be undone
+		}
+	}
+	return new(resp.Err(fmt.Sprintf("ALREADYDONE The ID of the entry is %s. Its token is known, so the transaction was done before, and not again.", id.Str)))
 }
 
 // undoCost is the number of units for undoing such an EXEC, which drops the caches and rebuilds the batch. Rivals lose conditions all

@@ -112,3 +112,41 @@ func TestMarkedAppendGuardsItsTransaction(t *testing.T) {
 		}
 	}
 }
+
+// The copy has no token, so only the append with the condition can tell that the transaction is a repeat.
+func TestKnownTokenEndsItsTransaction(t *testing.T) {
+	const copied = "XADD out * f v"
+	for _, add := range []string{"XADD s IDMP p 1 IFLAST 1-1 * f v", "XADD fenced IDMP p 1 FENCE 8 * f v"} {
+		r, untouched := conditionRig(t), conditionRig(t)
+		id := string(r.Apply(statetest.Commands(add, copied)...)[0].Str)
+		untouched.Apply(statetest.Commands(add, copied)...)
+		for _, lines := range [][]string{{add, copied}, {copied, add}} {
+			if v := r.Apply(statetest.Commands(lines...)...)[0]; !v.IsErr() || !strings.HasPrefix(string(v.Str), "ALREADYDONE The ID of the entry is "+id+".") {
+				t.Errorf("%q: got %s", lines, resp.Print(v, 2))
+			}
+			statetest.SameRecords(t, r, untouched)
+		}
+		if v := r.Do(add); string(v.Str) != id {
+			t.Errorf("%s alone: got %s", add, resp.Print(v, 2))
+		}
+	}
+}
+
+func TestKnownTokenThatIsNoRepeat(t *testing.T) {
+	const add, plain = "XADD s IDMP p 1 FENCE 1 * f v", "XADD out IDMP p 1 * f v"
+	r := conditionRig(t)
+	if v := r.Apply(statetest.Commands(add, add)...)[0]; !strings.HasPrefix(string(v.Str), ownerror.ExecUndone) || r.Do("XLEN s").Int != 1 {
+		t.Errorf("a new token twice: got %s", resp.Print(v, 2))
+	}
+	r.Do(plain)
+	if v := r.Apply(statetest.Commands(plain, add)...)[1]; v.IsErr() || r.Do("XLEN s").Int != 2 {
+		t.Errorf("behind a known token without a condition: got %s", resp.Print(v, 2))
+	}
+
+	r = statetest.NewRig(t)
+	r.State.SetLevel(level.ConditionsGuardTransactions - 1)
+	r.Do(add)
+	if v := r.Apply(statetest.Commands(add, plain)...)[0]; v.IsErr() || r.Do("XLEN out").Int != 1 {
+		t.Errorf("below the level: got %s", resp.Print(v, 2))
+	}
+}

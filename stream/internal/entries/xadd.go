@@ -106,6 +106,7 @@ func runXAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		last = h.Last
 		if a.PID != nil {
 			if id, ok, err := knownIID(tx, h, &a); err != nil || ok {
+				tx.KnewToken = ok
 				return knownValue(tx, h, id), err
 			}
 		}

@@ -63,6 +63,8 @@ type Tx struct {
 	Mirroring bool // whether a mirror has sent the call; see _MIRRORED
 	// Unanswered says that only the size of the command's reply matters on this replica; see groups/read_take.go.
 	Unanswered bool
+	// KnewToken says that an XADD has added nothing because its idempotent ID was known. Whoever wants to know clears it first.
+	KnewToken bool
 
 	// blockBytes counts the blocks that the call has read to look up entries. All replicas count alike. The bytes are not
 	// taken from the budget, because a call must not be refused for the way in which its entries are stored.

@@ -2,6 +2,7 @@
 
 # First words of error replies.
 errors:
+  "ALREADYDONE": "EXEC: an XADD with a [condition](commands.md#conditions-in-transactions) has a known IDMP token, so an earlier attempt has succeeded. The error names the ID of its entry."
   "BUSYGROUP": "XGROUP CREATE: the stream has this group already."
   "BUSYKEY": "The name is taken. RESTORE overwrites it with REPLACE; XPART and the DEAD-LETTER of a partitioned stream need a free one."
   "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet, or has [founded one by mistake](../how-to/recovery.md#a-node-has-founded-a-cluster-by-mistake)."
