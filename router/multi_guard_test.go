@@ -130,8 +130,10 @@ func TestConditionAndPartitions(t *testing.T) { onFakeClock(t, testConditionAndP
 func testConditionAndPartitions(t *testing.T) {
 	g := newPartRig(t, nil)
 	c := g.dial()
-	for range 2 { // the router learns the layout in between
-		c.wantExecError(ownerror.ExecUndone+"IFLAST is not supported", "XADD orders IFLAST 0-0 * k a", "XADD {orders}out * f v")
+	for n := range 32 { // the keys meet all partitions, and the router learns the layout after the first
+		c.wantExecError(ownerror.ExecUndone+"IFLAST is not supported", fmt.Sprint("XADD orders IFLAST 0-0 * k c", n), "XADD {orders}out * f v")
+		c.wantExecError(ownerror.ExecUndone+"FENCE is not supported", "XADD {orders}out * f v", fmt.Sprint("XADD orders FENCE 1 * k c", n))
+		c.wantExecError(ownerror.ExecUndone+"a partitioned stream takes only", fmt.Sprint("XADD orders FENCE 1 5-1 k c", n), "XADD {orders}out * f v")
 	}
 	c.want("XLEN {orders}out", ":0")
 	for n := range 64 {
@@ -225,4 +227,42 @@ func testTransactionsShareACheckForAMoment(t *testing.T) {
 	c.wantExec("-"+textNoSpace, lines...)
 	c.wantExec("-"+textNoSpace, lines...)
 	c.want("XLEN "+s, ":5")
+}
+
+func TestResendWithAToken(t *testing.T) { onFakeClock(t, testResendWithAToken) }
+
+func testResendWithAToken(t *testing.T) {
+	g := newRig(t, 2, nil)
+	c, s := g.dial(), g.cl.key(0, 0)
+	for i, out := range []string{"{" + s + "}out", g.cl.key(0, 1), g.cl.key(1, 0)} {
+		add := fmt.Sprintf("XADD %s IDMP p %d FENCE 1 * f v", s, i)
+		lines := []string{add, "XADD " + out + " * n 1"}
+		id := string(c.transact(lines...).Elems[0].Str)
+		c.wantExecError("ALREADYDONE The ID of the entry is "+id+".", lines...)
+		c.wantExec(`["`+id+`"]`, add)
+		c.want("WATCH "+s, "+OK")
+		c.wantExec(`["`+id+`"]`, add)
+		if got := c.values(out); got != "1" {
+			t.Errorf("%s has %s", out, got)
+		}
+	}
+}
+
+// A condition that is lost behind a write costs an undo.
+func TestConditionRunsFirstOnItsShard(t *testing.T) { onFakeClock(t, testConditionRunsFirstOnItsShard) }
+
+func testConditionRunsFirstOnItsShard(t *testing.T) {
+	g := newRig(t, 2, nil)
+	c, s, out := g.dial(), g.cl.key(0, 0), g.cl.key(0, 1)
+	var first atomic.Bool
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if isCommand(c, intent.CmdSettled) {
+			first.Store(string(c.Cmds[1][1]) == s)
+		}
+		return fault{}
+	})
+	c.wantExec(`["1-1", "2-1", "3-1"]`, "XADD "+out+" 1-1 f v", "XADD "+s+" IFLAST 0-0 2-1 f v", "XADD "+out+" 3-1 f v")
+	if !first.Load() {
+		t.Error("the copy ran before the condition")
+	}
 }

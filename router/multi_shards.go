@@ -104,6 +104,9 @@ func (q *request) runPlan(p *execplan.Plan, view *beliefs) error {
 	}
 	own, delivered := p.Separate(pieces)
 	ordered := len(own) > 0 && len(delivered) > 0 && q.db == 0 // a numbered database has one slot, and so no intents
+	if ordered {                                               // a condition that is lost before any write leaves nothing to undo
+		pieces = slices.Concat(own, delivered)
+	}
 	mustAsk := p.Unchecked || len(trims) > 0
 	if !slices.ContainsFunc(pieces, func(pc execplan.Piece) bool { return pc.Shard != pieces[0].Shard }) {
 		if mustAsk {
@@ -250,7 +253,7 @@ func (q *request) runIntent(p *execplan.Plan, own, delivered []execplan.Piece) e
 	for i, v := range ownReplies {
 		own[i].Result.Reply = encode(v, q.proto)
 	}
-	replies, end, err := courier.Deliver(cluster, in)
+	replies, end, err := q.c.r.couriers.Deliver(cluster, q.c.pipe.sleep, in)
 	if err != nil {
 		return fanout.Refusal(textUnfinished)
 	}

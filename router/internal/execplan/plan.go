@@ -149,8 +149,8 @@ func (p *Plan) divide(c *Planned, view Layouts, meet func(slot uint16), at uint8
 		if c.Layout, c.Parts = l, parts; refusal != nil {
 			c.Reply, p.Unchecked = resp.Encode(*refusal, 2), true
 		}
-		if refusal != nil && c.Conditional && at >= level.ConditionsGuardTransactions {
-			p.Refusal = fanout.Refusal(state.LostCondition(*refusal).Str)
+		if c.Conditional && at >= level.ConditionsGuardTransactions { // the partition would refuse it only after the commit
+			p.Refusal = fanout.Refusal(state.LostCondition(merged.RefusalOfCondition(c.Argv)).Str)
 		}
 		for i := range parts {
 			meet(c.slotOf(&parts[i]))

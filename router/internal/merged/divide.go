@@ -2,6 +2,7 @@ package merged
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -135,6 +136,12 @@ func divideAdd(l *partition.Layout, argv [][]byte, done []Part) (parts []Part) {
 		parts = append(parts, p)
 	}
 	return parts
+}
+
+// RefusalOfCondition returns what a partition answers to an XADD with IFLAST or FENCE.
+func RefusalOfCondition(argv [][]byte) resp.Value {
+	a, malformed := protocol.ParseAdd(argv)
+	return *cmp.Or(malformed, a.UnfitForPartitions())
 }
 
 // adds reports whether a part of an XADD has its entry.
