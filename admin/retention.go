@@ -208,7 +208,7 @@ func (l *Limits) predicate() string {
 	}
 	moves := joined(" or ", textIf(l.LocalMaxAgeMS > 0, "after "+l.text(localMaxAge)), textIf(l.LocalMaxBytes > 0, "beyond "+l.text(localMaxBytes)))
 	return keeps + textIf(l.FullBytes > 0, ", and refuses new entries at "+l.text(fullBytes)) + textIf(l.tiers(), ", and moves entries to the bucket "+moves) +
-		textIf(l.DeleteEmptyMS > 0, ", and is deleted when it has been empty and unused for "+l.text(deleteEmpty))
+		textIf(l.DeleteEmptyMS > 0, ", and is deleted when it has been empty for "+l.text(deleteEmpty)+", unless it has a group, a scheduled entry, a fence or a live IDMP token")
 }
 
 // Sentence describes the retention: "The stream keeps entries for 30d."

@@ -22,7 +22,7 @@ func (c *Conn) CheckFilter(key, filter string) error {
 	after := parseID(maxID).before() // a partitioned stream answers a read after maxID without a look at the filter
 	_, err := c.Do("XREAD", "FILTER", filter, "STREAMS", key, after.String())
 	if BadFilter(err) {
-		return fmt.Errorf("%w. An example of a filter is %s", err, FilterExample)
+		return fmt.Errorf("%w. An example of a filter is %s && int(f.count) > 1 && double(f.total) > 9.5", err, FilterExample)
 	}
 	return err
 }

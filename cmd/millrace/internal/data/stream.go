@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,6 +70,11 @@ const defaultFormat = `%i %f\n`
 
 var formatVerb = regexp.MustCompile(`%[itf%]|%\{[^}]*\}|\\[nt]`)
 
+// showsEntry reports whether a format prints any part of an entry.
+func showsEntry(format string) bool {
+	return slices.ContainsFunc(formatVerb.FindAllString(format, -1), func(verb string) bool { return verb[0] == '%' && verb != "%%" })
+}
+
 // printEntry writes an entry. The value of %{name} is written as it is, unless it could steer a terminal.
 func printEntry(o *cli.Operator, w io.Writer, e *admin.Entry, format string) error {
 	if o.Output == "yaml" {
@@ -100,10 +106,15 @@ func printEntry(o *cli.Operator, w io.Writer, e *admin.Entry, format string) err
 
 func streamTailCommand() *cobra.Command {
 	var o cli.Operator
-	var from, format, filter string
+	var from, format string
+	var filters []string
 	count := 0
 	cmd := o.Endless(o.Lasting("tail STREAM", "Show the last ten entries and then each new one, until Ctrl-C; no group notices", func(in *cli.Invocation) error {
-		if err := checkFilter(in, filter); err != nil {
+		if !showsEntry(format) { // probably -f was taken for --filter
+			return cli.UsageError("-f is --format, which needs %%i, %%t, %%f or %%{name}; to choose entries, use --filter")
+		}
+		filter, err := checkedFilter(in, filters)
+		if err != nil {
 			return err
 		}
 		batch, err := tailStart(in, from, filter)
@@ -111,6 +122,9 @@ func streamTailCommand() *cobra.Command {
 			return err
 		}
 		warnIfMissing(in, in.Args[0])
+		if filter != "" && len(batch.Entries) == 0 {
+			warnIfFailing(in, filter, "-", "+")
+		}
 		shown, after := 0, ""
 		for err == nil {
 			for _, e := range batch.Entries {
@@ -138,7 +152,7 @@ func streamTailCommand() *cobra.Command {
 	cmd.Flags().StringVar(&from, "from", "", "begin after this `place`: start, end, an ID, a time, or an age such as 15m")
 	cmd.Flags().StringVarP(&format, "format", "f", defaultFormat, "`text` for each entry: %i is its ID, %t its time, %f all fields, %{name} one value")
 	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of entries")
-	filterFlag(cmd, &filter)
+	filterFlag(cmd, &filters)
 	return cmd
 }
 
@@ -200,9 +214,11 @@ func placeFlag(in *cli.Invocation, from string) (string, error) {
 
 func streamExportCommand() *cobra.Command {
 	var o cli.Operator
-	var from, filter string
+	var from string
+	var filters []string
 	cmd := o.Endless(o.Lasting("export STREAM", "Write the entries that a stream has now as JSON lines, which add reads", func(in *cli.Invocation) error {
-		if err := checkFilter(in, filter); err != nil {
+		filter, err := checkedFilter(in, filters)
+		if err != nil {
 			return err
 		}
 		s, err := in.Stream(in.Args[0])
@@ -231,9 +247,13 @@ func streamExportCommand() *cobra.Command {
 				}
 			}
 		})
+		if filter != "" && done == 0 && err == nil {
+			p.End()
+			warnIfFailing(in, filter, "("+after, s.LastID)
+		}
 		return errors.Join(err, out.Flush())
 	}))
 	cmd.Flags().StringVar(&from, "from", "start", "begin after this `place`: start, an ID, a time, or an age such as 15m")
-	filterFlag(cmd, &filter)
+	filterFlag(cmd, &filters)
 	return cmd
 }
