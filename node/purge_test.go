@@ -69,6 +69,12 @@ func TestPurgeOfColdEntries(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	if !has(cache) {
+		t.Error("the purge of a shard has emptied the node's cache")
+	}
+	if err := n.n.tier.Vacuum(t.Context()); err != nil {
+		t.Error(err)
+	}
 	if has(n.bucket) || has(cache) {
 		t.Errorf("after the purge, the secret is in the bucket: %v, in the cache: %v", has(n.bucket), has(cache))
 	}

@@ -126,7 +126,7 @@ func (n *Node) addDataServices(s *services) {
 func (n *Node) newVacuum() *vacuum.Service {
 	return vacuum.New(vacuum.Env{
 		Log: n.log, Members: n.members, Replicas: n.replicas, Caller: n.shards.Caller, Gatherer: n.gatherer,
-		RaftLog: n.disks.log, State: n.disks.state, DataDir: n.cfg.DataDir, Tiered: n.tier != nil, Every: n.cfg.VacuumEvery, Purge: n.purgeEnv,
+		RaftLog: n.disks.log, State: n.disks.state, DataDir: n.cfg.DataDir, Tier: n.tier, Every: n.cfg.VacuumEvery, Purge: n.purgeEnv,
 	})
 }
 

@@ -17,24 +17,24 @@ var stuck = map[remains.Kind]string{
 	remains.Leases: "a blocking pop keeps its element until its reply is confirmed; repeat the vacuum when the time of pop-lease has passed",
 }
 
-// await waits until the records of a kind that the shard had at before have ended. Later ones may stay, so a busy shard does not
-// hold it up. It returns the last status that it has seen.
-func (p *purge) await(ctx context.Context, before remains.Status, kind remains.Kind) (remains.Status, error) {
+// await waits until the records of a kind that the shard had at the start have ended. Later ones may stay, so a busy shard does not
+// hold it up.
+func (p *purge) await(ctx context.Context, kind remains.Kind) error {
 	ends := make(map[remains.Queue]uint64)
-	for _, b := range before.Backlogs {
+	for _, b := range p.start.Backlogs {
 		if b.Kind == kind {
 			ends[b.Queue] = b.End
 		}
 	}
 	if len(ends) == 0 {
-		return before, nil
+		return nil
 	}
 	var still stall
 	var last map[remains.Queue]uint64
 	for {
 		now, err := p.status(ctx)
 		if err != nil {
-			return now, err
+			return err
 		}
 		firsts := make(map[remains.Queue]uint64) // of the queues that have such records
 		for _, b := range now.Backlogs {
@@ -43,14 +43,14 @@ func (p *purge) await(ctx context.Context, before remains.Status, kind remains.K
 			}
 		}
 		if len(firsts) == 0 {
-			return now, nil
+			return nil
 		}
 		if still.lasts(p.Clock.Now(), !maps.Equal(firsts, last)) {
-			return now, errors.New(stuck[kind])
+			return errors.New(stuck[kind])
 		}
 		last = firsts
 		if err := p.sleep(ctx, pollInterval); err != nil {
-			return now, err
+			return err
 		}
 	}
 }

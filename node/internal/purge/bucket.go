@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// readGrace takes the place of the setting tier-grace. It lets the reads end that have found a segment in the manifest, and lets the
-// followers learn that it is gone. Backups and restored clusters do not depend on it, because they have holds.
+// readGrace takes the place of the setting tier-grace. It lets the reads and loads end that have found a segment in the manifest, and
+// lets the followers learn that it is gone. Backups and restored clusters do not depend on it, because they have holds.
 const readGrace = 5 * time.Second
 
-// bucket deletes the garbage of the shard, and then all copies of cold blocks. It deletes the copies also if garbage must stay.
+// bucket deletes the garbage of the shard, and then the cold blocks that it has loaded. It deletes these also if garbage must stay.
 func (p *purge) bucket(ctx context.Context) error {
 	status, err := p.status(ctx)
 	if err != nil {
@@ -19,9 +19,6 @@ func (p *purge) bucket(ctx context.Context) error {
 	var kept error
 	if status.GarbageMS != 0 {
 		kept = p.collect(ctx, status.NowMS, status.GarbageMS)
-	}
-	if err := p.Bucket.EmptyCaches(ctx); err != nil {
-		return fmt.Errorf("empty the caches of cold entries: %w", err)
 	}
 	if err := p.tidy(ctx); err != nil { // again, because a write may have loaded a block of an old segment meanwhile
 		return err

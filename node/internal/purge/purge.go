@@ -1,5 +1,5 @@
 // Package purge drops the data that clients have deleted from the state of a shard, and from the bucket. It is the first half of a
-// vacuum: afterwards only logs and obsolete records in the nodes' files have that data.
+// vacuum: afterwards only logs, caches and obsolete records in the nodes' files have that data.
 //
 // A purge adds no rule of its own. It hurries the background work of the shard, and waits where hurrying would be unsafe. It keeps
 // no state, and reaches the shard by ordinary calls. So any node may run it, also two at once, and again after an interruption.
@@ -8,7 +8,7 @@
 //	purge.go     the order of the steps, and the calls
 //	keys.go      the remains of keys
 //	backlogs.go  the wait for intents, receipts and leases
-//	bucket.go    garbage in the bucket, and copies of its blocks
+//	bucket.go    garbage in the bucket, and the loaded blocks
 package purge
 
 import (
@@ -57,9 +57,8 @@ type Bucket interface {
 	// CheckBucket returns nil if the bucket can be used.
 	CheckBucket(ctx context.Context) error
 	// CollectNow deletes the objects that have been garbage of a shard for grace, or says why some stay.
+	// It waits for those that a node is still uploading.
 	CollectNow(ctx context.Context, shard uint32, grace time.Duration) error
-	// EmptyCaches deletes the cold blocks on the disks of all nodes.
-	EmptyCaches(ctx context.Context) error
 }
 
 // Clock measures and passes time.
@@ -74,54 +73,59 @@ type wallClock struct{}
 func (wallClock) Now() time.Time                                  { return time.Now() }
 func (wallClock) Sleep(ctx context.Context, d time.Duration) bool { return tick.Sleep(ctx, d) }
 
+// AwaitIntents returns nil once the intents that a data shard has at the call are complete. An intent deletes data in other shards
+// too, and leaves receipts there. So it must have returned for all shards before [Shard] is called for any.
+func AwaitIntents(ctx context.Context, env Env, shard uint32) error {
+	return run(ctx, env, shard, func(p *purge) error { return p.await(ctx, remains.Intents) })
+}
+
 // Shard returns nil once nothing that was deleted, trimmed, expired or overwritten before the call is in a live record of a data shard,
-// in one of its segments, or in a node's cache of segments. Otherwise the error names the cause, and what to do about it.
+// or in one of its segments. Otherwise the error names the cause, and what to do about it. It follows [AwaitIntents].
 // progress may be nil. It gets the number of keys that were looked at, and its last call has done == total.
 func Shard(ctx context.Context, env Env, shard uint32, progress func(done, total int64)) error {
+	if progress == nil {
+		progress = func(_, _ int64) {}
+	}
+	return run(ctx, env, shard, func(p *purge) error { return p.all(ctx, progress) })
+}
+
+// run takes the status of a shard as the start of a purge, and then does the work.
+func run(ctx context.Context, env Env, shard uint32, work func(*purge) error) (err error) {
 	if env.Level() < level.Vacuum {
 		return fmt.Errorf("deleted data can be forced out only from feature level %d on; run millrace cluster upgrade finalize", level.Vacuum)
 	}
 	env.Clock = cmp.Or[Clock](env.Clock, wallClock{})
-	if progress == nil {
-		progress = func(_, _ int64) {}
+	p := &purge{Env: env, shard: shard}
+	if p.start, err = p.status(ctx); err == nil {
+		err = work(p)
 	}
-	p := &purge{Env: env, shard: shard, progress: progress}
-	if err := p.run(ctx); err != nil {
+	if err != nil {
 		return fmt.Errorf("shard %d: %w", shard, err)
 	}
 	return nil
 }
 
-// purge is one call of Shard.
+// purge is one call of AwaitIntents or Shard.
 type purge struct {
 	Env
-	shard    uint32
-	start    remains.Status
-	progress func(done, total int64)
+	shard uint32
+	start remains.Status
 }
 
-// run takes the steps in an order in which none leaves work for an earlier one.
-func (p *purge) run(ctx context.Context) (err error) {
-	if p.start, err = p.status(ctx); err != nil {
-		return err
-	}
+// all takes the steps in an order in which none leaves work for an earlier one.
+func (p *purge) all(ctx context.Context, progress func(done, total int64)) error {
 	total := int64(p.start.Keys) + 1
-	p.progress(0, total)
-	// Intents come first, because their parts may delete something, and their ends may leave receipts.
-	settled, err := p.await(ctx, p.start, remains.Intents)
-	if err != nil {
-		return err
-	}
-	if err := p.keys(ctx, func(looked int64) { p.progress(min(looked, total-1), total) }); err != nil {
+	progress(0, total)
+	if err := p.keys(ctx, func(looked int64) { progress(min(looked, total-1), total) }); err != nil {
 		return err
 	}
 	if err := p.tidy(ctx); err != nil {
 		return err
 	}
-	if _, err := p.await(ctx, p.start, remains.Leases); err != nil {
+	if err := p.await(ctx, remains.Leases); err != nil {
 		return err
 	}
-	if _, err := p.await(ctx, settled, remains.Receipts); err != nil {
+	if err := p.await(ctx, remains.Receipts); err != nil {
 		return err
 	}
 	if p.start.Tiered {
@@ -129,7 +133,7 @@ func (p *purge) run(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	p.progress(total, total)
+	progress(total, total)
 	return nil
 }
 

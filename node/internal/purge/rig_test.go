@@ -111,7 +111,12 @@ func (r *rig) env() Env {
 	}
 }
 
-func (r *rig) purge() error { return Shard(r.t.Context(), r.env(), 1, nil) }
+func (r *rig) purge() error {
+	if err := AwaitIntents(r.t.Context(), r.env(), 1); err != nil {
+		return err
+	}
+	return Shard(r.t.Context(), r.env(), 1, nil)
+}
 
 func (r *rig) Now() time.Time { return time.UnixMilli(r.NowMS) }
 
@@ -126,10 +131,9 @@ func (r *rig) Sleep(ctx context.Context, d time.Duration) bool {
 }
 
 func (r *rig) CheckBucket(context.Context) error { return r.away }
-func (r *rig) EmptyCaches(context.Context) error { return nil }
 
 func (r *rig) CollectNow(ctx context.Context, shard uint32, grace time.Duration) error {
-	return r.keeper.CollectNow(ctx, shard, grace)
+	return r.keeper.CollectNow(ctx, shard, grace, func(context.Context) ([]string, error) { return nil, nil })
 }
 
 // coldView is a view that fetches cold blocks.

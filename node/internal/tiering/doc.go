@@ -9,6 +9,6 @@
 //	claim.go     the claim on the bucket
 //	verify.go    TIER CHECK and TIER OBJECTS, which change nothing
 //	losses.go    the segments that reads and checks have found lost
-//	purge.go     what a vacuum needs of the bucket and of the caches
+//	purge.go     what a vacuum needs of the bucket and of the cache
 //	drop.go      TIER DROP, which gives entries up only after two reads in a row have failed
 package tiering

@@ -309,7 +309,6 @@ func (o *Operator) Parts() subcommand.Table {
 	return subcommand.Table{
 		"tier":    {Max: 1, Run: o.part},
 		"dropped": {Min: 1, Max: 1, Run: o.droppedPart},
-
-		"emptycache": {Run: o.emptyCachePart},
+		"uploads": {Run: o.uploadsPart},
 	}
 }

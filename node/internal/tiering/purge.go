@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -11,9 +10,6 @@ import (
 	"millrace/node/internal/subcommand"
 	"millrace/resp"
 )
-
-// emptyingTime is how long a node deletes the files of its cache before it answers that there are more.
-const emptyingTime = gather.Timeout / 2
 
 // CheckBucket returns nil if this node finds the cluster's marker in its bucket now.
 func (o *Operator) CheckBucket(ctx context.Context) error {
@@ -28,46 +24,41 @@ func (o *Operator) CollectNow(ctx context.Context, shard uint32, grace time.Dura
 	if err := o.lacksBucket(); err != nil {
 		return err
 	}
-	return o.Tier.Keeper.CollectNow(ctx, shard, grace)
+	return o.Tier.Keeper.CollectNow(ctx, shard, grace, o.uploads)
 }
 
-// EmptyCaches deletes the cold blocks that all nodes have on their disks. A cache keeps blocks after their segment is gone, and no node
-// knows which ones those are. The error names the nodes that do not answer.
-func (o *Operator) EmptyCaches(ctx context.Context) error {
-	for {
-		empty, silent := true, []string(nil)
-		v := gather.All(ctx, o.Gatherer, []string{"emptycache"}, func(parts map[string]bool, missing []string) any {
-			for _, done := range parts {
-				empty = empty && done
-			}
-			silent = missing
-			return nil
-		})
-		switch {
-		case v.IsErr():
-			return admin.Refusal(v.Str)
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case len(silent) > 0:
-			return fmt.Errorf("the nodes %.8s do not answer; start them, or remove them from the cluster", silent)
-		case empty:
-			return nil
+// uploads is a [keeper.ListUploads] for all nodes. The error names those that do not answer.
+func (o *Operator) uploads(ctx context.Context) (objects []string, err error) {
+	v := gather.All(ctx, o.Gatherer, []string{"uploads"}, func(parts map[string][]string, missing []string) any {
+		for _, part := range parts {
+			objects = append(objects, part...)
 		}
+		if len(missing) > 0 {
+			err = fmt.Errorf("the nodes %.8s do not answer; start them, or remove them from the cluster", missing)
+		}
+		return nil
+	})
+	if v.IsErr() {
+		return nil, admin.Refusal(v.Str)
 	}
+	return objects, err
 }
 
-// emptyCachePart deletes files of this node's cache, and answers whether that was all.
-func (o *Operator) emptyCachePart(ctx context.Context, _ []string) resp.Value {
-	if o.Tier == nil {
-		return subcommand.Reply(true, nil)
+// uploadsPart answers the objects that this node may still write.
+func (o *Operator) uploadsPart(context.Context, []string) resp.Value {
+	objects := []string{}
+	if o.Tier != nil {
+		objects = append(objects, o.Tier.Keeper.Uploading()...)
 	}
-	ctx, cancel := context.WithTimeout(ctx, emptyingTime)
-	defer cancel()
-	switch err := o.Tier.Reader.EmptyDiskCache(ctx); {
-	case errors.Is(err, context.DeadlineExceeded):
-		return subcommand.Reply(false, nil)
-	case err != nil:
-		return subcommand.Reply(nil, fmt.Errorf("node %.8s: %w", o.Members.ID, err))
+	return subcommand.Reply(objects, nil)
+}
+
+// Vacuum does this node's share of a vacuum, after the purges. It deletes all cold blocks on the disk, because the cache keeps blocks
+// after their segment is gone, and does not know which ones those are. It also waits for the node's uploads, because no purge
+// sees one that has outlasted tier-grace on the garbage list.
+func (t *Storage) Vacuum(ctx context.Context) error {
+	if err := t.Reader.EmptyDiskCache(ctx); err != nil {
+		return fmt.Errorf("empty the cache of cold entries: %w", err)
 	}
-	return subcommand.Reply(true, nil)
+	return t.Keeper.AwaitUploads(ctx)
 }

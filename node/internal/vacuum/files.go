@@ -47,6 +47,12 @@ func (s *Service) cleanFiles(ctx context.Context) (rewritten uint64, err error) 
 	if err := s.removeScraps(); err != nil {
 		return 0, err
 	}
+	if s.Tier != nil {
+		s.files.report("emptying the cache of cold entries, and waiting for uploads", 0, 0)
+		if err := s.Tier.Vacuum(ctx); err != nil {
+			return 0, err
+		}
+	}
 	s.cleanReplicas.Store(opened)
 	return inLog + inState, nil
 }
@@ -64,7 +70,7 @@ var appliedKeyEnd = kv.SystemKey(0, kv.SystemApplied)[slotBytes:]
 // removeScraps deletes the files that a crash has left of a trial or of a copy, and the cache of a bucket that the node no longer has.
 func (s *Service) removeScraps() error {
 	dirs := []string{datadir.TrialDir}
-	if !s.Tiered {
+	if s.Tier == nil {
 		dirs = append(dirs, datadir.TierCacheDir)
 	}
 	staged, err := os.ReadDir(filepath.Join(s.DataDir, datadir.StagingDir))

@@ -19,6 +19,7 @@ import (
 	"millrace/node/internal/purge"
 	"millrace/node/internal/replicas"
 	"millrace/node/internal/subcommand"
+	"millrace/node/internal/tiering"
 	"millrace/raftlog"
 	"millrace/raftlog/disk"
 	"millrace/resp"
@@ -47,7 +48,7 @@ type Env struct {
 	State    *disk.DB
 	DataDir  string
 	Purge    func() purge.Env
-	Tiered   bool // the node has a bucket
+	Tier     *tiering.Storage // nil without a bucket
 	// Every is the time between two vacuums that the node starts by itself; 0: never.
 	Every time.Duration
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,31 +71,18 @@ func (s sweep) awaitNodes(ctx context.Context) error {
 	}
 }
 
-// purgeShards purges the shards. The heirs of a shard that is split meanwhile get their own turns. If the state of all is clean
-// but the bucket keeps deleted data, it returns purge.ErrKept.
+// purgeShards purges the shards of the sweep. If the state of all is clean but the bucket keeps deleted data, it returns purge.ErrKept.
 func (s sweep) purgeShards(ctx context.Context) error {
-	p := &purging{task: s.task, env: s.Purge(), parts: make(map[uint32]uint64), purged: make(map[uint32]bool)}
-	for {
-		var ids []uint32
+	p := &purging{task: s.task, env: s.Purge(), shards: func(all bool) (ids []uint32) {
 		for _, sh := range s.Members.Table().Shards() {
 			isHere := s.Replicas.Get(sh.ID) != nil || sh.ShouldHost(s.Members.ID)
-			if !p.purged[sh.ID] && (s.everywhere || isHere) {
+			if all || s.everywhere || isHere {
 				ids = append(ids, sh.ID)
-				p.report(sh.ID, 0, 1)
 			}
 		}
-		if len(ids) == 0 {
-			return p.kept
-		}
-		g, all := errgroup.WithContext(ctx)
-		g.SetLimit(parallelPurges)
-		for _, id := range ids {
-			g.Go(func() error { return p.purge(all, id) })
-		}
-		if err := g.Wait(); err != nil {
-			return err
-		}
-	}
+		return ids
+	}}
+	return p.run(ctx)
 }
 
 const (
@@ -104,31 +92,75 @@ const (
 	partsOfShard = 1000
 )
 
-// purging follows the purges of one sweep.
+// purging runs the purges of one sweep.
 type purging struct {
 	task *task
 	env  purge.Env
+	// shards returns the data shards as the map has them now: all of them, or those to purge.
+	shards func(all bool) []uint32
 
-	mu     sync.Mutex        // guards the fields below while purges run
-	parts  map[uint32]uint64 // that are done, by shard
-	purged map[uint32]bool
-	kept   error // a purge.ErrKept
+	mu    sync.Mutex        // guards the fields below while purges run
+	parts map[uint32]uint64 // that are done, by shard
+	kept  error             // a purge.ErrKept
 }
 
-// purge purges a shard. It returns nil also if the shard was split.
+// run waits for the intents of all shards, because any of them may delete something in a shard to purge. Then it purges.
+func (p *purging) run(ctx context.Context) error {
+	p.task.report("waiting for transactions over several shards", 0, 0)
+	awaitIntents := func(ctx context.Context, id uint32) error { return purge.AwaitIntents(ctx, p.env, id) }
+	if err := eachShard(ctx, func() []uint32 { return p.shards(true) }, awaitIntents); err != nil {
+		return err
+	}
+	p.parts = make(map[uint32]uint64)
+	for _, id := range p.shards(false) {
+		p.report(id, 0, 1)
+	}
+	if err := eachShard(ctx, func() []uint32 { return p.shards(false) }, p.purge); err != nil {
+		return err
+	}
+	return p.kept
+}
+
+// eachShard does some work once for each of the shards. The heirs of a shard that is split meanwhile get their own turns.
+func eachShard(ctx context.Context, shards func() []uint32, work func(ctx context.Context, id uint32) error) error {
+	var mu sync.Mutex // guards done while the work runs
+	done := make(map[uint32]bool)
+	for {
+		ids := slices.DeleteFunc(shards(), func(id uint32) bool { return done[id] })
+		if len(ids) == 0 {
+			return nil
+		}
+		g, all := errgroup.WithContext(ctx)
+		g.SetLimit(parallelPurges)
+		for _, id := range ids {
+			g.Go(func() error {
+				err := work(all, id)
+				if errors.Is(err, call.ErrMoved) {
+					tick.Sleep(all, poll) // the map may have yet to show the heirs
+					return all.Err()
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				done[id] = true
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+	}
+}
+
+// purge purges a shard. It notes a purge.ErrKept, and does not return it.
 func (p *purging) purge(ctx context.Context, id uint32) error {
 	err := purge.Shard(ctx, p.env, id, func(done, total int64) { p.report(id, done, total) })
-	if errors.Is(err, call.ErrMoved) {
-		tick.Sleep(ctx, poll) // the map may have yet to show the heirs
-		return ctx.Err()
-	}
-	if err != nil && !errors.Is(err, purge.ErrKept) {
+	if errors.Is(err, call.ErrMoved) || !errors.Is(err, purge.ErrKept) {
 		return err
 	}
 	p.report(id, 1, 1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.purged[id], p.kept = true, cmp.Or(p.kept, err)
+	p.kept = cmp.Or(p.kept, err)
 	return nil
 }
 

@@ -75,6 +75,8 @@ type collection struct {
 	holds []tier.Hold // as last listed; they may spare an object, but never permit its deletion
 	// refused is the first failure to delete an object. The pass goes on, because the next object may have no lock.
 	refused error
+	// unfinished says why CollectNow could not see the end of an upload.
+	unfinished error
 
 	heldSinceMS int64  // when the oldest held object became garbage
 	holder      string // the name of a hold that covers it

@@ -12,7 +12,7 @@
 //	upload.go   the steps of an upload
 //	lag.go      slows the writers of streams whose uploads fall behind
 //	collect.go  garbage collection
-//	purge.go    the same at once, for a vacuum
+//	purge.go    the same at once for a vacuum, which waits for uploads
 //	stats.go    counters for operators
 package keeper
 
@@ -79,6 +79,7 @@ type Keeper struct {
 	lags    lags
 	recheck wake.Signal // makes watchMarker read the marker now
 	reached atomic.Bool // see HasReached
+	writing objectSet   // see Uploading
 }
 
 // New returns a keeper that does nothing before Run.

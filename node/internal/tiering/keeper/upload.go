@@ -73,6 +73,8 @@ type upload struct {
 func (k *Keeper) upload(j job) (committed bool, err error) {
 	cluster := k.cfg.Cluster()
 	u := &upload{Config: &k.cfg, job: j, lags: &k.lags, object: cluster.ID + "/" + randomName()}
+	k.writing.add(u.object) // before any shard knows the name
+	defer k.writing.remove(u.object)
 	if due, err := u.begin(cluster.Grace); !due {
 		return false, err
 	}
