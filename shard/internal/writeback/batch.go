@@ -149,6 +149,9 @@ func (b *Batch) Get(key []byte) ([]byte, bool, error) {
 		if v := e.latest(); v.present {
 			return append(make([]byte, 0, len(v.value)), v.value...), true, nil
 		}
+		if !e.changed {
+			c.bypass.saved(1) // Pebble would search all its levels
+		}
 		return nil, false, nil
 	}
 	if isOfValue(key) {

@@ -339,13 +339,14 @@ func TestWritesThatReachPebble(t *testing.T) {
 	lease := []byte("lease")
 	get := func(b *Batch) error { _, _, err := b.Get(lease); return err }
 	del := func(b *Batch) error { return b.Delete(lease) }
-	var many, scattered []func(*Batch) error
+	var many, scattered, missing []func(*Batch) error
 	const maxDirty = 1024
 	for i := range maxDirty {
 		many = append(many, set(fmt.Sprint(i), "v"), set("0", "v"))
 	}
 	for i := range maxDirty + bypassBatches + 1 {
 		scattered = append(scattered, set(fmt.Sprint(i), "v"))
+		missing = append(missing, get, set(fmt.Sprint(i), "v"))
 	}
 	for _, c := range []struct {
 		name          string
@@ -363,6 +364,7 @@ func TestWritesThatReachPebble(t *testing.T) {
 		{"large", []func(*Batch) error{set("k", "1"), set("l", strings.Repeat("v", SmallBytes))}, 2, 2},
 		{"many", many, maxDirty, maxDirty + 1},
 		{"scattered", scattered, maxDirty + bypassBatches, maxDirty + bypassBatches + 1},
+		{"scattered, between reads of a missing key", missing, maxDirty, maxDirty + bypassBatches + 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			db := openDB(t, false)
