@@ -32,6 +32,11 @@ func (in *Intent) Append(b []byte) []byte {
 	if len(in.Keys) > 0 {
 		format = formatOrdered
 	}
+	room := headRoom + roomFor(in.Tail, in.Then, in.Keys)
+	for _, p := range in.Parts {
+		room += roomFor(p.Cmds...)
+	}
+	b = wire.Grow(b, room)
 	b = in.ID.Append(wire.AppendBool(append(b, format), in.Unattended))
 	b = appendWords(appendWords(binary.AppendUvarint(b, uint64(in.AtMS)), in.Tail), in.Then)
 	b = binary.AppendUvarint(b, uint64(len(in.Parts)))
@@ -121,6 +126,7 @@ const maxPathBytes = 128
 
 // Append appends the ID, the path with its length, the tail and the commands.
 func (d *Delivery) Append(b []byte) []byte {
+	b = wire.Grow(b, headRoom+roomFor(d.Tail)+roomFor(d.Cmds...))
 	return appendCommands(appendWords(wire.AppendBytes(d.ID.Append(b), d.Path), d.Tail), d.Cmds)
 }
 
@@ -150,6 +156,19 @@ func readSlot(r *wire.Reader) uint16 {
 	return slot
 }
 
+// headRoom is enough for the other fields of a usual intent or delivery.
+const headRoom = 48
+
+// roomFor estimates the encoded size of commands, so that their buffer need not grow word by word.
+func roomFor(cmds ...[][]byte) (bytes int) {
+	for _, argv := range cmds {
+		for _, w := range argv {
+			bytes += len(w) + 2
+		}
+	}
+	return bytes
+}
+
 func appendWords(b []byte, argv [][]byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(argv)))
 	for _, w := range argv {
@@ -158,8 +177,13 @@ func appendWords(b []byte, argv [][]byte) []byte {
 	return b
 }
 
+// trustedWords bounds the words that get room before they are read, because their number may be damaged.
+const trustedWords = 32
+
 func readWords(r *wire.Reader) (argv [][]byte) {
-	for n := r.Uvarint(); n > 0 && !r.Bad; n-- {
+	n := r.Uvarint()
+	argv = slices.Grow(argv, int(min(n, trustedWords)))
+	for ; n > 0 && !r.Bad; n-- {
 		argv = append(argv, r.Bytes())
 	}
 	return argv
