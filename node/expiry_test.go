@@ -23,7 +23,7 @@ func TestExpiry(t *testing.T) {
 	}
 	info := func(section string) (fields string) {
 		t.Helper()
-		for _, f := range (&infoSource{n.members, n.replicas, n.shards, 0}).fields(section) {
+		for _, f := range (&infoSource{members: n.members, replicas: n.replicas, shards: n.shards}).fields(section) {
 			fields += f.Name + ":" + f.Value + " "
 		}
 		return strings.TrimSpace(fields)
