@@ -391,6 +391,7 @@ func (n *Node) shardConfig() shard.Config {
 		Tight: n.space.LogsMustShrink, Scarce: n.space.NearlyFull, CopyRoom: shard.NewCopyRoom(n.space.ForCopies),
 		OnDue:  func(names int64) { counts.Expired.Add(names) },
 		Logger: n.log, Metrics: counts.Stages, DigestEvery: productionDigestEvery, DigestBytes: productionDigestBytes,
+		ArchiveLag: func() (time.Duration, bool) { return n.services.backups.ArchiveLag() }, // the services are made after the replicas
 	}
 	if n.tier != nil {
 		c.Cold = n.tier.Reader

@@ -137,6 +137,9 @@ type Config struct {
 	// Tight, if set, reports whether the disk will soon be nearly full, and Scarce whether it is. Then the log holds
 	// few records for others, or none. They must not block.
 	Tight, Scarce func() bool
+	// ArchiveLag, if set, returns the age of the newest moment that the archive has saved, and false if there is no archive to
+	// wait for. Only ShedLog calls it.
+	ArchiveLag func() (lag time.Duration, awaited bool)
 	// MovesPaused, if set, reports whether replicas without a vote have to wait for their snapshots. One that
 	// is under way is given up, so that it does not hold a place that a voter may need. It must not block.
 	MovesPaused func() bool

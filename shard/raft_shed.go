@@ -3,6 +3,8 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 )
 
 // A vacuum must get all records out of the log that were written before it. It asks the leader for a barrier, which is a new record,
@@ -26,12 +28,42 @@ func (a *admin) barrier(ctx context.Context, term uint64) (uint64, error) {
 var (
 	ErrShedBehind = errors.New("the replica has yet to catch up")
 	ErrShedHeld   = errors.New("another replica or a backup still needs its log")
+
+	errShedUnarchived = fmt.Errorf("%w, until the archive has saved it", ErrShedHeld)
 )
 
+// archiveMargin is how far an archive must be past a barrier, because the leader's clock may be ahead of this node's.
+const archiveMargin = time.Second
+
+// shedRequest is the first call of ShedLog with a barrier. All records before the barrier are older.
+type shedRequest struct {
+	barrier uint64
+	atNS    int64 // on the stopwatch
+}
+
+// archiveLacks reports whether the archive has yet to save records before a barrier. It goes by the archive's reports, which all
+// nodes get. The pins would not do: they end when the archive stalls, and a follower has none although it may lead next.
+func (s *Shard) archiveLacks(barrier uint64) bool {
+	asked := s.orders.shedAsked.Load()
+	if asked == nil || asked.barrier != barrier {
+		asked = &shedRequest{barrier: barrier, atNS: s.watch.now()}
+		s.orders.shedAsked.Store(asked)
+	}
+	if s.cfg.ArchiveLag == nil {
+		return false
+	}
+	lag, awaited := s.cfg.ArchiveLag()
+	return awaited && lag+archiveMargin > time.Duration(s.watch.now()-asked.atNS)
+}
+
 // ShedLog makes the replica flush its state up to a barrier, and delete the records before that. It does not block, and the
-// caller repeats it until it returns nil. Records that others need stay as long as they would after any truncation.
+// caller repeats it until it returns nil. It begins only once the archive has these records. Records that others need stay as long
+// as they would after any truncation.
 func (s *Shard) ShedLog(barrier uint64) error {
 	if barrier > s.orders.shedBefore.Load() {
+		if s.archiveLacks(barrier) {
+			return errShedUnarchived
+		}
 		s.orders.shedBefore.Store(barrier)
 	}
 	m, _, err := s.cfg.Log.Marker()

@@ -124,8 +124,9 @@ type orders struct {
 	look    wake.Signal // Raft's role may have changed
 	logFull wake.Signal // the log is over its bound
 	replace chan cause  // capacity 1: end the instance and start the next one
-	// shedBefore is the newest barrier of Shard.ShedLog, or 0. The supervisor looks at it with each examination.
+	// shedBefore is the newest barrier of Shard.ShedLog that the archive has passed, or 0. The supervisor looks at it with each examination.
 	shedBefore atomic.Uint64
+	shedAsked  atomic.Pointer[shedRequest] // the newest barrier, also if it waits for the archive
 }
 
 func newOrders() *orders {

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -83,8 +84,36 @@ func (v *vacuum) awaitViews(ctx context.Context, seq pebble.SeqNum) error {
 	}
 }
 
-// blobBatch is the number of blob files that Pebble may rewrite without a pause.
-const blobBatch = 4
+const (
+	// minBlobBatch and maxBlobBatch bound the number of blob files that Pebble may rewrite without a pause.
+	minBlobBatch, maxBlobBatch = 4, 4096
+	// maxIdleRounds bounds the rounds in a row that bring no awaited blob file its turn. A round takes a second if Pebble is busy.
+	maxIdleRounds = 600
+)
+
+var errBlobsStarved = errors.New("clients delete or overwrite large values faster than their blob files can be rewritten: repeat the vacuum under less load")
+
+// blobPace sizes the rounds of cleanBlobFiles. Pebble always takes the file with the largest share of garbage, so a file with
+// one deleted value has its turn only in a round that outlasts all the files which clients have dirtied meanwhile.
+type blobPace struct {
+	batch      int64 // the files of the next round
+	idleRounds int
+}
+
+// note takes the outcome of a round: whether an awaited file has had its turn, and whether Pebble has used the whole batch.
+func (p *blobPace) note(advanced, usedUp bool) error {
+	if advanced {
+		p.idleRounds = 0
+		return nil
+	}
+	if usedUp {
+		p.batch = min(2*p.batch, maxBlobBatch)
+	}
+	if p.idleRounds++; p.idleRounds >= maxIdleRounds {
+		return errBlobsStarved
+	}
+	return nil
+}
 
 // cleanBlobFiles lets Pebble rewrite blob files until those are replaced that have garbage now. Pebble chooses the order.
 func (v *vacuum) cleanBlobFiles(ctx context.Context) error {
@@ -93,19 +122,30 @@ func (v *vacuum) cleanBlobFiles(ctx context.Context) error {
 		pending = findBlobsWithGarbage(l)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	defer v.db.rewrites.Store(0) // the rest of a large batch would run at no bounded rate
 	total, paid := uint64(len(pending)), v.db.rewrittenBlobBytes.Load()
-	for err == nil && len(pending) > 0 {
+	pace := blobPace{batch: int64(min(len(pending), minBlobBatch))}
+	for len(pending) > 0 {
 		v.Report("rewriting blob files", total-uint64(len(pending)), total)
-		if err := v.allowRewrites(ctx, int64(min(len(pending), blobBatch))); err != nil {
+		if err := v.allowRewrites(ctx, pace.batch); err != nil {
 			return err
 		}
-		err = v.db.withLayout(pending.update)
+		before := maps.Clone(pending)
+		if err := v.db.withLayout(pending.update); err != nil {
+			return err
+		}
 		bytes := v.db.rewrittenBlobBytes.Load() - paid
 		paid += bytes
 		v.rewritten += bytes
 		v.Spend(bytes)
+		if err := pace.note(!maps.Equal(before, pending), v.db.rewrites.Load() <= 0); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // allowRewrites lets Pebble rewrite some blob files. It returns when the last of them has begun, or after a second.

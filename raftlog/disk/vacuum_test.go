@@ -240,3 +240,43 @@ func TestVacuumUnderWrites(t *testing.T) {
 		t.Errorf("%v, and the secret is in %v", err, left)
 	}
 }
+
+// Each pause dirties more blob files than the first batch has, and all have a larger share of garbage than the one with the secret.
+func TestVacuumReachesColdBlobFile(t *testing.T) {
+	db, secret, o := openLayered(t), noise(24), plainVacuum()
+	must(t, db.Set(entryKey(1, 2001), slices.Concat(noise(1000), secret), pebble.NoSync))
+	must(t, db.Set(entryKey(1, 2002), noise(20_000), pebble.NoSync))
+	must(t, errors.Join(db.Flush(), db.Delete(entryKey(1, 2001), pebble.NoSync)))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	rounds, id := 0, uint64(0)
+	o.Report = func(stage string, _, _ uint64) {
+		if stage != "rewriting blob files" {
+			return
+		}
+		if rounds++; rounds > 12 {
+			cancel()
+		}
+		for range 2 * minBlobBatch {
+			id += 2
+			kept, deleted := entryKey(2, id), entryKey(2, id+1)
+			must(t, errors.Join(db.Set(kept, noise(1000), pebble.NoSync), db.Set(deleted, noise(1000), pebble.NoSync), db.Flush()))
+			must(t, errors.Join(db.Delete(deleted, pebble.NoSync), db.Compact(t.Context(), kept, spanOf(deleted).hi, false)))
+		}
+	}
+	_, err := db.Vacuum(ctx, o)
+	if left := filesWith(t, db, secret); err != nil || left != nil || rounds < 2 {
+		t.Errorf("%v after %d rounds, and the secret is in %v", err, rounds, left)
+	}
+}
+
+// A batch that Pebble does not get through is not raised, and only idle rounds in a row end the vacuum.
+func TestBlobPaceGivesUp(t *testing.T) {
+	p := blobPace{batch: minBlobBatch}
+	for round := 1; round < 2*maxIdleRounds; round++ {
+		must(t, p.note(round == maxIdleRounds, false))
+	}
+	if err := p.note(false, false); !errors.Is(err, errBlobsStarved) || p.batch != minBlobBatch {
+		t.Errorf("%v, with a batch of %d", err, p.batch)
+	}
+}

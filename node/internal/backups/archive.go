@@ -20,6 +20,10 @@ import (
 // archiveSlack is the lag that is no problem yet, on top of twice the time between two segments.
 const archiveSlack = 30 * time.Second
 
+// archivePatience is the lag at which a vacuum ceases to wait for an archive. Otherwise an archive that was
+// ended for good would prevent every erasure.
+const archivePatience = 15 * time.Minute
+
 // archiveReport holds the newest report of an archive.
 type archiveReport struct {
 	mu      sync.Mutex
@@ -56,6 +60,16 @@ func (a *archiveReport) status(nowMS int64) *admin.ArchiveStatus {
 
 // ArchiveStatus returns nil if no archive has reported.
 func (b *Service) ArchiveStatus() *admin.ArchiveStatus { return b.archive.status(b.NowMS()) }
+
+// ArchiveLag returns the lag of the archive, and whether a vacuum must wait for that archive.
+func (b *Service) ArchiveLag() (lag time.Duration, awaited bool) {
+	a := b.ArchiveStatus()
+	if a == nil {
+		return 0, false
+	}
+	lag = time.Duration(a.LagMS) * time.Millisecond
+	return lag, lag < archivePatience
+}
 
 func (b *Service) archived(ctx context.Context, argv []string) resp.Value {
 	return gather.All(ctx, b.Gatherer, append([]string{"archived"}, argv...), func(map[string]bool, []string) any { return true })

@@ -33,3 +33,23 @@ func TestArchiveReport(t *testing.T) {
 		}
 	}
 }
+
+func TestArchiveIsAwaited(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		lag  time.Duration
+		want bool
+	}{
+		{"it has stalled", 14 * time.Minute, true},
+		{"it has ended", 15 * time.Minute, false},
+	} {
+		b := &Service{Env: Env{NowMS: func() int64 { return 1000 + c.lag.Milliseconds() }}}
+		if _, awaited := b.ArchiveLag(); awaited {
+			t.Error("an archive is awaited before its first report")
+		}
+		b.archive.note(1000, 1000, 10*time.Second)
+		if lag, awaited := b.ArchiveLag(); lag != c.lag || awaited != c.want {
+			t.Errorf("%s: lag %v, awaited %v", c.name, lag, awaited)
+		}
+	}
+}

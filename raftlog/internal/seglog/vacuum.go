@@ -11,7 +11,10 @@ import (
 //
 // A segment without a deleted record goes too, because its file may be a recycled one, with older records behind its end.
 func (l *Log) Vacuum(ctx context.Context, spend func(bytes uint64)) (copied uint64, err error) {
-	old := l.beginFreshSegment()
+	old, err := l.beginFreshSegment()
+	if err != nil {
+		return 0, err
+	}
 	for _, s := range old {
 		bytes, err := l.evacuate(s.number)
 		if err != nil {
@@ -26,10 +29,13 @@ func (l *Log) Vacuum(ctx context.Context, spend func(bytes uint64)) (copied uint
 }
 
 // beginFreshSegment seals the active segment, and returns all sealed ones. No file of them is recycled from then on.
-func (l *Log) beginFreshSegment() []*segment {
+func (l *Log) beginFreshSegment() ([]*segment, error) {
 	l.tidier.mu.Lock() // no file is retired meanwhile
 	defer l.tidier.mu.Unlock()
 	l.mustVacuum(l.files.removeSpares(func(spare) bool { return true }))
+	if err := l.checkRoom(0); err != nil {
+		return nil, err
+	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	old := l.files.list()
@@ -37,8 +43,11 @@ func (l *Log) beginFreshSegment() []*segment {
 	if l.active.Load() != nil {
 		l.mustVacuum(l.rotateLocked())
 	}
-	return old
+	return old, nil
 }
+
+// checkRoom returns an error if copies of so many bytes, and the zeros behind them, might fill the disk. That would end the process.
+func (l *Log) checkRoom(copies uint64) error { return l.catalog.db.CheckRoom(copies + fillBytes) }
 
 // evacuate copies the live records of a sealed segment forward and drops it, unless it is gone already. It returns their bytes.
 func (l *Log) evacuate(number uint64) (uint64, error) {
@@ -49,7 +58,7 @@ func (l *Log) evacuate(number uint64) (uint64, error) {
 		return 0, nil
 	}
 	live := uint64(l.index.liveBytes()[number])
-	if err := l.catalog.db.CheckRoom(live); err != nil {
+	if err := l.checkRoom(live); err != nil {
 		return 0, err
 	}
 	for _, shard := range l.index.shardList() {

@@ -59,3 +59,27 @@ func TestVacuum(t *testing.T) {
 	check(t, again.close())
 	check(t, l.close())
 }
+
+// A vacuum that lacks the room for a new segment, or for its copies, returns an error and can be repeated.
+func TestVacuumOnNearlyFullDisk(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs)
+	l.add(1, 1, record(1, 1, 0, 1000))
+	vacuum := func(freeBytes uint64) error {
+		fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: freeBytes})
+		_, err := l.Vacuum(t.Context(), func(uint64) {})
+		return err
+	}
+	active := l.active.Load()
+	if err := vacuum(fillBytes); err == nil || l.active.Load() != active {
+		t.Errorf("a segment was begun without room: %v", err)
+	}
+	if vacuum(2*(fillBytes+500)) == nil {
+		t.Error("records were copied without room")
+	}
+	check(t, vacuum(2*(fillBytes+2000)))
+	if got, err := l.Read(1, 1); err != nil || !bytes.Equal(got, record(1, 1, 0, 1000)) {
+		t.Errorf("the record is %q: %v", got, err)
+	}
+	check(t, l.close())
+}
