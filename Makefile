@@ -9,11 +9,11 @@ PACKAGES ?= 3
 BASE     ?= main
 
 # Versions of the tools that `go run` fetches. tools/go.mod has the others.
-GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-GOVULNCHECK   = v1.9.0
+GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
+GOVULNCHECK   = v1.11.0
 CYCLONEDX     = v1.10.0
-NFPM          = v2.45.2
-BENCHSTAT     = v0.0.0-20260908200009-22c9c6c9d4da
+NFPM          = v2.49.2
+BENCHSTAT     = v0.0.0-20260929162123-406019bb8b68
 
 # Without cgo the binary is static. Only the race detector and test-cgo need cgo.
 export CGO_ENABLED = 0

@@ -4,7 +4,7 @@
 #
 # The image of a release is written by the Go program in this directory, which needs no Docker and gives
 # the same bytes each time. TestDockerfile keeps the two alike.
-ARG GO_IMAGE=golang:1.26
+ARG GO_IMAGE=golang:1.27
 
 FROM ${GO_IMAGE} AS build
 WORKDIR /src

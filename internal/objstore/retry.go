@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 	"github.com/minio/minio-go/v7"
 )
 
@@ -50,14 +50,14 @@ func (b *Bucket) do(ctx context.Context, operation, name string, request func(*m
 			return struct{}{}, nil
 		case !mended && b.mend(err):
 			mended = true
-			return struct{}{}, backoff.RetryAfter(0)
+			return struct{}{}, backoff.RetryAfter(0, err)
 		case time.Since(firstFailure) >= b.timeFor(err):
 			return struct{}{}, backoff.Permanent(err)
 		}
 		return struct{}{}, err
 	}
 	pauses := &backoff.ExponentialBackOff{InitialInterval: firstPause, MaxInterval: maxPause, Multiplier: 2, RandomizationFactor: jitter}
-	// The time limit depends on the error, so try keeps it. When ctx ends, Retry drops the error of the request.
+	// The time limit depends on the error, so try keeps it.
 	if _, failed := backoff.Retry(ctx, try, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0)); failed == nil {
 		return nil
 	}

@@ -8,9 +8,9 @@ import (
 	"regexp"
 )
 
-// builtInRules is the version of the table in Go 1.26, which serves where a machine has no file for a zone. Later releases of Go
+// builtInRules is the version of the table in Go 1.27, which serves where a machine has no file for a zone. Later releases of Go
 // have later tables, and none tells a program its version.
-const builtInRules = "2025c"
+const builtInRules = "2026c"
 
 // versionLine begins tzdata.zi. Versions sort as text: 2025z, 2025za, 2026a.
 var versionLine = regexp.MustCompile(`^# version (\d{4}[a-z]{1,8})`)

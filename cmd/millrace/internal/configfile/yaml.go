@@ -15,7 +15,7 @@ import (
 	"strings"
 	"unicode"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 // The bounds of a file. An alias counts as the values that it stands for.
