@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -79,9 +78,13 @@ func parseYAML(text string) ([]Setting, error) {
 
 // onlyDocument returns the content of the one document in text that has any, or nil.
 func onlyDocument(text string) (root *yaml.Node, err error) {
-	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
+	loader, err := yaml.NewLoader(strings.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	for {
 		var doc yaml.Node
-		switch err := dec.Decode(&doc); {
+		switch err := loader.Load(&doc); {
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
@@ -95,38 +98,53 @@ func onlyDocument(text string) (root *yaml.Node, err error) {
 	}
 }
 
-func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
+// isNull reports whether n has no value. That includes a lone !, which YAML reads as an empty text.
+func isNull(n *yaml.Node) bool {
+	isBlank := n.Value == "" && n.Style == 0
+	return n.Kind == yaml.ScalarNode && (isBlank || n.ShortTag() == "!!null")
+}
 
-// The parts of the parser's errors, which are plain text.
-var (
-	parserError  = regexp.MustCompile(`^(?:yaml: )?(?:line (\d+): )?(.*)`)
-	unknownAlias = regexp.MustCompile(`unknown anchor '(.*)' referenced`)
-)
-
-// syntaxError words an error of the parser, with the line and the likely cause.
+// syntaxError words an error of the parser, with the line and the likely cause. The parser's messages
+// about aliases, tags and encodings quote the file, so they are not passed on as they are.
 func syntaxError(text string, err error) error {
-	lines := strings.Split(text, "\n")
-	find := func(has func(line string) bool) int { return slices.IndexFunc(lines, has) + 1 }
-	m := parserError.FindStringSubmatch(err.Error())
-	line, _ := strconv.Atoi(m[1]) // the parser leaves the first line out
-	problem := m[2]
-	if alias := unknownAlias.FindStringSubmatch(problem); alias != nil { // it may be a password that begins with *
-		line = find(func(l string) bool { return strings.Contains(l, "*"+alias[1]) })
-		return fmt.Errorf("line %d: a value begins with *, which YAML takes for an alias: put it in quotes", line)
+	failure, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		return errors.New("this is not YAML: " + syntaxAdvice)
 	}
-	tab := find(func(l string) bool { return strings.HasPrefix(strings.TrimLeft(l, " -"), "\t") })
-	control := find(func(l string) bool {
-		return strings.ContainsFunc(l, func(r rune) bool { return unicode.IsControl(r) && r != '\t' })
+	line := lineOf(text, failure)
+	problem, _, _ := strings.Cut(failure.Message, " (value: ")
+	tab := 1 + slices.IndexFunc(strings.Split(text, "\n"), func(l string) bool {
+		return strings.HasPrefix(strings.TrimLeft(l, " -"), "\t")
 	})
+	blamesTab := strings.Contains(problem, "tab") || tab == line
 	switch {
+	case failure.Stage == yaml.ComposerStage: // it links aliases to anchors; this may be a password that begins with *
+		return fmt.Errorf("line %d: a value begins with *, which YAML takes for an alias: put it in quotes", line)
+	case failure.ContextMsg == "while parsing a tag":
+		problem = "a tag is malformed"
 	case strings.Contains(problem, "max depth"):
-		return tooDeep(max(line, 1))
-	case strings.Contains(problem, "control characters") && control > 0:
-		return fmt.Errorf("line %d has a control character: remove it", control)
-	case tab > 0 && (strings.Contains(problem, "tab") || tab == max(line, 1)):
+		return tooDeep(line)
+	case strings.Contains(problem, "control characters"):
+		return fmt.Errorf("line %d has a control character: remove it", line)
+	case tab > 0 && blamesTab:
 		return fmt.Errorf("line %d is indented with a tab, which YAML forbids: use spaces", tab)
 	}
-	return fmt.Errorf("near line %d: this is not YAML (%s): write NAME: VALUE, and put a value with special characters in single quotes", max(line, 1), problem)
+	return fmt.Errorf("near line %d: this is not YAML (%s): %s", line, problem, syntaxAdvice)
+}
+
+const syntaxAdvice = "write NAME: VALUE, and put a value with special characters in single quotes"
+
+// lineOf returns the line of text in which to look for the cause of failure.
+func lineOf(text string, failure *yaml.LoadError) int {
+	if failure.Stage == yaml.ReaderStage { // the reader counts only bytes
+		return 1 + strings.Count(text[:min(failure.Mark.Index, len(text))], "\n")
+	}
+	// An open quote or bracket is noticed only later, so its start is the better place.
+	// A block, however, may be the whole file.
+	if strings.HasPrefix(failure.ContextMsg, "while parsing a block") {
+		return failure.Mark.Line
+	}
+	return cmp.Or(failure.ContextMark.Line, failure.Mark.Line, 1)
 }
 
 func tooDeep(line int) error {
@@ -235,7 +253,7 @@ func textOf(n *yaml.Node) (text string, err error) {
 		return "", errors.New("settings are not nested: begin each at the start of its line, and put a value with braces or a colon in quotes")
 	case isNull(n):
 		return "", errors.New("the setting has no value: give it one, in quotes if it is ~ or null, or begins with # or &")
-	case n.Decode(&text) != nil, text == "" && n.ShortTag() != "!!str":
+	case n.Load(&text) != nil, text == "" && n.ShortTag() != "!!str":
 		return "", errors.New("the value begins with !, which YAML takes for a tag: put it in quotes")
 	}
 	return text, nil
@@ -245,9 +263,9 @@ func numberOf(n *yaml.Node) string {
 	var whole int64
 	var fraction float64
 	switch tag := n.ShortTag(); {
-	case tag == "!!int" && n.Decode(&whole) == nil:
+	case tag == "!!int" && n.Load(&whole) == nil:
 		return strconv.FormatInt(whole, 10)
-	case tag == "!!float" && n.Decode(&fraction) == nil:
+	case tag == "!!float" && n.Load(&fraction) == nil:
 		return strconv.FormatFloat(fraction, 'f', -1, 64)
 	}
 	return ""
