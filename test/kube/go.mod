@@ -1,11 +1,11 @@
 module millrace/test/kube
 
-go 1.26.0
+go 1.27.0
 
 require (
-	filippo.io/age v1.3.2
-	github.com/johannesboyne/gofakes3 v1.2.0
-	github.com/redis/go-redis/v9 v9.23.0
+	filippo.io/age v1.4.0
+	github.com/johannesboyne/gofakes3 v1.4.0
+	github.com/redis/go-redis/v9 v9.24.1
 )
 
 require (
@@ -15,6 +15,6 @@ require (
 	go.shabbyrobe.org/gocovmerge v0.0.0-20230507111327-fa4f82cfbf4d // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	golang.org/x/crypto v0.55.0 // indirect
-	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/tools v0.49.0 // indirect
 )

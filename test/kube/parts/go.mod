@@ -1,7 +1,9 @@
 module millrace/test/kube/parts
 
-go 1.26.0
+go 1.27.0
 
+// Kubernetes stays at 1.35, because the tests run it on cgroup v1, which that release deprecates.
+// The other modules are linked into one program with it, and so share its libraries.
 require (
 	github.com/coredns/coredns v1.13.2
 	k8s.io/component-base v0.36.1
