@@ -90,7 +90,7 @@ func compile(expression, zone string) (*Times, error) {
 	if len(expression) > maxText || strings.Contains(expression, "=") {
 		return nil, errors.New("CRON: expected five fields of at most 256 bytes; TZ names the time zone")
 	}
-	parsed, err := parser.ParseStandard(expression)
+	parsed, err := parser.ParseStandard(unwrap(expression))
 	if err != nil && strings.Contains(err.Error(), "to be enabled") { // it names an option of the parser
 		return nil, errors.New("CRON: L, W, H and # are not supported")
 	} else if err != nil {

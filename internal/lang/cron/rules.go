@@ -9,7 +9,8 @@ import (
 )
 
 // builtInRules is the version of the table in Go 1.27, which serves where a machine has no file for a zone. Later releases of Go
-// have later tables, and none tells a program its version.
+// have later tables, and none tells a program its version. Replicas use it to judge a correction of a schedule, so once a release
+// has it, another value needs a feature level.
 const builtInRules = "2026c"
 
 // versionLine begins tzdata.zi. Versions sort as text: 2025z, 2025za, 2026a.

@@ -27,7 +27,7 @@ func TestNewer(t *testing.T) {
 		want          bool
 	}{
 		{"2026b", "2026a", true}, {"2027a", "2026za", true}, {"2026za", "2026z", true}, {"2026a", "2026b", false}, {"2026b", "2026b", false},
-		{"", "2020a", false}, {"", "", false}, {"2026a", "", true}, {"2025b", "", false},
+		{"", "2020a", false}, {"", "", false}, {"2026d", "", true}, {"2026c", "", false},
 	} {
 		if got := Newer(c.rules, c.others); got != c.want {
 			t.Errorf("Newer(%q, %q) = %v", c.rules, c.others, got)
