@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"millrace/internal/base/pinned"
 	"millrace/resp"
 )
 
@@ -75,7 +76,7 @@ func (m Mirror) Holds() bool { return m.State == MirrorFollowing || m.State == M
 
 // RefuseWrite returns the reply to a client's write to a key that m writes.
 func (m Mirror) RefuseWrite(key []byte) *resp.Value {
-	return new(resp.Err(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", key, m.Name)))
+	return new(resp.Err(pinned.Escape(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", key, m.Name))))
 }
 
 // MirrorsName reports whether a mirror with a prefix copies the stream name. It ignores Mirror.Tagged.

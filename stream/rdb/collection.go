@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+
+	"millrace/internal/base/pinned"
 )
 
 // A hash, by its type. A string is as in reader.go.
@@ -116,7 +118,7 @@ func (r *reader) zset(kind byte) (out []Member) {
 		r.row(kind == typeZSetZiplist, 2, func(e []element) {
 			score, err := float64(e[1].num), error(nil)
 			if e[1].str != nil {
-				score, err = strconv.ParseFloat(string(e[1].str), 64)
+				score, err = pinned.ParseFloat(string(e[1].str))
 			}
 			if err != nil {
 				r.fail("score %q", e[1].str)

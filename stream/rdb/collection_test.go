@@ -136,6 +136,15 @@ func TestCollections(t *testing.T) {
 	}
 }
 
+// TestLongScore reads a score as release 1.2 does; see pinned.FloatText.
+func TestLongScore(t *testing.T) {
+	members := listpackOf("m", "1"+strings.Repeat("0", 801)+"e-801")
+	v, err := Decode(seal(appendString([]byte{typeZSetListpack}, members), 12), Budget{Left: 1 << 20})
+	if err != nil || v.ZSet[0].Score != 0.01 {
+		t.Errorf("%v, %v", v.ZSet, err)
+	}
+}
+
 // TestHostileCollections reads payloads that no Redis writes.
 func TestHostileCollections(t *testing.T) {
 	row := func(kind byte, b []byte) []byte { return appendString([]byte{kind}, b) }

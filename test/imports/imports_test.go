@@ -120,7 +120,7 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/stream/rdb",
 		forbid: []string{"millrace/…", "time", "math/rand/v2", "os", "net"},
-		allow:  []string{"millrace/stream/streamid"},
+		allow:  []string{"millrace/stream/streamid", "millrace/internal/base/pinned"},
 		why:    "a format is bytes and values; it knows neither commands nor state",
 	},
 	{
@@ -154,12 +154,13 @@ var packageRules = []rule{
 	{
 		pkg:    "millrace/internal/lang/filter",
 		forbid: []string{"millrace/…", "time", "os", "math/rand/v2"},
+		allow:  []string{"millrace/internal/base/pinned"},
 		why:    "every replica must come to the same verdict",
 	},
 	{
 		pkg:    "millrace/internal/lang/lua",
 		forbid: []string{"millrace/…", "time", "os", "math/rand", "math/rand/v2", "crypto/rand", "github.com/yuin/gopher-lua"},
-		allow:  []string{"millrace/resp", "millrace/internal/lang/lua/portable"},
+		allow:  []string{"millrace/resp", "millrace/internal/lang/lua/portable", "millrace/internal/base/pinned"},
 		why:    "a script must have the same result and cost on every replica",
 	},
 	{

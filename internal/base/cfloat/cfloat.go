@@ -10,6 +10,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"millrace/internal/base/pinned"
 )
 
 // floatText is the text of a number in C's notation.
@@ -88,7 +90,7 @@ func (f *floatText) strtod() (v float64, exact bool) {
 	if f.infinite {
 		return infinity(f.negative), true
 	}
-	v, err := strconv.ParseFloat(f.text, 64)
+	v, err := pinned.ParseFloat(f.text)
 	if err != nil {
 		return infinity(f.negative), false
 	}

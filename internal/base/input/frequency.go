@@ -5,7 +5,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"unicode"
+
+	"millrace/internal/base/pinned"
 )
 
 // wholeNumber has commas only between thousands, because 1,5 may be a fraction.
@@ -30,9 +31,9 @@ func Frequency(s string) (n, periodMS int64, err error) {
 	switch {
 	case err != nil || period == "":
 		return 0, 0, fmt.Errorf("%.40q is not a rate like 100/1s", s)
-	case !strings.ContainsFunc(period, unicode.IsLetter):
+	case !strings.ContainsFunc(period, pinned.IsLetter):
 		return 0, 0, badUnit(s, "needs a unit of time, as in 100/1s or 100/1h")
-	case strings.IndexFunc(period, unicode.IsLetter) == 0:
+	case strings.IndexFunc(period, pinned.IsLetter) == 0:
 		period = "1" + period
 	}
 	periodMS, err = Millis(period)

@@ -11,7 +11,8 @@ import (
 	"fmt"
 	"math/big"
 	"strings"
-	"unicode"
+
+	"millrace/internal/base/pinned"
 )
 
 // maxBytes bounds the length of a value.
@@ -26,7 +27,7 @@ func (e unitError) Error() string { return string(e) }
 func (unitError) Unwrap() error   { return ErrUnit }
 
 // badUnit returns an ErrUnit that quotes s and goes on with why.
-func badUnit(s, why string) error { return unitError(fmt.Sprintf("%.40q %s", s, why)) }
+func badUnit(s, why string) error { return unitError(pinned.Escape(fmt.Sprintf("%.40q %s", s, why))) }
 
 // term is a number with its unit, which may be empty.
 type term struct {
@@ -48,7 +49,7 @@ func terms(s string) (all []term) {
 			return nil
 		}
 		s = strings.TrimSpace(rest)
-		rest = strings.TrimLeftFunc(s, unicode.IsLetter)
+		rest = strings.TrimLeftFunc(s, pinned.IsLetter)
 		all = append(all, term{number, digits, s[:len(s)-len(rest)]})
 		s = strings.TrimSpace(rest)
 	}

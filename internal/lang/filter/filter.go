@@ -61,7 +61,7 @@ var load = sync.OnceValues(func() (_ *language, err error) {
 	for _, name := range functions {
 		subset.IncludeFunctions = append(subset.IncludeFunctions, &env.Function{Name: name})
 	}
-	l.env, err = cel.NewCustomEnv(cel.StdLib(cel.StdLibSubset(subset)),
+	l.env, err = cel.NewCustomEnv(cel.StdLib(cel.StdLibSubset(subset)), pinnedDouble,
 		cel.Variable("f", cel.MapType(cel.StringType, cel.StringType)), cel.Variable("id_ms", cel.IntType))
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (l *language) compile(text string) (f *Filter, err error) {
 			f, err = nil, errors.New("FILTER cannot be compiled")
 		}
 	}()
-	source := common.NewTextSource(text)
+	source := common.NewTextSource(pinNumbers(text))
 	tree, mistakes := l.parser.Parse(source)
 	if err := first(mistakes); err != nil {
 		return nil, err

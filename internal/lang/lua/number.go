@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"millrace/internal/base/pinned"
 )
 
 // textDigits is the number of significant digits that tostring, .. and cjson print.
@@ -45,7 +47,7 @@ func parseNumber(s string) (float64, bool) {
 	if hasHexPrefix(unsigned) && !strings.ContainsAny(s, "pP") {
 		s += "p0"
 	}
-	f, err := strconv.ParseFloat(s, 64)
+	f, err := pinned.ParseFloat(s)
 	return f, err == nil || errors.Is(err, strconv.ErrRange)
 }
 

@@ -54,6 +54,9 @@ func TestCheck(t *testing.T) {
 		{"+xgroup|create ~*", "xgroup destroy s g", "command xgroup|destroy"},
 		{"+xgroup -xgroup|destroy ~*", "xgroup destroy s g", "command xgroup|destroy"},
 		{"+xgroup|create -xgroup ~*", "xgroup create s g $", "command xgroup|create"},
+		{"+get|\u00c9 ~*", "get \u00e9", ""},
+		{"+get|\ua7cb ~*", "get \ua7cb", ""},
+		{"+get|\u0264 ~*", "get \ua7cb", "command get"}, // its upper case only from Unicode 16 on
 		{"+get ~a (+set ~b)", "set b 1", ""},
 		{"+get ~a (+set ~b)", "get b", "key b"},
 		{"+get ~a (+set ~b)", "set a 1", "key a"},

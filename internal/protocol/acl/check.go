@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/internal/base/pinned"
 	"millrace/internal/format/database"
 	"millrace/internal/lang/glob"
 	"millrace/internal/protocol/command"
@@ -152,7 +153,7 @@ func (s *Selector) allows(cmd *command.Command, argv [][]byte) bool {
 }
 
 func (v verdict) fits(argv [][]byte) bool {
-	return v.always || len(argv) > 1 && slices.ContainsFunc(v.first, func(w string) bool { return strings.EqualFold(w, string(argv[1])) })
+	return v.always || len(argv) > 1 && slices.ContainsFunc(v.first, func(w string) bool { return pinned.EqualFold(w, string(argv[1])) })
 }
 
 // judge applies the rules to one command, in their order.

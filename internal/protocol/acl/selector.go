@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"unicode"
 
+	"millrace/internal/base/pinned"
 	"millrace/internal/protocol/command"
 )
 
@@ -78,7 +79,7 @@ func (s *Selector) apply(t command.Table, rule string) (why string) {
 		case "&":
 			return s.addChannel(rule[1:])
 		case "+", "-":
-			return s.addCommand(t, strings.ToLower(rule))
+			return s.addCommand(t, pinned.ToLower(rule))
 		}
 		return whySyntax
 	}

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"millrace/internal/base/level"
+	"millrace/internal/base/pinned"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/command"
@@ -48,7 +49,7 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	}
 	all, err := withMirror(slices.Clone(tx.State.Mirrors), m)
 	if err != nil {
-		return resp.Err("ERR " + err.Error()), nil
+		return resp.Err("ERR " + pinned.Escape(err.Error())), nil
 	}
 	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() {
 		return resp.OK, promote(tx, &tx.State.Mirrors[i], all)
