@@ -131,7 +131,9 @@ func (tx *Tx) SetPolicy(h *Head, p *Policy) error {
 		waited := tx.CompactionWaits(h)
 		h.Policy = nil
 		tx.Dirty(h)
-		if p.WithoutLocal() != AllOff { // the rules that were in force
+		inForce := p.WithoutLocal()
+		inForce.EmptyMS = 0 // it deletes no entry
+		if inForce != AllOff {
 			tx.NoteGaps(h)
 		}
 		if waited {
