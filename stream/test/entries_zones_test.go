@@ -34,7 +34,7 @@ func nineOClock(t *testing.T, zone, rules, offsetsOf string) string {
 // In January the first two are 17:00 UTC, and the last is 16:00 UTC.
 func vancouver(t *testing.T) (unnamed, old, current string) {
 	unnamed = nineOClock(t, "", "", "America/Los_Angeles")
-	return unnamed, nineOClock(t, "V", "2025c", "America/Los_Angeles"), nineOClock(t, "V", "2026b", "Etc/GMT+7")
+	return unnamed, nineOClock(t, "V", "2025c", "America/Los_Angeles"), nineOClock(t, "V", "2026d", "Etc/GMT+7")
 }
 
 func january(day, hour, minute int) int64 {
@@ -88,7 +88,7 @@ func TestNewerRulesMoveTheRun(t *testing.T) {
 		r.NowMS = january(15, 17, 30)
 		r.Do("_DUE")
 		r.WantShown("XLEN s", ":1")
-		if shown := r.Show("XSCHED LIST s FULL"); !strings.Contains(shown, `"tz", "V", "tz-rules", "2026b"`) {
+		if shown := r.Show("XSCHED LIST s FULL"); !strings.Contains(shown, `"tz", "V", "tz-rules", "2026d"`) {
 			t.Errorf("after %s the list is %s", name, shown)
 		}
 	}
@@ -121,7 +121,7 @@ func TestRezoneKeepsZoneAndEnd(t *testing.T) {
 
 	r.Do("DEL s")
 	setTimes(r, "s", "report", old, "UNTIL", strconv.FormatInt(january(15, 17, 30), 10))
-	rezone(r, "s", "report", nineOClock(t, "V", "2026b", "Etc/GMT+9"))
+	rezone(r, "s", "report", nineOClock(t, "V", "2026d", "Etc/GMT+9"))
 	r.WantShown("XSCHED LIST s", "[]")
 	r.Check(t)
 }
@@ -141,7 +141,7 @@ func TestEarlierScheduleGetsItsZone(t *testing.T) {
 		}
 	}
 	wantDue(t, r, "a fenced stream", january(15, 16, 0))
-	if reply := setTimes(r, "s", "report", nineOClock(t, "Other", "2026b", "Asia/Tokyo")); !reply.IsErr() {
+	if reply := setTimes(r, "s", "report", nineOClock(t, "Other", "2026d", "Asia/Tokyo")); !reply.IsErr() {
 		t.Error("another zone has passed the fence")
 	}
 }
@@ -165,7 +165,7 @@ func TestOutdatedFindsEachScheduleOnce(t *testing.T) {
 	setTimes(r, "mirrored", "report", old)
 	r.Do("_MIRROR m following mirrored host:1 c")
 
-	found, pages := outdated(r, "2026b")
+	found, pages := outdated(r, "2026d")
 	slices.Sort(found)
 	slices.Sort(want)
 	if !slices.Equal(found, want) || pages != 2 {
