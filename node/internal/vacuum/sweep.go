@@ -175,7 +175,8 @@ func (p *purging) report(id uint32, done, total int64) {
 	p.task.report("purging the shards", sum, uint64(len(p.parts))*partsOfShard)
 }
 
-// cleanNodes returns once all nodes are clean at the same moment.
+// cleanNodes returns once all nodes are clean at the same moment. A third of them work at once, because a write needs only a
+// majority, and so need not wait for a busy follower.
 //
 // A clean node can get old records again, with a replica whose leader has yet to shed them. It then begins anew when it is asked.
 // But the nodes are asked one after the other, so only a second round in which all are still done proves that there was such a moment.
@@ -183,9 +184,14 @@ func (s sweep) cleanNodes(ctx context.Context) (rewritten uint64, err error) {
 	shares, absent := make(map[string]admin.Vacuum), absences{}
 	for cleanRounds := 0; cleanRounds < 2; {
 		nodes := s.nodes()
-		var working []string
+		var working []string // and those that wait for their turn
+		atOnce := max(len(nodes)/3, 1)
 		for _, node := range nodes {
-			before := shares[node]
+			before, hasBegun := shares[node]
+			if !hasBegun && len(working) >= atOnce {
+				working = append(working, node)
+				continue
+			}
 			v, answered := s.askNode(ctx, node, before.Ticket)
 			if absent.lasts(node, answered) {
 				return rewritten, s.awayError(node)
