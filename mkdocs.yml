@@ -36,9 +36,7 @@ nav:
       - tutorials/event-store.md
   - How-to:
       - how-to/applications.md
-      - how-to/clients.md
       - how-to/frameworks.md
-      - how-to/framework-production.md
       - how-to/pipelines.md
       - how-to/go-tests.md
       - how-to/load.md
@@ -53,8 +51,6 @@ nav:
       - how-to/sizing.md
       - how-to/users.md
       - how-to/tls.md
-      - how-to/cluster-secret.md
-      - how-to/encryption.md
       - how-to/erasure.md
       - how-to/monitoring.md
       - how-to/upgrade.md
@@ -77,7 +73,6 @@ nav:
       - reference/lua.md
       - reference/pubsub.md
       - reference/errors.md
-      - reference/refusals.md
       - reference/limits.md
       - reference/settings.md
       - reference/parameters.md

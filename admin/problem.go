@@ -216,7 +216,7 @@ var (
 	ScriptsOverBudget = kind("scripts-over-budget", Warning, "A script needed more work or memory than one call may do, and was undone. A job queue that repeats this script stalls. Status reports a script, a transaction or a command that is refused again and again.",
 		"let the call do less at a time. In Laravel 9 or later, set migration_batch_size to 10 in config/queue.php and restart the workers; for older ones, docs/how-to/frameworks.md has a command that moves the due jobs in parts. millrace script list shows the script, and its error names the limit and its setting")
 	CommandsRefused = kind("commands-refused", Warning, "Commands in the databases 1 to 15 were refused for a reason that Redis does not have. Some clients swallow such errors, so their applications may not know.",
-		"the node's log names the client, the command and the error; see docs/reference/refusals.md")
+		"the node's log names the client, the command and the error; see docs/reference/errors.md")
 	PopsDropped = kind("pops-dropped", Warning, "A popped element was not confirmed, and could not return to its key. Unless its client had received it, a job is lost.",
 		"find what wrote another type to the key of a queue, or which mirror took it over; see docs/design/pops.md")
 )

@@ -1,5 +1,5 @@
 // A producer and a worker with hiredis that outlast the loss of a node.
-// docs/how-to/clients.md explains the program. Build it: cc -o jobs jobs.c -lhiredis
+// docs/how-to/applications.md explains the program. Build it: cc -o jobs jobs.c -lhiredis
 #include <err.h>
 #include <hiredis/hiredis.h>
 #include <signal.h>

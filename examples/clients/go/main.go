@@ -1,5 +1,5 @@
 // Command jobs is a producer and a worker with go-redis that outlast the loss of a node.
-// docs/how-to/clients.md explains it.
+// docs/how-to/applications.md explains it.
 package main
 
 import (

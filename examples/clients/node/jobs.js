@@ -1,5 +1,5 @@
 // A producer and a worker with node-redis that outlast the loss of a node.
-// docs/how-to/clients.md explains the program.
+// docs/how-to/applications.md explains the program.
 'use strict';
 const { randomUUID } = require('node:crypto');
 const { setTimeout: sleep } = require('node:timers/promises');

@@ -1,6 +1,6 @@
 <?php
 // A producer and a worker with phpredis that outlast the loss of a node.
-// docs/how-to/clients.md explains the program.
+// docs/how-to/applications.md explains the program.
 declare(strict_types=1);
 
 /** An error reply that a repetition would get again. */

@@ -1,6 +1,6 @@
 """A producer and a worker with redis-py that outlast the loss of a node.
 
-docs/how-to/clients.md explains the program.
+docs/how-to/applications.md explains the program.
 """
 
 import os

@@ -4,7 +4,7 @@ require 'redis'
 require 'securerandom'
 
 # A producer and a worker with redis-rb that outlast the loss of a node.
-# docs/how-to/clients.md explains the program.
+# docs/how-to/applications.md explains the program.
 class Jobs
   GROUP = 'workers'
   CLAIM_AFTER_MS = 5000 # must be longer than the work on one batch

@@ -34,7 +34,7 @@ const (
 // Both print their errors and go on with the same client, unless its library leaves reconnecting to the application.
 type worker struct {
 	mode  string
-	tuned bool // with the setting that docs/how-to/clients.md recommends
+	tuned bool // with the setting that docs/how-to/applications.md recommends
 	role  string
 	key   string
 	addrs []string

@@ -53,7 +53,7 @@ var outages = []outage{
 }
 
 // TestOutages takes all libraries through each outage at once, and logs the gaps for the table in
-// docs/how-to/clients.md. Each outage gets new clients, so that a stall in one does not count in the next.
+// docs/how-to/applications.md. Each outage gets new clients, so that a stall in one does not count in the next.
 func TestOutages(t *testing.T) {
 	clients := outageClients(t)
 	if !*inLab {

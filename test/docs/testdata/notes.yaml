@@ -30,7 +30,7 @@ errors:
   "TIERLOST": "Not done: the bucket lacks a segment with cold entries, or it is damaged or cannot be decrypted. The error names the object and the IDs. `millrace tier drop` [gives them up](../how-to/tiering.md#give-up-a-lost-segment)."
   "TRYAGAIN": "Not done, for a reason that passes: the shard was slow or was split, a partitioned stream is being changed, the bucket did not give cold entries in time, or the node stops. A large XGROUP DELCONSUMER [may be partly done](limits.md#commands-that-stop-early), and is safe to repeat."
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
-  "UNDONE": "Not done: a command of a script has met [a refusal that Redis does not have](refusals.md), and the whole call was undone."
+  "UNDONE": "Not done: a command of a script has met [a refusal that Redis does not have](errors.md#refusals-that-redis-does-not-have), and the whole call was undone."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
   "WRONGPART": "Not done: the command names a single partition, and must be sent to the partitioned stream; or the entry's key belongs to another partition."
   "WRONGPASS": "The user or the password is wrong, or the user is switched off."
@@ -85,7 +85,7 @@ log:
   the snapshot cannot be read to its end, so the import copies key by key, as with --scan: "The source has a type that is newer than the tool. Stop the writers of the source, because a scan cannot follow them."
   the cut-over has failed at its end, and the source stays paused: "With `import_ended=true`, point the clients to Millrace, and run the cut-over again, which deletes the import's positions. Otherwise run it again, or take the way back that the tool has printed. That is usually CLIENT UNPAUSE, which also ends the pauses of others."
   "the file of the cluster secret has a byte order mark or is UTF-16, and its bytes count as they are":
-    "A node with the same text in a plain file has another secret. Give all nodes the same bytes, or [replace the secret](../how-to/cluster-secret.md)."
+    "A node with the same text in a plain file has another secret. Give all nodes the same bytes, or [replace the secret](../how-to/tls.md#replace-the-cluster-secret)."
   "the setting stream-policies is ignored, because the cluster has other rules: millrace config set stream-policies changes them":
     "CONFIG SET or another node has set them. See [Keep the rules in a file](../how-to/retention.md#keep-the-rules-in-a-file)."
   "a command panicked":
@@ -167,7 +167,7 @@ log:
   "subscribers closed: they would miss messages":
     "They have to subscribe again. If the shard had a leader all the time, this node cannot keep up with the publishers, or cannot reach that leader."
   "a command was refused that Redis would run":
-    "Look up [the refusal](refusals.md), and check that the application has noticed it."
+    "Look up [the refusal](errors.md#refusals-that-redis-does-not-have), and check that the application has noticed it."
   "client closed in place of an error reply":
     "The client is in [a numbered database](databases.md), or its user has [the rule `errors:close`](../how-to/pipelines.md#close-the-connection-in-place-of-an-error). Look up [the error](errors.md)."
   "client closed: it does not read what MONITOR sends":

@@ -1,5 +1,5 @@
 //! A producer and a worker with the redis crate that outlast the loss of a node.
-//! docs/how-to/clients.md explains the program.
+//! docs/how-to/applications.md explains the program.
 
 use redis::streams::{StreamAutoClaimOptions, StreamAutoClaimReply, StreamReadOptions, StreamReadReply};
 use redis::{Client, Cmd, Connection, FromRedisValue, RedisResult};

@@ -12,7 +12,7 @@ import redis.clients.jedis.exceptions.*;
 import redis.clients.jedis.params.*;
 import redis.clients.jedis.resps.StreamEntry;
 
-/** A producer and a worker with Jedis that outlast the loss of a node. docs/how-to/clients.md explains the program. */
+/** A producer and a worker with Jedis that outlast the loss of a node. docs/how-to/applications.md explains the program. */
 public final class Jobs {
     private static final String GROUP = "workers";
     private static final long CLAIM_AFTER_MS = 5000; // must be longer than the work on one batch
