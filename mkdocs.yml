@@ -65,6 +65,7 @@ nav:
   - Reference:
       - reference/glossary.md
       - reference/commands.md
+      - reference/extensions.md
       - reference/databases.md
       - reference/sentinel.md
       - reference/queues.md

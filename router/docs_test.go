@@ -18,7 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "rewrite docs/reference/commands.md fr
 const commandsPage = "../docs/reference/commands.md"
 
 // TestCommandsPage fails when docs/reference/commands.md differs from the page that is made from the
-// command table, the notes in testdata/commands.txt and the text in testdata/examples.md.
+// command table and the notes in testdata/commands.txt.
 func TestCommandsPage(t *testing.T) {
 	page := commandsMarkdown(t)
 	if *rewrite {
@@ -137,10 +137,10 @@ func TestEachCommandOfRedisIsListed(t *testing.T) {
 }
 
 // commandsIntro is the beginning of the page.
-const commandsIntro = "# Commands\n\n<!-- Made by `make docs` from the command table, router/testdata/commands.txt and router/testdata/examples.md. -->\n\n" +
+const commandsIntro = "# Commands\n\n<!-- Made by `make docs` from the command table and router/testdata/commands.txt. -->\n\n" +
 	"This page lists every command with its differences from Redis " + RedisVersion + ", or for newer commands from the documentation of Redis.\n" +
 	"A command without a note has the replies and error texts of Redis, except that HELP has other sentences. [The general limits](limits.md)\n" +
-	"of names, values, arguments and replies apply too. Millrace also has [commands of its own](#commands-that-redis-lacks).\n"
+	"of names, values, arguments and replies apply too. Millrace also has [extensions](extensions.md) and [commands of its own](#commands-that-redis-lacks).\n"
 
 func commandsMarkdown(t *testing.T) string {
 	t.Helper()
@@ -176,11 +176,6 @@ func commandsMarkdown(t *testing.T) string {
 	for name := range texts {
 		t.Errorf("testdata/commands.txt names %s, which is not in the command table", name)
 	}
-	examples, err := os.ReadFile("testdata/examples.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.Write(examples)
 	b.WriteString("\n## Refused\n\nMillrace knows these commands, and answers them with an error.\n")
 	writeReasons(&b, refused)
 	b.WriteString("\n## Not there\n\nThese, and every other name, are answered with Redis's `ERR unknown command` or `ERR unknown subcommand`; the connection lives on.\n")

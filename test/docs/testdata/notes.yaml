@@ -2,7 +2,7 @@
 
 # First words of error replies.
 errors:
-  "ALREADYDONE": "EXEC: an XADD with a [condition](commands.md#conditions-in-transactions) has a known IDMP token, so an earlier attempt has succeeded. The error names the ID of its entry."
+  "ALREADYDONE": "EXEC: an XADD with a [condition](extensions.md#conditions-in-transactions) has a known IDMP token, so an earlier attempt has succeeded. The error names the ID of its entry."
   "BUSYGROUP": "XGROUP CREATE: the stream has this group already."
   "BUSYKEY": "The name is taken. RESTORE overwrites it with REPLACE; XPART and the DEAD-LETTER of a partitioned stream need a free one."
   "CLUSTERDOWN": "Not done: the shard has no leader that answers, or the node is in no cluster yet, or has [founded one by mistake](../how-to/recovery.md#a-node-has-founded-a-cluster-by-mistake)."
@@ -10,7 +10,7 @@ errors:
   "DENIED": "The node has no password, and so serves only clients on its own machine."
   "ERR": "The command is unknown, has wrong arguments, or is beyond a [limit](limits.md)."
   "EXECABORT": "The transaction was discarded, because a command in it was refused or it needs too much work."
-  "FENCED": "The XADD lacks the current [fence](commands.md#appends-with-conditions) of the stream: another writer has taken over."
+  "FENCED": "The XADD lacks the current [fence](extensions.md#fences) of the stream: another writer has taken over."
   "FULL": "The stream has reached its `FULL-BYTES`, or its limit of scheduled entries; or a shard keeps as many loaded scripts as it may."
   "INDOUBT": "The write may have been done, or may be done yet. The server never repeats it, except for a blocking pop. An XREADGROUP of new entries gets it only if the server [cannot learn what it has delivered](../design/reads.md#blocking-calls) before the call ends; read the consumer's pending entries then. CLIENT KILL and CLIENT UNBLOCK themselves answer it if the other client's shard stays silent."
   "INVALIDOBJ": "The string begins like a HyperLogLog, but its registers are corrupt, for example after an APPEND. The string stays as it was, whereas Redis may keep a part of a PFADD."
