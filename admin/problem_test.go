@@ -20,18 +20,19 @@ func TestProblemsPage(t *testing.T) {
 	}
 	var page strings.Builder
 	page.WriteString("# Problems\n\n<!-- Made by `make docs` from admin/problem.go. -->\n\n" +
-		"`millrace status`, `doctor`, the console and the [alerts](../how-to/monitoring.md#alerts-and-dashboards) name a problem by its code. A *critical* one makes commands fail.\n" +
+		"`millrace status`, `doctor`, the console and the [alerts](alerts.md) name a problem by its code. A *critical* one makes commands fail.\n" +
 		"After a *warning*, one more failure may do so. With a *notice* the cluster is healthy.\n")
+	sections := map[Severity]string{}
 	matched := 0
 	for _, k := range Kinds {
 		remedy := regexp.MustCompile(`docs/(\S+\.md)`).ReplaceAllString(k.Remedy, "[$0](../$1)")
-		fmt.Fprintf(&page, "\n## %s\n\n%s\n\n- Severity: %s\n- Remedy: %s.\n", k.Code, k.Meaning, k.Severity, remedy)
-		alert := regexp.MustCompile(fmt.Sprintf(`alert: (\w+)\n.*\n.*\n.*severity: %s, code: %s}\n.*\n.*\n.*#%[2]s'\n`, k.Severity, k.Code))
-		for _, m := range alert.FindAllSubmatch(alerts, -1) {
-			fmt.Fprintf(&page, "- Alert: [%s](alerts.md#%s)\n", m[1], bytes.ToLower(m[1]))
-			matched++
-		}
+		sections[k.Severity] += fmt.Sprintf("\n### %s\n\n%s\n\nRemedy: %s.\n", k.Code, k.Meaning, remedy)
+		alert := regexp.MustCompile(fmt.Sprintf(`alert: \w+\n.*\n.*\n.*severity: %s, code: %s}\n.*\n.*\n.*#%[2]s'\n`, k.Severity, k.Code))
+		matched += len(alert.FindAll(alerts, -1))
 	}
+	page.WriteString("\n## Critical problems\n" + sections[Critical])
+	page.WriteString("\n## Warnings\n" + sections[Warning])
+	page.WriteString("\n## Notices\n" + sections[Notice])
 	if all := bytes.Count(alerts, []byte("- alert:")); matched != all {
 		t.Errorf("%d of %d alerts have the code, severity and runbook of a problem", matched, all)
 	}

@@ -105,13 +105,13 @@ Each node serves these metrics for Prometheus on the page ` + "`/metrics`" + ` o
 (` + "`go_…` and `process_…`" + `). [monitoring.md](../how-to/monitoring.md#alerts-and-dashboards) says which ones to watch.
 A *queue* here is a list or a sorted set, as job frameworks use them.
 
-A histogram ` + "`x_seconds` is served as `x_seconds_bucket`, `x_seconds_sum` and `x_seconds_count`" + `. For example, this is the time
-within which 99 % of the XADDs of the last five minutes were answered, over all nodes:
+The labels of a metric stand in braces. A name that ends in ` + "`_total`" + ` is a counter, and any other is a gauge unless it is marked as a histogram.
+A histogram is served with the suffixes ` + "`_bucket`, `_sum` and `_count`" + `. For example, this is the 99th percentile of XADD over all nodes:
 
     histogram_quantile(0.99, sum by (le) (rate(millrace_command_seconds_bucket{command="xadd"}[5m])))
 
-| metric | labels | type | meaning |
-|---|---|---|---|
+| metric | meaning |
+|---|---|
 `)
 	for _, f := range families {
 		if !strings.HasPrefix(f.GetName(), "millrace_") {
@@ -119,9 +119,17 @@ within which 99 % of the XADDs of the last five minutes were answered, over all 
 		}
 		var labels []string
 		for _, l := range f.GetMetric()[0].GetLabel() {
-			labels = append(labels, "`"+l.GetName()+"`")
+			labels = append(labels, l.GetName())
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.GetName(), strings.Join(labels, ", "), strings.ToLower(f.GetType().String()), f.GetHelp())
+		name := f.GetName()
+		if len(labels) > 0 {
+			name += "{" + strings.Join(labels, ",") + "}"
+		}
+		mark := "" // promlint checks that the counters, and only they, end in _total
+		if f.GetType() == dto.MetricType_HISTOGRAM {
+			mark = " (histogram)"
+		}
+		fmt.Fprintf(&b, "| `%s`%s | %s |\n", name, mark, f.GetHelp())
 	}
 	if *rewrite {
 		if err := os.WriteFile(page, []byte(b.String()), 0o644); err != nil {

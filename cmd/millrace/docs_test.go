@@ -66,12 +66,9 @@ It also lists the directives that are unnecessary or have no equivalent.
 Settings, passwords, tokens, certificates, keys, users and rules may be in UTF-8, or in UTF-16 with a byte order mark, and may have
 any line ends. Another file is refused with its name and the line. Each kind has [a limit of size](limits.md#files).
 
-| file | special case |
-|---|---|
-| a password or a token | Blanks at both ends do not count. |
-| '--requirepass-file' with a byte order mark | The node accepts the password with and without the mark, because a client may read the same file. |
-| certificates and keys | The remarks between the blocks may be any bytes. |
-| the cluster secret | One or two lines of at least 16 bytes each count as they are, in any encoding or none, without the blanks at their ends. A byte order mark is then part of the secret, so all nodes need the same bytes; the server and 'config check' warn of the mark. Any other file is decoded first, also from UTF-16 without a mark, and its text must have such lines. |
+Blanks at both ends of a password or a token do not count.
+
+The cluster secret may also be raw bytes, in one or two lines of at least 16 bytes each. Give all nodes the same file, because a byte order mark can count as part of the secret.
 `, "'", "`")
 
 // frequentFlags has a noun, a verb and a flag of that verb for each flag that the page explains only at its top.

@@ -73,17 +73,14 @@ func size(bytes int64) string {
 
 // rule is an alert or a recording rule of Prometheus.
 type rule struct {
-	Alert, Record, Expr, For string
-	Labels, Annotations      map[string]string
+	Alert, Record       string
+	Labels, Annotations map[string]string
 }
 
 // Summary returns the summary of an alert, with the names of the labels in the places of their values.
 func (r rule) Summary() string {
 	return regexp.MustCompile(`\{\{ \$(?:labels\.)?(\w+)[^}]*\}\}`).ReplaceAllString(r.Annotations["summary"], "*$1*")
 }
-
-// Line returns the expression on one line.
-func (r rule) Line() string { return strings.Join(strings.Fields(r.Expr), " ") }
 
 func readRules(t *testing.T, name string) []rule {
 	var file struct{ Groups []struct{ Rules []rule } }
