@@ -80,7 +80,6 @@ nav:
       - reference/values.md
       - reference/formats.md
       - reference/compatibility.md
-      - reference/changes.md
       - reference/export.md
       - reference/command-line.md
       - reference/cli.md

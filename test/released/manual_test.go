@@ -16,7 +16,7 @@ import (
 
 // This file is a program for release 1.2.0. If it stops compiling, mend the package that has changed, and not this file.
 
-// The names of docs/how-to/go-tests.md, of examples/gotest and of docs/reference/changes.md.
+// The names of docs/how-to/go-tests.md, of examples/gotest and of the list of changes in the manual of 1.2.0.
 var (
 	_ func(testing.TB, ...millracetest.Option) string                = millracetest.Start
 	_ func(testing.TB, ...millracetest.Option) *millracetest.Cluster = millracetest.StartCluster
