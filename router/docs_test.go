@@ -139,7 +139,7 @@ func TestEachCommandOfRedisIsListed(t *testing.T) {
 // commandsIntro is the beginning of the page.
 const commandsIntro = "# Commands\n\n<!-- Made by `make docs` from the command table and router/testdata/commands.txt. -->\n\n" +
 	"This page lists every command with its differences from Redis " + RedisVersion + ", or for newer commands from the documentation of Redis.\n" +
-	"A command without a note has the replies and error texts of Redis, except that HELP has other sentences. [The general limits](limits.md)\n" +
+	"A command without a note has the replies and error texts of Redis, except that help texts and reports have other words. [The general limits](limits.md)\n" +
 	"of names, values, arguments and replies apply too. Millrace also has [extensions](extensions.md) and [commands of its own](#commands-that-redis-lacks).\n"
 
 func commandsMarkdown(t *testing.T) string {
