@@ -39,8 +39,9 @@ func BadValue(err *pflag.InvalidValueError) string {
 		"int": "a whole number", "float64": "a number", "bool": "true or false",
 		"stringSlice": "a list such as a:1,b:2",
 	}[err.GetFlag().Value.Type()]
+	_, asInt := strconv.ParseInt(err.GetValue(), 0, 0) // pflag does not say why it has refused a number
 	switch {
-	case errors.Is(err, strconv.ErrRange):
+	case err.GetFlag().Value.Type() == "int" && errors.Is(asInt, strconv.ErrRange):
 		return fmt.Sprintf("%s is too large", err.GetValue())
 	case want == "":
 		return err.Unwrap().Error()
