@@ -30,7 +30,7 @@ var missed = []string{admin.NodeUnreachable.Code, admin.ReplicaSilent.Code, admi
 // slips has a wrong value of each setting that can reach other nodes.
 var slips = []slip{
 	{name: "placement", args: "--shards=7 --replicas=1 --bootstrap-expect=1 --locality=region=elsewhere --auto-replace"},
-	{name: "limits and times", args: "--leader-timeout=5s --dead-after=1m --log-records=64 --memory=64MiB --large-rate=1MiB --tier-cache=0 --config=WRONG_CONFIG"},
+	{name: "limits and times", args: "--leader-timeout=5s --dead-after=1m --vacuum-every=1m --log-records=64 --memory=64MiB --large-rate=1MiB --tier-cache=0 --config=WRONG_CONFIG"},
 	{name: "what clients see", args: "--default-db=5 --keyspace-scope=node --sentinel-names=other=2 --sentinel-addr=127.0.0.1:0 --mirror-password-file=WRONG_SECRET"},
 	{name: "rules", args: "--stream-policies-file= --stream-policies=WRONG_RULES", named: []string{admin.PoliciesWait.Code}},
 	{name: "file of rules", args: "--stream-policies-file=WRONG_RULES_FILE", named: []string{admin.PoliciesWait.Code}},
