@@ -211,6 +211,24 @@ func (p *pool) checkFieldTimes(key string, page []resp.Value) (possible bool, er
 	return true, err
 }
 
+// compareFieldTimes returns the verdict on a key whose value is the same on both sides. A hash that the import had copied
+// before one of its fields got a time to live differs, because the copy would keep that field for ever.
+func (c *comparer) compareFieldTimes(key string, there *facts) (verdict, error) {
+	if !c.fieldsExpire || there.kind != "hash" {
+		return verdict{kind: equal}, nil
+	}
+	err := hashes.walk(c.source.pool, key, func(page []resp.Value) (err error) {
+		if len(page) > 0 {
+			_, err = c.source.checkFieldTimes(key, page)
+		}
+		return err
+	})
+	if errors.Is(err, errExpiringFields) {
+		return verdict{different, err.Error()}, nil
+	}
+	return verdict{kind: equal}, err
+}
+
 // setType handles sets.
 type setType struct{ collection[[]byte] }
 

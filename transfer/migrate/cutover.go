@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -27,7 +28,7 @@ type CutOver struct {
 	LeaveOpen bool
 	// Deep compares all entries of the streams, instead of their counters and their ends.
 	Deep bool
-	// AllowLeftOut accepts that keys are missing because they are beyond a limit of Millrace.
+	// AllowLeftOut accepts that keys are missing because Millrace lacks their type, or they are beyond one of its limits.
 	AllowLeftOut bool
 }
 
@@ -259,7 +260,7 @@ func (c *cut) settleLast() (err error) {
 		if unused := db != c.Import && keyspace[db.database] == 0 && !c.last.Applied.Written.has(db.Into); unused {
 			return nil // another application may have begun to use it in the cluster
 		}
-		return c.settleDatabase(db)
+		return c.settleDatabase(db, lines)
 	})
 }
 
@@ -279,12 +280,22 @@ func (c *cut) checkLeftBehind(keyspace map[uint64]int64) (err error) {
 	return err
 }
 
-// settleDatabase is settleLast for one database.
-func (c *cut) settleDatabase(db *Import) error {
-	sides := &comparer{Import: db, excuse: c.options.AllowLeftOut}
-	if c.options.Deep {
+// hasExpiringFields matches the line of INFO keyspace for a database with such hashes, as Redis and Valkey write it.
+var hasExpiringFields = regexp.MustCompile(`\b(subexpiry|keys_with_volatile_items)=[1-9]`)
+
+// comparerOf returns the comparer of a database. keyspace is that section of the source's INFO.
+func (o CutOver) comparerOf(db *Import, keyspace info) *comparer {
+	sides := &comparer{Import: db, excuse: o.AllowLeftOut, allTypes: !o.AllowLeftOut}
+	sides.fieldsExpire = hasExpiringFields.MatchString(keyspace[fmt.Sprint("db", db.database)])
+	if o.Deep {
 		sides.depth = deep
 	}
+	return sides
+}
+
+// settleDatabase is settleLast for one database.
+func (c *cut) settleDatabase(db *Import, keyspace info) error {
+	sides := c.options.comparerOf(db, keyspace)
 	// Not all changes reach a replica in a form that Millrace takes, so some keys may have to be copied again.
 	result, err := sides.mend(func() (*comparison, error) {
 		result, err := sides.compare()

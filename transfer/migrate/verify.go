@@ -67,6 +67,10 @@ type comparer struct {
 	// leftOut has the keys of which copyKey had to leave out all or a part, with the kind of their Count.
 	leftOut sync.Map
 	excuse  bool // such a key is no difference
+	// allTypes makes it a difference that a key has a type which Millrace lacks. Otherwise the key is not compared.
+	allTypes bool
+	// fieldsExpire says that the source has hashes with expiring fields, so that equal values do not make equal hashes.
+	fieldsExpire bool
 
 	postponed postponed
 }
@@ -147,8 +151,11 @@ func (c *comparer) compareKey(key string) (verdict, error) {
 			v, err = verdict{different, "a client has deleted it meanwhile"}, nil
 		}
 	case here.agrees(there):
+		v, err = c.compareFieldTimes(key, there)
 	case here.kind != "none":
 		v = verdict{different, here.difference(there)}
+	case typ == nil && c.allTypes:
+		v = verdict{missing, fmt.Sprintf("Millrace lacks its type, %s; --allow-left-out goes on without it", there.kind)}
 	case typ == nil:
 		v.kind = notCompared + there.kind
 	case leftOut && c.excuse:

@@ -254,7 +254,7 @@ func importCutOverCommand() *cobra.Command {
 	cmd.Flags().DurationVar(&o.Pause, "pause-source", 0, "longest `time` for which the source holds writes back while both sides are compared; without it, stop the writers before")
 	cmd.Flags().BoolVar(&o.LeaveOpen, "leave-source-open", false, "let the source take writes again after --pause-source, for other applications that use it; those writes do not reach Millrace")
 	cmd.Flags().BoolVar(&o.Deep, "deep", false, "compare all entries too, which makes the pause longer")
-	cmd.Flags().BoolVar(&o.AllowLeftOut, "allow-left-out", false, "go on although keys are missing that are beyond a limit of Millrace, or in a database without a place in the cluster")
+	cmd.Flags().BoolVar(&o.AllowLeftOut, "allow-left-out", false, "go on although keys are missing that Millrace cannot store, or that are in a database without a place in the cluster")
 	return cmd
 }
 
