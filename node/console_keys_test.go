@@ -181,7 +181,16 @@ func TestConsoleDeletesElements(t *testing.T) {
 	form = b.confirmed("do/empty-queue?db=2&key=l", "", "database 2, at this moment with 4 elements")
 	b.want("do/empty-queue?key=l", form+"&retyped=l", 200) // another database
 	ask("RPUSH %s late", l)
-	b.want("do/empty-queue?db=2&key=l", form+"&retyped=l", 303, "reply=5")
+	b.want("do/empty-queue?db=2&key=l", form+"&retyped=l", 200, "with 5 elements", "arrivals=delete")
+	b.want("do/empty-queue?arrivals=delete&db=2&key=l", form+"&retyped=l", 200) // nobody has agreed to that
+	form = b.confirmed("do/empty-queue?db=2&key=l", "")
+	ask("LPOP %s", l)
+	ask("RPUSH %s later", l)
+	b.want("do/empty-queue?db=2&key=l", form+"&retyped=l", 200) // the same length, but another job
+	b.want("do/empty-queue?db=2&key=l", b.confirmed("do/empty-queue?db=2&key=l", "")+"&retyped=l", 303, "reply=5")
+	form = b.confirmed("do/empty-queue?arrivals=delete&key=z", "", "deleted too")
+	ask("ZADD z 9 late")
+	b.want("do/empty-queue?arrivals=delete&key=z", form+"&retyped=z", 303, "reply=2")
 	b.want("queues?done=empty-queue&reply=5", "", 200, "It had 5 elements")
 	b.want("list?db=2&key=l", "", 200, "The list is empty")
 	b.want("do/empty-queue?key=s", "", 400, "no list")

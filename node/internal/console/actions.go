@@ -40,6 +40,7 @@ type proposal struct {
 	harmless bool     // nothing has to be typed again
 	unshown  []string // the words that Words leave out; a confirmation holds only for these
 	element  *element // if set, the preview shows it
+	others   []link   // to other plans, which the preview offers
 	key      *key     // that of an action with onKey
 	// run, if set, carries the plan out instead of its Words. Its answer must match shortReply.
 	run func() (answer string, err error)

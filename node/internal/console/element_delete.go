@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"millrace/admin"
+	"millrace/resp"
 )
 
 const (
@@ -126,16 +127,11 @@ func proposeDeleteAt(k *key, e *element, a args) (proposal, error) {
 		admin.Counted(int64(equals), "element"), index)
 	run := func() (string, error) {
 		mark := "deleted-" + rand.Text()
-		for _, words := range [][]string{{"MULTI"}, {"LSET", k.name, index, mark}, {"LREM", k.name, e.place.direction(), mark}} {
-			if _, err := c.Do(words...); err != nil {
-				return "", err
-			}
-		}
-		replies, err := c.Change("EXEC")
-		if err != nil || len(replies.Elems) == 0 {
+		replies, err := k.transact([]string{"LSET", k.name, index, mark}, []string{"LREM", k.name, e.place.direction(), mark})
+		if err != nil || len(replies) == 0 {
 			return "", cmp.Or(err, errMoved)
 		}
-		return admin.Plain(replies.Elems[1]), nil
+		return admin.Plain(replies[1]), nil
 	}
 	return proposal{
 		Plan:    admin.Plan{Words: []string{"LSET", k.name, index, "MARK"}, Effect: effect},
@@ -143,18 +139,79 @@ func proposeDeleteAt(k *key, e *element, a args) (proposal, error) {
 	}, err
 }
 
-// proposeEmpty plans to delete a list or a sorted set.
-func proposeEmpty(k *key, _ args) (proposal, error) {
+// proposeEmpty plans to delete a list or a sorted set. The confirmation holds only while its outline stays the same.
+// That of a busy queue never does, so the preview links to a plan that also deletes the new arrivals.
+func proposeEmpty(k *key, a args) (proposal, error) {
 	if !k.ordered {
 		return proposal{}, errors.New("the queue is empty, or the key is no list and no sorted set")
 	}
-	effect := fmt.Sprintf("Deletes the %s %s in database %d, at this moment with %s. All that arrive until you confirm are deleted too.",
-		k.title, nameText(k.name), k.db, admin.Counted(k.count, k.noun))
-	run := func() (string, error) {
-		reply, err := k.v.conn.Change("DEL", k.name)
-		return fmt.Sprint(reply.Int * max(k.count, 1)), err // the request that confirms has counted anew
+	effect := fmt.Sprintf("Deletes the %s %s in database %d, at this moment with %s.", k.title, nameText(k.name), k.db, admin.Counted(k.count, k.noun))
+	p := proposal{Plan: admin.Plan{Words: []string{"DEL", k.name}, Effect: effect}, unshown: []string{fmt.Sprint(k.db), k.kind}}
+	if a["arrivals"] == "delete" {
+		p.Effect += " All that arrive until you confirm are deleted too."
+		p.run = func() (string, error) {
+			reply, err := k.v.conn.Change("DEL", k.name)
+			return fmt.Sprint(reply.Int * max(k.count, 1)), err // the request that confirms has counted anew
+		}
+		return p, nil
 	}
-	return proposal{Plan: admin.Plan{Words: []string{"DEL", k.name}, Effect: effect}, unshown: []string{fmt.Sprint(k.db), k.kind}, run: run}, nil
+	shown, err := k.outline(k.count)
+	p.Effect += " If it changes before you confirm, you are asked again."
+	p.unshown = append(p.unshown, shown)
+	p.others = []link{{Text: "Delete new arrivals too", Href: href("do/empty-queue", k.args("arrivals", "delete").params()...)}}
+	p.run = func() (string, error) { return fmt.Sprint(k.count), k.deleteUnchanged(shown) }
+	return p, err
+}
+
+// outline describes a queue by its length and its two ends. The ends show an arrival that a worker's take has made up for.
+func (k *key) outline(length int64) (string, error) {
+	text := fmt.Sprint(length)
+	for _, end := range []place{{}, {fromRight: true}} {
+		there, err := k.readRange(end, 1)
+		if err != nil {
+			return "", err
+		}
+		for _, e := range there {
+			text += " " + e.digest()
+		}
+	}
+	return text, nil
+}
+
+var errChanged = errors.New("the queue has changed, so nothing was deleted: choose Empty queue again")
+
+// deleteUnchanged deletes a queue if it has this outline. WATCH covers the time from the check to the deletion.
+func (k *key) deleteUnchanged(outline string) error {
+	c := k.v.conn
+	if _, err := c.Do("WATCH", k.name); err != nil {
+		return err
+	}
+	length, err := c.Do(k.length, k.name)
+	if err != nil {
+		return err
+	}
+	if now, err := k.outline(length.Int); err != nil || now != outline {
+		return cmp.Or(err, errChanged)
+	}
+	replies, err := k.transact([]string{"DEL", k.name})
+	if err == nil && len(replies) == 0 {
+		return errChanged
+	}
+	return err
+}
+
+// transact runs commands in a transaction, and returns their replies or the first refusal. There are no replies if a watched key has changed.
+func (k *key) transact(commands ...[]string) ([]resp.Value, error) {
+	for _, words := range slices.Concat([][]string{{"MULTI"}}, commands) {
+		if _, err := k.v.conn.Do(words...); err != nil {
+			return nil, err
+		}
+	}
+	replies, err := k.v.conn.Change("EXEC")
+	if i := slices.IndexFunc(replies.Elems, resp.Value.IsErr); i >= 0 {
+		return nil, admin.Refusal(replies.Elems[i].Str)
+	}
+	return replies.Elems, err
 }
 
 // emptyOutcome returns the outcome of proposeEmpty, whose answer is the length of the queue just before its deletion.

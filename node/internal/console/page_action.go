@@ -126,7 +126,7 @@ func (v *view) preview(act *action, a args, p proposal) {
 		f.Inputs = append(f.Inputs, input{Name: "retyped", Label: "Type the name to confirm", Hint: admin.Text(a[act.retype]).String()})
 	}
 	v.add(&section{ID: "plan", Code: admin.Line(p.Words), Notes: []note{{Text: p.Effect}}})
-	v.add(&section{ID: "confirm", Form: f, Links: v.wayBack(act, a, p.key)})
+	v.add(&section{ID: "confirm", Form: f, Links: slices.Concat(v.wayBack(act, a, p.key), p.others)})
 	if p.element != nil {
 		p.key.showElement(v.add(&section{ID: "entry"}), p.element)
 	}
