@@ -118,15 +118,6 @@ func (c *Conn) RepeatChange(try func(inDoubt bool) error) error {
 	return err
 }
 
-// ChangeAgain is Change for a command that is safe to repeat. The reply is that of the last try.
-func (c *Conn) ChangeAgain(words ...string) (v resp.Value, err error) {
-	err = c.RepeatChange(func(bool) error {
-		v, err = c.Change(words...)
-		return err
-	})
-	return v, err
-}
-
 // PipelineAgain is Pipeline for commands that are safe to repeat. It repeats all if one is refused because a node is away.
 func (c *Conn) PipelineAgain(commands ...[]string) (replies []resp.Value, err error) {
 	err = c.Repeat(func() error {

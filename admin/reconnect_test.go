@@ -50,7 +50,7 @@ func TestReconnectKeepsTheDatabase(t *testing.T) {
 		var heard []string
 		c := scripted(t, &heard, "+OK", "", "-CLUSTERDOWN", "+OK", ":1")
 		c.Do("SELECT", "3")
-		v, err := c.ChangeAgain("DEL", "k")
+		v, err := c.Do("DEL", "k")
 		if want := []string{"SELECT 3", "DEL k", "SELECT 3", "SELECT 3", "DEL k"}; err != nil || v.Int != 1 || !slices.Equal(heard, want) {
 			t.Errorf("%v, %v after %q", v, err, heard)
 		}

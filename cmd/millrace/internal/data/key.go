@@ -134,7 +134,7 @@ func deleteMatches(o *cli.Operator, in *cli.Invocation, db int, pattern string) 
 	case oneNode:
 		eachMatch = slotMatches
 	}
-	var found, deleted int64
+	var found int64
 	err := eachMatch(in.Conn, pattern, func(keys []string) error {
 		found += int64(len(keys))
 		return nil
@@ -147,15 +147,14 @@ func deleteMatches(o *cli.Operator, in *cli.Invocation, db int, pattern string) 
 	}
 	effect := fmt.Sprintf("Deletes each key of database %d that this scan finds: at this moment %s.", db, admin.Counted(found, "key"))
 	return o.CarryOut(in, admin.Plan{Words: []string{"SCAN", "0", "MATCH", pattern}, Effect: effect}, true, func() (string, error) {
+		var deleted deletions
 		err := eachMatch(in.Conn, pattern, func(keys []string) error {
-			n, err := deleteEach(in.Conn, keys)
-			deleted += n
-			return err
+			return deleted.add(in.Conn, func() (int64, error) { return deleteEach(in.Conn, keys) })
 		})
 		if err != nil {
-			err = fmt.Errorf("stopped after %s: %w", admin.Counted(deleted, "deleted key"), err)
+			err = fmt.Errorf("stopped after at least %s: %w", admin.Counted(deleted.count, "deleted key"), err)
 		}
-		return fmt.Sprint(deleted), err
+		return deleted.String(), err
 	})
 }
 

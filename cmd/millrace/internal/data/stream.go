@@ -60,8 +60,12 @@ func streamTrimCommand() *cobra.Command {
 			return err
 		}
 		return o.CarryOut(in, p, true, func() (string, error) {
-			reply, err := in.ChangeAgain(p.Words...)
-			return admin.Plain(reply), err
+			var deleted deletions
+			err := deleted.add(in.Conn, func() (int64, error) {
+				reply, err := in.Change(p.Words...)
+				return reply.Int, err
+			})
+			return deleted.String(), err
 		})
 	})))
 }
