@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
@@ -16,33 +15,49 @@ import (
 // vacuumPoll is the time between two questions how far a vacuum is.
 const vacuumPoll = 250 * time.Millisecond
 
+// vacuumStarts bounds how often the verb begins a vacuum, in case the vacuum itself makes the node restart.
+const vacuumStarts = 3
+
 func clusterVacuumCommand() *cobra.Command {
 	var o cli.Operator
 	rate := int64(32 << 20)
-	cmd := o.Command("vacuum", "Force all deleted data off the disks of all nodes; exit code 0 only when that is done", cli.NoArgs,
-		func(ctx context.Context, cmd *cobra.Command, _ []string) error {
-			if rate < 1<<20 {
-				return cli.UsageError("--rate must be at least 1MiB")
-			}
-			var v admin.Vacuum
-			if err := o.Do(ctx, &v, "VACUUM", "START", fmt.Sprint(rate>>20)); err != nil {
-				return err
-			}
-			v, err := awaitVacuum(ctx, &o, v)
-			if err != nil {
-				return err
-			}
-			return o.Print(cmd.OutOrStdout(), &v, func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "No node has any data left that was deleted before this vacuum. It has rewritten %s.\n", admin.Size(v.RewrittenBytes))
-				return err
-			})
+	cmd := o.Lasting("vacuum", "Force all deleted data off the disks of all nodes; exit code 0 only when that is done", func(in *cli.Invocation) error {
+		v, err := runVacuum(in, rate)
+		if err != nil {
+			return err
+		}
+		return o.Print(in.Out, &v, func(w io.Writer) error {
+			_, err := fmt.Fprintf(w, "No node has any data left that was deleted before this vacuum. It has rewritten %s.\n", admin.Size(v.RewrittenBytes))
+			return err
 		})
+	})
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if rate < 1<<20 {
+			return cli.UsageError("--rate must be at least 1MiB")
+		}
+		return nil
+	}
 	cmd.Flags().Var(&cli.SizeValue{Bytes: &rate, Unit: 1 << 20}, "rate", "`size` of the files that each node rewrites in a second, in MiB or with a unit; it is rounded down to whole MiB")
 	return o.Endless(cmd)
 }
 
+// runVacuum starts a vacuum and awaits it. A node that has restarted refuses the old ticket, so the vacuum then begins again.
+func runVacuum(in *cli.Invocation, bytesPerSecond int64) (admin.Vacuum, error) {
+	for starts := 1; ; starts++ {
+		var v admin.Vacuum
+		if err := in.Operate(&v, "VACUUM", "START", fmt.Sprint(bytesPerSecond>>20)); err != nil {
+			return v, err
+		}
+		v, err := awaitVacuum(in, v)
+		if forgotten := admin.Refused(err, "ERR"); !forgotten || starts == vacuumStarts {
+			return v, err
+		}
+		in.Cmd.PrintErrln("the node has forgotten the vacuum, so it begins again")
+	}
+}
+
 // awaitVacuum shows the progress of a vacuum until it has ended. It returns an error unless the vacuum is done.
-func awaitVacuum(ctx context.Context, o *cli.Operator, v admin.Vacuum) (admin.Vacuum, error) {
+func awaitVacuum(in *cli.Invocation, v admin.Vacuum) (admin.Vacuum, error) {
 	show, ticket := cli.Occasionally(), v.Ticket
 	defer cli.NewProgress().End()
 	for v.State == admin.VacuumRunning {
@@ -52,9 +67,9 @@ func awaitVacuum(ctx context.Context, o *cli.Operator, v admin.Vacuum) (admin.Va
 			show("%s", v.Stage)
 		}
 		var next admin.Vacuum
-		tick.Sleep(ctx, vacuumPoll)
-		err := o.Do(ctx, &next, "VACUUM", "STATUS", ticket)
-		if ctx.Err() != nil {
+		tick.Sleep(in.Ctx, vacuumPoll)
+		err := in.Operate(&next, "VACUUM", "STATUS", ticket)
+		if in.Ctx.Err() != nil {
 			err = fmt.Errorf("the nodes go on with it (%s); repeat the command to wait for them", v.Stage)
 		}
 		if err != nil {
