@@ -32,7 +32,7 @@ auth: {existingSecret: mine}
 tls: {enabled: true, required: false, authClients: optional, existingSecret: my-tls}
 extraHosts: [streams.example.com]
 settings: {log-records: 1000000, enable-flush: true, metrics-streams: ["a:*", b], tier: "s3://cold/a?region=r&endpoint=https://s3.example.com"}
-service: {type: LoadBalancer, annotations: {a: b}}
+service: {type: LoadBalancer, allowPlaintext: true, annotations: {a: b}}
 nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}}
 nodeSelector: {a: b}
 tolerations: [{key: a, operator: Exists}]
@@ -296,6 +296,19 @@ func TestWrongValues(t *testing.T) {
 	}
 	for _, limit := range []string{"1.5Gi", "2G", "1610612736", "null"} {
 		fresh().with(t, "resources: {limits: {memory: "+limit+"}}")
+	}
+}
+
+func TestExposedServiceNeedsTLS(t *testing.T) {
+	for _, kind := range []string{"NodePort", "LoadBalancer"} {
+		exposed := "service: {type: " + kind + "}"
+		for _, plain := range []string{"tls: {enabled: false}", "tls: {enabled: true, required: false, existingSecret: mine}"} {
+			if _, err := fresh().render(values(t, exposed, plain)); !strings.Contains(fmt.Sprint(err), "service.allowPlaintext") {
+				t.Errorf("%s with %s: %v", kind, plain, err)
+			}
+			fresh().with(t, exposed, plain, "service: {allowPlaintext: true}")
+		}
+		fresh().with(t, exposed, "tls-values.yaml")
 	}
 }
 

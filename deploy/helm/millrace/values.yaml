@@ -112,6 +112,9 @@ settings: {}
 
 service:
   type: ClusterIP
+  # NodePort and LoadBalancer need tls.enabled and tls.required, unless this is true. Without TLS, the network sees the
+  # password, the entries and the console.
+  allowPlaintext: false
   annotations: {}
 
 # The places of the nodes. The replicas of each shard are spread over them. settings.locality overrules both values.

@@ -99,6 +99,10 @@ higher pod first, and the two may hold the majority of a shard. Unready pods at 
   {{- end }}
 {{- end }}
 
+{{- if and (ne .Values.service.type "ClusterIP") (not (include "millrace.tlsOnly" .)) (not .Values.service.allowPlaintext) }}
+  {{- fail (printf "service.type: %s would expose the password, the entries and the console without TLS: set tls.enabled and tls.required, or service.allowPlaintext=true" .Values.service.type) }}
+{{- end }}
+
 {{- if and .Values.monitoring.prometheusRule.enabled (not .Values.monitoring.serviceMonitor.enabled) }}
   {{- fail "monitoring.prometheusRule.enabled: the rules need the labels that monitoring.serviceMonitor sets" }}
 {{- end }}
