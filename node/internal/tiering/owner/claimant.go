@@ -67,7 +67,7 @@ type Claimant struct {
 	state atomic.Pointer[State]
 
 	busy     chan struct{} // holds a value during a step, and guards the fields below
-	settled  bool
+	settled  bool          // this process has begun to take the claim
 	lookedAt time.Time
 	watched  time.Duration
 }
@@ -170,7 +170,8 @@ func (c *Claimant) judge(ctx context.Context, v view) State {
 		c.watched += min(time.Since(c.lookedAt), maxRenewal) // during an outage of the bucket, the original cannot renew either
 	}
 	c.lookedAt = time.Now()
-	f := Facts{Rival: rival, Unclaimed: len(v.claims) == 0 && v.latest.Number == 0, Entitled: s.Entitled, Distance: c.cfg.Distance, Watched: c.watched}
+	entitled := s.Entitled || c.settled // an attempt that failed halfway must not make the cluster wait for its own claim
+	f := Facts{Rival: rival, Unclaimed: len(v.claims) == 0 && v.latest.Number == 0, Entitled: entitled, Distance: c.cfg.Distance, Watched: c.watched}
 	if standing, _ := Judge(f); standing == Waiting {
 		f.Entitled = c.cfg.Vouched(ctx)
 	}

@@ -224,3 +224,22 @@ func TestLevelWithoutClaims(t *testing.T) {
 		t.Errorf("after the upgrade, the bucket has %v", claims)
 	}
 }
+
+// A new cluster that has recorded its first claim, but failed to write it, does not take itself for a copy.
+func TestFirstClaimIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n := c.node(Elsewhere)
+		c.afterRecord = func() error { return errors.New("the reply is lost") }
+		if err := n.Check(t.Context()); err == nil || c.latest == "" || len(claimsOf(t, n)) > 0 {
+			t.Fatalf("the first attempt: %v, with the recorded claim %q", err, c.latest)
+		}
+		c.afterRecord = nil
+		twin := c.copy().node(Elsewhere)
+		want(t, twin, Waiting)
+		want(t, n, Owner)
+		if len(claimsOf(t, n)) != 1 {
+			t.Errorf("the bucket has the claims %v", claimsOf(t, n))
+		}
+	})
+}
