@@ -113,6 +113,7 @@ func (s *State) reading(v kv.Reader, nowMS int64) *call {
 	n.tx.Seen, n.tx.Draws, n.tx.Changes = n.seen, &s.draws, s.changed
 	n.tx.KeySampler = s.keys
 	n.tx.Journal = &s.streams.Journal
+	n.tx.Moves = &s.streams.Moves
 	return &n.tx
 }
 

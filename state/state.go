@@ -96,6 +96,7 @@ func (s *State) Reset() {
 	s.scripts.ForgetSources()
 	s.streams.Reset()
 	s.streams.Journal.Lose()
+	s.streams.Moves.Lose()
 	s.store.Changes.Lose()
 	s.changed.Commit(&s.store.Changes)
 }

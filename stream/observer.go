@@ -81,6 +81,9 @@ func (tx *Tx) RefuseRename(k *keyspace.Key, name []byte) (*resp.Value, error) {
 
 // KeyRenamed puts a stream back on the agenda. Cleanups follow the name whatever it holds now.
 func (tx *Tx) KeyRenamed(k *keyspace.Key, from []byte) (err error) {
+	if err := tx.keepPurgeable(k); err != nil {
+		return err
+	}
 	if h, ok := k.Value.(*store.Head); ok {
 		err = keyspace.FirstError(tx.Resume(h, h.Renamed.DutiesMS), tx.SetReclaim(h, h.Renamed.ReclaimMS))
 		walkAgainAfterReset(&tx.Tx)
@@ -113,6 +116,9 @@ func (*Tx) KeyCloned(made *keyspace.Key) {
 
 // KeyCopied puts the copy of a stream on the agenda, and gives its groups what they need under the new name.
 func (tx *Tx) KeyCopied(k, madeKey *keyspace.Key) error {
+	if err := tx.keepPurgeable(madeKey); err != nil {
+		return err
+	}
 	h, ok := k.Value.(*store.Head)
 	if !ok {
 		return nil

@@ -25,6 +25,23 @@ type purgeable interface {
 	DropRemains(tx *keyspace.Tx) error
 }
 
+// keepPurgeable is called after a rename or a copy has given k its name, which a purge that is under way may have passed.
+// A stream can have any amount of remains, so it is noted for that purge. Another value drops its remains at once.
+func (tx *Tx) keepPurgeable(k *keyspace.Key) error {
+	if k.Type == keyspace.TypeStream {
+		tx.State.Moves.Add(k.Modified, k.Name)
+		return nil
+	}
+	v, ok := k.Value.(purgeable)
+	if !ok || tx.Level < level.Vacuum {
+		return nil
+	}
+	if has, err := v.HasRemains(tx.Keyspace()); !has || err != nil {
+		return err
+	}
+	return v.DropRemains(tx.Keyspace())
+}
+
 // _PURGE order name …: see remains.Order.
 var purgeCmd = keyspace.Command{
 	Command: command.Command{

@@ -3,7 +3,7 @@ package stream
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
+	"slices"
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/remains"
@@ -21,6 +21,7 @@ import (
 // the metadata of all keys, in the order in which it is stored. It is a read, and only the keys that it finds cost a record.
 //
 // RENAME and COPY stay within a slot. So a page that has whole slots, and is read again until it names no key, has lost none of them.
+// In a slot with several pages, the purge also follows the streams that have moved; see Tx.keepPurgeable.
 
 const (
 	// pageKeys is the number of keys after which a page ends with its slot.
@@ -45,12 +46,16 @@ func runRemains(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return command.ErrSyntax, nil //nolint:nilerr // it is the caller's mistake
 	}
 	q.StartMS = min(q.StartMS, tx.NowMS)
-	s := search{tx: tx, Query: q, page: remains.Page{HorizonMS: tx.NowMS + store.ReclaimDelayMS}}
-	walk := s.walkKeys
-	if q.Queued {
-		walk = s.walkQueue
+	sys, err := tx.System()
+	if err != nil {
+		return resp.Value{}, err
 	}
-	err := walk()
+	s := search{tx: tx, Query: q, page: remains.Page{HorizonMS: tx.NowMS + store.ReclaimDelayMS, Modified: sys.Modified}}
+	walk := s.walkKeys
+	if q.MovedAfter != 0 {
+		walk = s.walkMoved
+	}
+	err = walk()
 	return remains.Reply(&s.page), err
 }
 
@@ -117,29 +122,34 @@ func (s *search) walkSlot(from, until []byte) (next []byte, err error) {
 	return next, err
 }
 
-// walkQueue looks at the streams that are due by the horizon. That finds the deleted entries of a stream that RENAME or COPY has taken
-// past the pages of a large slot. The shard is about to work on all these streams, so their number needs no bound of its own.
-func (s *search) walkQueue() error {
-	tx := s.tx
-	hasRoom := func() bool { return len(s.page.Keys) < remains.MaxNames }
-	return tx.EachSection(func(sec *keyspace.Section) (bool, error) {
-		if !sec.Agenda.Due(s.HorizonMS) {
-			return true, nil
+// walkMoved looks at the streams that were renamed or copied after s.MovedAfter.
+func (s *search) walkMoved() error {
+	if s.page.Modified == s.MovedAfter {
+		return nil // nothing has changed
+	}
+	var names []string
+	var complete bool
+	if s.tx.Moves != nil { // it is nil in a record
+		names, complete = s.tx.Moves.After(s.MovedAfter)
+	}
+	if !complete {
+		s.page.Forgotten = true
+		return nil
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		k, err := s.tx.ReadKey([]byte(name))
+		if err != nil {
+			return err
 		}
-		lo, _ := keyspace.TimeBounds(sec.Slot, kv.SystemAgenda, sec.Agenda.FirstMS)
-		err := tx.Scan(lo, keyspace.TimeKey(sec.Slot, kv.SystemAgenda, s.HorizonMS+1, nil), func(key, _ []byte) (bool, error) {
-			_, name := keyspace.TimeOfKey(key)
-			k, err := tx.ReadKey(name)
-			if k == nil {
-				return false, keyspace.FirstError(err, fmt.Errorf("stream: %q is on the agenda, and does not exist", name))
-			}
-			if s.hasDeletedEntries(store.HeadOf(k)) {
-				s.page.Keys = append(s.page.Keys, remains.Key{Name: k.Name})
-			}
-			return hasRoom(), nil
-		})
-		return hasRoom(), err
-	})
+		if k == nil || k.Type != keyspace.TypeStream {
+			continue // the stream has gone, or has moved on to another of the names
+		}
+		if err := s.look(k); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // look adds k to the page if it has remains.
@@ -202,7 +212,7 @@ func (tx *Tx) PurgeStatus() (remains.Status, error) {
 	if err != nil {
 		return remains.Status{}, err
 	}
-	status := remains.Status{NowMS: tx.NowMS, HorizonMS: tx.NowMS + store.ReclaimDelayMS, Keys: sys.Keys, Tiered: sys.Tiered}
+	status := remains.Status{NowMS: tx.NowMS, Keys: sys.Keys, Tiered: sys.Tiered}
 	status.GarbageMS, err = tier.LastGarbageMS(&tx.Tx)
 	return status, err
 }

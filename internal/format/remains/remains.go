@@ -22,8 +22,8 @@ type Query struct {
 	// then cover the same keys, and leave out the streams that have only had deletions since.
 	Until     []byte
 	HorizonMS int64
-	// Queued asks for the streams in the due queue instead of a range of keys. It needs HorizonMS.
-	Queued bool
+	// MovedAfter is a Page.Modified, or zero. It asks for the streams that were renamed or copied since, instead of a range of keys.
+	MovedAfter uint64
 }
 
 // Command returns the read that answers a [Page].
@@ -37,6 +37,8 @@ type Page struct {
 	Last      bool   // whether that is the end of the shard
 	InSlot    bool   // whether that is within a slot, so that RENAME can move a key from a later page into this one
 	HorizonMS int64  // the remains of all deletions so far are due by then
+	Modified  uint64 // the shard's last modification number at the read
+	Forgotten bool   // whether the replica no longer knows all the streams that Query.MovedAfter asks for; Keys is then empty
 }
 
 // Key is a key with remains.
@@ -95,7 +97,6 @@ func StatusCommand() [][]byte { return [][]byte{[]byte("_purgestatus")} }
 // Status describes a shard to a purge.
 type Status struct {
 	NowMS     int64
-	HorizonMS int64 // see Page
 	Keys      uint64
 	Tiered    bool  // whether it has ever used the bucket
 	GarbageMS int64 // when the newest object on the garbage list became garbage; zero: the list is empty

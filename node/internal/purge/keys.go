@@ -16,36 +16,47 @@ const maxOrderBytes = 64 << 10
 var errNoRoom = errors.New("the disks are nearly full, and blocks with deleted entries take room to be rewritten; " +
 	"add room or delete whole keys, and then repeat the vacuum")
 
-// keys drops the remains of all keys, page by page. It tells progress how many keys it has looked at.
-func (p *purge) keys(ctx context.Context, progress func(looked int64)) error {
+// maxWalks bounds the walks over all keys. A further one is needed only after errLostTrack.
+const maxWalks = 3
+
+var errLostTrack = errors.New("too many streams were renamed or copied during the purge, or its leaders have restarted; repeat the vacuum")
+
+// keys drops the remains of all keys. It tells progress how many keys it has looked at.
+func (p *purge) keys(ctx context.Context, progress func(looked int64)) (err error) {
 	var looked int64
-	var splitsSlot bool
-	for from := []byte(nil); ; {
-		q := remains.Query{StartMS: p.start.NowMS, From: from}
-		page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
-		if err != nil {
-			return err
-		}
-		q.Until, q.HorizonMS = page.Next, page.HorizonMS
-		if err := p.clear(ctx, &q, page.Keys); err != nil {
-			return err
-		}
-		looked += int64(page.Looked)
-		progress(looked)
-		from, splitsSlot = page.Next, splitsSlot || page.InSlot
-		if page.Last {
+	for range maxWalks {
+		err = p.walk(ctx, func(keys int) {
+			looked += int64(keys)
+			progress(looked)
+		})
+		if !errors.Is(err, errLostTrack) {
 			break
 		}
 	}
-	if !splitsSlot {
-		return nil
+	return err
+}
+
+// walk drops the remains of all keys, page by page. It tells done the number of keys in each page.
+func (p *purge) walk(ctx context.Context, done func(keys int)) error {
+	var before remains.Page
+	var followed uint64 // no move up to this modification number has taken remains into an earlier page
+	for !before.Last {
+		page, _, err := p.page(ctx, remains.Query{From: before.Next})
+		if err != nil {
+			return err
+		}
+		if before.InSlot { // a stream may have moved from this page into an earlier one
+			_, followed, err = p.page(ctx, remains.Query{MovedAfter: followed})
+			if err != nil {
+				return err
+			}
+		} else {
+			followed = page.Modified
+		}
+		done(page.Looked)
+		before = page
 	}
-	q := remains.Query{StartMS: p.start.NowMS, HorizonMS: p.start.HorizonMS, Queued: true}
-	page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
-	if err != nil {
-		return err
-	}
-	return p.clear(ctx, &q, page.Keys)
+	return nil
 }
 
 // value identifies a key that needs only one order; see remains.Key.
@@ -54,15 +65,30 @@ type value struct {
 	number uint64
 }
 
-// clear drops the remains of the keys that q has found, and repeats q until it finds none.
-func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key) error {
+// page drops the remains of the keys that q finds, and repeats q until it finds none. It returns the first answer, and the
+// modification number of the last one.
+func (p *purge) page(ctx context.Context, q remains.Query) (first remains.Page, cleanAt uint64, err error) {
+	q.StartMS = p.start.NowMS
+	if first, err = ask[remains.Page](ctx, p, call.Read, q.Command()); err != nil {
+		return first, 0, err
+	}
+	q.Until, q.HorizonMS = first.Next, first.HorizonMS
+	cleanAt, err = p.clear(ctx, &q, first)
+	return first, cleanAt, err
+}
+
+// clear does the work of page, from the first answer on.
+func (p *purge) clear(ctx context.Context, q *remains.Query, page remains.Page) (cleanAt uint64, err error) {
 	var rewrites stall
 	var awaited []string // the objects of the last round
 	ordered := make(map[value]bool)
 	for {
-		found = slices.DeleteFunc(found, func(k remains.Key) bool { return ordered[value{string(k.Name), k.Number}] })
+		if page.Forgotten {
+			return 0, errLostTrack
+		}
+		found := slices.DeleteFunc(page.Keys, func(k remains.Key) bool { return ordered[value{string(k.Name), k.Number}] })
 		if len(found) == 0 {
-			return nil
+			return page.Modified, nil
 		}
 		var names [][]byte
 		var objects []string
@@ -77,24 +103,23 @@ func (p *purge) clear(ctx context.Context, q *remains.Query, found []remains.Key
 			}
 		}
 		if err := p.order(ctx, names); err != nil {
-			return err
+			return 0, err
 		}
 		if len(names) == 0 {
 			moved := !slices.Equal(objects, awaited)
 			if rewrites.lasts(p.Clock.Now(), moved) {
-				return fmt.Errorf("the segment %s of %.200q has deleted entries, and was not replaced within %v; "+
+				return 0, fmt.Errorf("the segment %s of %.200q has deleted entries, and was not replaced within %v; "+
 					"millrace tier status and millrace tier verify show why", objects[0], found[0].Name, stallTimeout)
 			}
 			awaited = objects
 			if err := p.awaitBucket(ctx, found[0].Name); err != nil {
-				return err
+				return 0, err
 			}
 		}
-		page, err := ask[remains.Page](ctx, p, call.Read, q.Command())
+		page, err = ask[remains.Page](ctx, p, call.Read, q.Command())
 		if err != nil {
-			return err
+			return 0, err
 		}
-		found = page.Keys
 	}
 }
 

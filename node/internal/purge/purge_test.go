@@ -176,20 +176,81 @@ func TestMovedDuringThePurge(t *testing.T) {
 	}
 }
 
-func TestMovedPastThePagesOfASlot(t *testing.T) {
-	r := newRig(t)
-	for i := range 40 { // more than a page of names
+// splitSlot fills more than a page with names in the slot of "s". It returns a name of the second page.
+func (r *rig) splitSlot() (last string) {
+	for i := range 40 {
 		r.do(fmt.Sprintf("SET {s}%060000d v", i))
 	}
-	last := fmt.Sprintf("{s}%060001d", 0)
+	return fmt.Sprintf("{s}%060001d", 0)
+}
+
+func TestMovedPastThePagesOfASlot(t *testing.T) {
+	r := newRig(t)
+	last := r.splitSlot()
+	var moves []string
+	for i, c := range []struct{ fill, move string }{
+		{adds("OLD", 1, 3, 2) + ";XDEL OLD 2-0", "RENAME OLD NEW"},
+		{"XADD OLD PX 10 * f §;XADD OLD * f v", "COPY OLD NEW;DEL OLD"},
+		{"XADD OLD * f v;XCFGSET OLD IDMP-DURATION 1;XADD OLD IDMP § § * f v", "RENAME OLD NEW"},
+		{"ZADD OLD 1 § 2 a 3 b;ZPOPMIN OLD", "RENAME OLD NEW"},
+		{"ZADD OLD 1 § 2 a 3 b;ZPOPMIN OLD", "COPY OLD NEW;DEL OLD"},
+	} {
+		names := strings.NewReplacer("OLD", fmt.Sprint(last, i), "NEW", fmt.Sprint("{s}", i))
+		r.do(names.Replace(c.fill))
+		moves = append(moves, names.Replace(c.move))
+	}
+	r.NowMS += 2000
+	r.before = func(name string) error {
+		if name == "_remains" && r.calls[name] == 2 {
+			r.do(moves...)
+		}
+		return nil
+	}
+	must(t, r.purge())
+	r.wantClean()
+}
+
+// A cold stream is in the other page at each read, and new streams and sorted sets with deletions keep being renamed.
+func TestMovesKeepComing(t *testing.T) {
+	r := newRig(t)
+	r.useBucket()
+	here, there := "s", r.splitSlot()
+	r.do(adds(here, 1, 5, 3))
+	r.cool(here)
+	r.do("XDEL s 3-0")
+	r.before = func(name string) error {
+		if name == "_remains" && r.calls[name] <= 4 {
+			r.do("RENAME " + here + " " + there)
+			here, there = there, here
+		}
+		r.do(adds("{s}new", 1, 3), "XDEL {s}new 2-0", fmt.Sprintf("RENAME {s}new {s}x%d", r.NowMS))
+		r.do("ZADD {s}new 1 a 2 b", "ZPOPMIN {s}new", "RENAME {s}new {s}z")
+		return nil
+	}
+	must(t, r.purge())
+	r.wantClean()
+}
+
+// A replica that has forgotten a move makes the purge begin again, and in the end fail.
+func TestForgottenMoves(t *testing.T) {
+	r := newRig(t)
+	last := r.splitSlot()
 	r.holedBlocks(last, 1)
 	r.before = func(name string) error {
 		if name == "_remains" && r.calls[name] == 2 {
 			r.do("RENAME " + last + " s")
+			r.State.Reset()
 		}
 		return nil
 	}
-	r.wantPurged()
+	must(t, r.purge())
+	r.wantClean()
+	r.before = func(string) error {
+		r.do("SET k v")
+		r.State.Reset()
+		return nil
+	}
+	r.wantRefused("its leaders have restarted")
 }
 
 func TestOnlyRemainsCostRecords(t *testing.T) {
@@ -292,7 +353,7 @@ func TestMalformedCommands(t *testing.T) {
 	for _, line := range []string{"_PURGE { s", "_REMAINS [", "_PURGE {}" + strings.Repeat(" s", remains.MaxNames+1)} {
 		r.WantShown(line, "syntax error")
 	}
-	r.do(`_REMAINS {"From":"/w==","Until":"AA=="}`, `_REMAINS {"From":"AAD//w=="}`, `_REMAINS {"Queued":true,"HorizonMS":-1}`,
+	r.do(`_REMAINS {"From":"/w==","Until":"AA=="}`, `_REMAINS {"From":"AAD//w=="}`, `_REMAINS {"MovedAfter":1,"HorizonMS":-1}`,
 		`_PURGE {"Resume":{"Number":1,"From":{"MS":9},"To":{"MS":1}}} s missing`)
 	r.wantPurged(all)
 }

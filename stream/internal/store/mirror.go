@@ -18,6 +18,9 @@ import (
 // Journal has the latest changes of the streams of a shard.
 type Journal = changes.Journal[SpanChange]
 
+// Moves has the latest renames and copies of the streams of a shard.
+type Moves = changes.Moves
+
 // SpanChange says that items in a span may have changed.
 type SpanChange struct {
 	Section  protocol.StateSection

@@ -18,6 +18,8 @@ type State struct {
 
 	// Journal tells mirrors what has changed. Unlike the rest, reads use it too, and Reset keeps it.
 	Journal Journal
+	// Moves tells a purge which streams were renamed or copied. Reads use it too, and Reset keeps it.
+	Moves Moves
 
 	// TrimBound replaces protocol.MaxTrimChunks and retention.maxTrimWork in tests. Zero keeps them.
 	TrimBound int
@@ -55,7 +57,11 @@ func (s *State) Load(r kv.Reader) (err error) {
 	if s.Mirrors, err = LoadMirrors(r, s.FirstSlot); err != nil {
 		return err
 	}
-	return s.Store.Load(r)
+	if err := s.Store.Load(r); err != nil {
+		return err
+	}
+	s.Moves.Begin(s.Sys.Modified)
+	return nil
 }
 
 // BeginCall forgets the last call.

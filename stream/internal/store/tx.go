@@ -54,8 +54,9 @@ type Tx struct {
 	keyspace.Tx
 
 	State *State // nil in a read
-	// Journal is that of the shard in a read, and otherwise nil.
+	// Journal and Moves are those of the shard in a read, and otherwise nil.
 	Journal *Journal
+	Moves   *Moves
 	Notes   *Notes // of the view of a read; nil: none are kept
 
 	Waited    bool // whether the command has waited; see stream.Blocked
