@@ -89,7 +89,7 @@ var (
 		"replace the files; the node reads them again by itself")
 	TierUnreachable = kind("tier-unreachable", Critical, "A node cannot use the bucket of tiered storage. Reads of cold entries answer TRYAGAIN, and uploads pause, so that the disks fill. No entry is dropped.",
 		"millrace tier status shows the error of each node; check its --tier, its credentials, and the mount or the network")
-	TierLost = kind("tier-lost", Critical, "A read or millrace tier verify has found a segment that is missing from the bucket, is damaged, or fits no identity of the node. Reads of these entries answer TIERLOST. The problem ends when the segment can be read again, or its entries are dropped or trimmed. A node forgets it at a restart.",
+	TierLost = kind("tier-lost", Critical, "A read or millrace tier verify has found a segment that is missing from the bucket, is damaged, or fits no identity of the node. Reads of these entries answer TIERLOST. The problem ends when the segment can be read again, or its entries are dropped or trimmed.",
 		"millrace tier verify --deep names all such segments; put back the object or the identity, or give the entries up with millrace tier drop")
 	TimeStandsStill = kind("time-stands-still", Critical, "The time of a shard is more than ten seconds ahead of the clocks, because they were set back. Until they have caught up, no key expires, no delayed entry comes, no pending entry gets idle, and a deadline before the shard's time counts as passed.",
 		"set the clocks of all nodes right, and run millrace cluster reset-time; its --dry-run shows which deadlines stay late")

@@ -229,6 +229,45 @@ func TestTierProblemsAndMetrics(t *testing.T) {
 	state(1, 0, 0)
 }
 
+// No client reads the segment after the restart, so only the node's memory of it can raise the problem.
+func TestTierLostOutlastsRestart(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t.TempDir())
+	c.Shards, c.Tier, c.BallastBytes = 1, filepath.Join(t.TempDir(), "bucket"), 0
+	run := func(work func(*tieredNode)) {
+		opened, err := Open(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := runOpened(t, opened)
+		defer r.end(t)
+		client := redis.NewClient(&redis.Options{Addr: r.Addresses().Client, ReadTimeout: startTimeout, MaxRetries: -1})
+		defer client.Close()
+		work(&tieredNode{browser: browserOf(t, opened), client: client, ask: asker(t, client), bucket: c.Tier})
+	}
+	run(func(n *tieredNode) {
+		n.until("the cluster has a marker", func() bool { return n.n.members.Table().Map().Tier.Marker != "" })
+		n.fill("s")
+		n.ask("XCFGSET s LOCAL-MAXBYTES 1mb")
+		n.until("entries are cold", func() bool { return n.policy("s", "cold-bytes") > 0 })
+		for _, object := range n.objects() {
+			if err := os.Remove(object); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.refuses("TIERLOST", "XRANGE", "s", "-", "+", "COUNT", 1)
+	})
+	run(func(n *tieredNode) {
+		review := func() bool { return n.n.services.tier.ReviewLosses(t.Context()) == nil }
+		n.until("the losses are reviewed", review)
+		if n.metric("problems", "tier-lost") == 0 {
+			t.Error("the restart has ended the problem")
+		}
+		n.ask("DEL s")
+		n.until("the problem ends", func() bool { return review() && n.metric("problems", "tier-lost") == 0 })
+	})
+}
+
 // The pages of streams and groups need no bucket, except for the fields of cold entries.
 func TestConsoleOfColdStreams(t *testing.T) {
 	t.Parallel()

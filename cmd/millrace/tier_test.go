@@ -283,6 +283,26 @@ func TestTierReleaseAndAdopt(t *testing.T) {
 	n.want("tier verify", cli.ExitOK, `unknown +1 object`)
 }
 
+func TestTierAdoptOfRunningCluster(t *testing.T) {
+	t.Parallel()
+	n := startTieredNode(t)
+	claim := func(digit string, age time.Duration) (cluster string) {
+		cluster = strings.Repeat(digit, 40)
+		path := filepath.Join(n.bucket, "markers", "claims", cluster, "1-A")
+		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must(t, os.WriteFile(path, nil, 0o600))
+		must(t, os.Chtimes(path, time.Time{}, time.Now().Add(-age)))
+		return cluster
+	}
+	running, dead := claim("a", 2*time.Minute), claim("b", 10*time.Minute)
+	n.want("tier adopt --yes "+running, cli.ExitError, `may still run.*--force`)
+	n.want("tier adopt --yes "+dead, cli.ExitOK)
+	n.want("tier status", cli.ExitOK, `adopted +`+dead+`\n`)
+	n.want("tier adopt --yes --force "+running, cli.ExitOK)
+	n.want("tier adopt --yes "+running, cli.ExitOK) // a repeat changes nothing
+	n.want("tier status", cli.ExitOK, `adopted +`+running)
+}
+
 // Only the commands that show cold entries need the bucket.
 func TestCommandsWithoutBucket(t *testing.T) {
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"millrace/admin"
 	"millrace/internal/base/durable"
@@ -95,6 +96,27 @@ func describeClaim(s owner.State, n *admin.TierNode) {
 	if s.Standing == owner.Displaced {
 		n.RivalClaimMS = max(s.RivalAt.UnixMilli(), 1)
 	}
+}
+
+// refuseRunning returns a refusal if another cluster has lately renewed its claim, or if the bucket cannot tell. Otherwise it returns nil.
+func (o *Operator) refuseRunning(ctx context.Context, cluster string) *resp.Value {
+	if err := o.lacksBucket(); err != nil {
+		return new(subcommand.Reply(nil, err))
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
+	defer cancel()
+	if err := o.Tier.Keeper.Check(ctx); err != nil {
+		return new(bucketFailed(err))
+	}
+	left, err := o.Tier.Claimant.FreshFor(ctx, cluster)
+	if err != nil {
+		return new(bucketFailed(err))
+	}
+	if left <= 0 {
+		return nil
+	}
+	return new(subcommand.Reply(nil, fmt.Errorf("cluster %s has lately renewed its claim on the bucket, so it may still run; "+
+		"stop it and repeat this in about %v, or add --force (FORCE) if it is gone for good", cluster, left.Round(time.Second))))
 }
 
 // MILLRACE TIER CLAIM

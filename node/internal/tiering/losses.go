@@ -1,21 +1,36 @@
 package tiering
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"millrace/admin"
+	"millrace/internal/base/durable"
 	"millrace/internal/base/level"
 	"millrace/internal/base/tick"
 	"millrace/internal/format/cold"
+	"millrace/node/internal/members"
 )
 
 // A segment that a read or a check finds lost is the problem tier-lost of that node, until the block can be read again or
 // no stream has entries in it. The node looks for both by itself, because no client may ever ask for the block again.
+// For the same reason it keeps the losses in a file, so that they outlast a restart.
+
+// lossFile holds the JSON of a list of savedLoss. A node that has never had a loss has no such file.
+const lossFile = "lost.json"
+
+type savedLoss struct {
+	Block cold.Ref `json:"block"`
+	Cause string   `json:"cause"`
+}
 
 // lossInterval is the time between two reviews of the losses. A review that finds no change reads one page and one block.
 const lossInterval = 5 * time.Second
@@ -99,9 +114,47 @@ func (o *Operator) noteCheck(shard uint32, page checkCursor, read []cold.Ref, fa
 	}
 }
 
-// WatchLosses reviews the losses until ctx ends.
+func (o *Operator) lossPath() string { return filepath.Join(o.Tier.env.DataDir, lossFile) }
+
+// loadLosses notes the losses of the last run. The reviews end those that are over.
+func (o *Operator) loadLosses() {
+	var saved []savedLoss
+	if b, err := os.ReadFile(o.lossPath()); err == nil {
+		_ = json.Unmarshal(b, &saved) // a damaged file must not stop the node; a read or a check finds the losses again
+	}
+	for _, l := range saved {
+		o.losses.add(loss{Lost: &cold.Lost{Ref: l.Block, Cause: errors.New(l.Cause)}})
+	}
+	o.savedLosses = o.encodeLosses()
+}
+
+func (o *Operator) encodeLosses() []byte {
+	var saved []savedLoss
+	for _, l := range o.currentLosses() {
+		saved = append(saved, savedLoss{l.Ref, l.Cause.Error()})
+	}
+	b, _ := json.Marshal(saved) // cannot fail for these types
+	return b
+}
+
+// saveLosses writes the losses if they have changed. After a failure, the next call tries again.
+func (o *Operator) saveLosses() {
+	b := o.encodeLosses()
+	if bytes.Equal(b, o.savedLosses) {
+		return
+	}
+	if err := durable.WriteFile(o.lossPath(), b); err != nil {
+		o.Log.Debug("the lost segments were not saved", "error", err)
+		return
+	}
+	o.savedLosses = b
+}
+
+// WatchLosses saves and reviews the losses until ctx ends.
 func (o *Operator) WatchLosses(ctx context.Context) error {
+	defer o.saveLosses()
 	for tick.Sleep(ctx, lossInterval) {
+		o.saveLosses()
 		if err := o.ReviewLosses(ctx); err != nil {
 			o.Log.Debug("the lost segments were not reviewed", "error", err)
 		}
@@ -151,6 +204,9 @@ func (o *Operator) locateLosses(ctx context.Context) error {
 		unseen[l.Ref.Object] = l
 	}
 	table := o.Members.Table()
+	if len(table.Shards()) == 0 { // the node has just started, and would find no segment in use
+		return members.ErrNoCluster
+	}
 	for _, shard := range table.Shards() {
 		at := checkCursor{named: table.Map().Level >= level.LostSegments}
 		for more := true; more && len(unseen) > 0; more = len(at.page) > 0 {

@@ -20,6 +20,7 @@ import (
 	"millrace/node/internal/shardclient"
 	"millrace/node/internal/subcommand"
 	"millrace/node/internal/tiering/owner"
+	"millrace/node/placement"
 	"millrace/node/tier"
 	"millrace/resp"
 	"millrace/router"
@@ -56,11 +57,17 @@ type Operator struct {
 	OperatorEnv
 	checking chan struct{} // holds a value while TIER CHECK or OBJECTS runs; others wait for it
 	losses   lossSet
+
+	savedLosses []byte // the content of lossFile; owned by WatchLosses
 }
 
 // NewOperator returns an operator. A node without a bucket needs one too, because other nodes may have a bucket.
 func NewOperator(env OperatorEnv) *Operator {
-	return &Operator{OperatorEnv: env, checking: make(chan struct{}, 1)}
+	o := &Operator{OperatorEnv: env, checking: make(chan struct{}, 1)}
+	if o.Tier != nil {
+		o.loadLosses()
+	}
+	return o
 }
 
 // inUse reports whether this node or another one of the cluster has a bucket, or ever had one.
@@ -282,12 +289,23 @@ func bucketFailed(err error) resp.Value {
 	return resp.Err(fmt.Sprintf("TRYAGAIN the bucket cannot be used: %v", admin.Text(err.Error())))
 }
 
-// MILLRACE TIER ADOPT cluster
+// MILLRACE TIER ADOPT cluster [FORCE]
 func (o *Operator) adopt(ctx context.Context, argv []string) resp.Value {
 	if !o.inUse() {
 		return subcommand.Reply(nil, errNoTier)
 	}
-	return subcommand.Reply(true, o.Shards.ChangeMap(ctx, "TIER.ADOPT", argv[0]))
+	has, refusal := subcommand.Switches(argv[1:], "force")
+	if refusal != nil {
+		return *refusal
+	}
+	cluster := argv[0]
+	changesMap := placement.ValidID(cluster) && !o.Members.Table().Map().OwnsObjectsOf(cluster)
+	if changesMap && !has["force"] {
+		if refusal := o.refuseRunning(ctx, cluster); refusal != nil {
+			return *refusal
+		}
+	}
+	return subcommand.Reply(true, o.Shards.ChangeMap(ctx, "TIER.ADOPT", cluster))
 }
 
 // Commands returns the subcommands of MILLRACE that o runs.
@@ -300,7 +318,7 @@ func (o *Operator) Commands() subcommand.Table {
 		"tier objects": {Usage: "TIER OBJECTS", Summary: "Count the objects in the bucket, and name those that no shard knows.", Run: o.objects},
 		"tier release": {Usage: "TIER RELEASE hold", Summary: "Drop a hold, so that the garbage of its period can be deleted.", Min: 1, Max: 1, Run: o.release},
 		"tier claim":   {Usage: "TIER CLAIM", Summary: "Let this cluster delete objects, and no other copy of it.", Run: o.claim},
-		"tier adopt":   {Usage: "TIER ADOPT cluster", Summary: "Declare a cluster dead, so that this one may delete its objects.", Min: 1, Max: 1, Run: o.adopt},
+		"tier adopt":   {Usage: "TIER ADOPT cluster [FORCE]", Summary: "Declare a cluster dead, so that this one may delete its objects. FORCE does so although its claim is fresh.", Min: 1, Max: 2, Run: o.adopt},
 	}
 }
 

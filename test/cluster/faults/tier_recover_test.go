@@ -63,7 +63,7 @@ func TestTierRecover(t *testing.T) {
 	if now := b.Segments(); slices.ContainsFunc(old, func(object string) bool { return !slices.Contains(now, object) }) {
 		t.Errorf("the bucket had %v, and has %v", old, now)
 	}
-	cluster.MustExec(t, 0, append(strings.Fields(adopt), "--yes", cluster.AddrFlag(c))...)
+	cluster.MustExec(t, 0, append(strings.Fields(adopt), "--yes", "--force", cluster.AddrFlag(c))...)
 	tiertest.AwaitNoGarbage(t, b, n, "events")
 	tiertest.WantEntries(t, n, "events", 1, 1536)
 }

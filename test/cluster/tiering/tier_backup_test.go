@@ -62,6 +62,6 @@ func TestTierRestore(t *testing.T) {
 	}
 	cluster.WantReply(t, n, "DEL events", "1") // after the releases, so that only the missing adoption spares the segments
 	wantSpared(t, c, b, segments, "unadopted")
-	cluster.MustExec(t, 0, "tier", "adopt", oldID, "--yes", cluster.AddrFlag(c))
+	cluster.MustExec(t, 0, "tier", "adopt", oldID, "--yes", "--force", cluster.AddrFlag(c))
 	tiertest.AwaitNoGarbage(t, b, n, "events")
 }

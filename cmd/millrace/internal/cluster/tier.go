@@ -36,9 +36,21 @@ func TierCommand() *cobra.Command {
 		o.Change("claim", "Let this cluster delete objects in the bucket, and no other copy of it", true, func(*cli.Invocation) (admin.Plan, error) {
 			return admin.PlanClaim(), nil
 		}),
-		o.Change("adopt CLUSTER", "Declare the cluster dead from which this one was restored, so that its objects can be deleted", true, func(in *cli.Invocation) (admin.Plan, error) {
-			return admin.PlanAdopt(in.Args[0]), nil
-		}))
+		tierAdoptCommand())
+}
+
+func tierAdoptCommand() *cobra.Command {
+	var o cli.Operator
+	force := false
+	cmd := o.Change("adopt CLUSTER", "Declare the cluster dead from which this one was restored, so that its objects can be deleted", true, func(in *cli.Invocation) (admin.Plan, error) {
+		plan := admin.PlanAdopt(in.Args[0])
+		if force {
+			plan.Words = append(plan.Words, "FORCE")
+		}
+		return plan, nil
+	})
+	cmd.Flags().BoolVar(&force, "force", false, "adopt it although its claim is fresh")
+	return cmd
 }
 
 var (

@@ -114,6 +114,38 @@ func (c *Claimant) Check(ctx context.Context) error { return c.own(ctx, false) }
 // Seize takes the claim whoever has it, because a person has said that no other copy of the cluster needs the bucket.
 func (c *Claimant) Seize(ctx context.Context) error { return c.own(ctx, true) }
 
+// FreshFor returns for how long the claim of another cluster still shows that it may be running. The result is zero or less if the
+// claim is old or missing.
+func (c *Claimant) FreshFor(ctx context.Context, other string) (time.Duration, error) {
+	theirs, err := c.renewedAt(ctx, other)
+	if err != nil || theirs.IsZero() {
+		return 0, err
+	}
+	ours, err := c.renewedAt(ctx, c.cfg.Cluster().ID)
+	if err != nil {
+		return 0, err
+	}
+	now := time.Now()
+	if !ours.IsZero() && ours.Before(now) {
+		now = ours // the bucket's clock may be behind this node's
+	}
+	return rebootWait - now.Sub(theirs), nil
+}
+
+// renewedAt returns the time of a cluster's newest claim by the bucket's clock, or zero if it has none.
+func (c *Claimant) renewedAt(ctx context.Context, cluster string) (newest time.Time, err error) {
+	claims, err := c.cfg.Bucket.Claims(ctx, cluster)
+	if err != nil {
+		return newest, fmt.Errorf("list the claims: %w", err)
+	}
+	for _, at := range claims {
+		if at.After(newest) {
+			newest = at
+		}
+	}
+	return newest, nil
+}
+
 func (c *Claimant) own(ctx context.Context, seize bool) error {
 	if _, err := c.step(ctx, tier.Claim{}, seize); err != nil {
 		return err
