@@ -240,7 +240,7 @@ func TestScriptsKnowNoLimitsAtLevelThree(t *testing.T) {
 		"XGROUP CFGSET s g MAX-PENDING 1":           "ERR syntax error",
 		"XGROUP CFGSET s none RATE 1/6M PAUSED YES": "ERR syntax error",
 		"XGROUP CFGSET s g PAUSED 7 KEY-PENDING 1":  "ERR PAUSED must be YES or NO",
-		"XGROUP HELP": "35",
+		"XGROUP HELP":                               "35",
 	} {
 		if got := call(strings.Fields(line)...); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
