@@ -60,6 +60,9 @@ linters:
       # Older nodes still read Raft's deprecated fields, so the codec sends them.
       - path: node/internal/peer/
         text: "SA1019"
+      # Users have X25519 keys, and the backups and buckets that they protect must keep working.
+      - text: "SA1019: filippo.io/age.(GenerateX25519Identity|ParseRecipients) "
+        linters: [staticcheck]
       # Where Close is not checked, the file was only read, or an earlier error is returned.
       - linters: [errcheck]
         text: "\\.Close`"

@@ -117,7 +117,7 @@ func TestSilentNode(t *testing.T) {
 // A second backup writes only the ends of a stream that was trimmed and extended. A prune leaves the last one whole. All
 // of it is in a bucket, and encrypted.
 func TestIncremental(t *testing.T) {
-	ctx, memory, key := t.Context(), s3mem.New(), must(age.GenerateX25519Identity())
+	ctx, memory, key := t.Context(), s3mem.New(), must(age.GenerateHybridIdentity())
 	memory.CreateBucket("bucket")
 	s3 := httptest.NewServer(gofakes3.New(memory).Server())
 	defer s3.Close()
@@ -217,7 +217,7 @@ func TestFailures(t *testing.T) {
 func TestExpired(t *testing.T) {
 	var all []*Manifest
 	for _, hour := range []int64{1, 2, 25, 26, 240, 241, 242} {
-		all = append(all, &Manifest{ID: fmt.Sprint(hour), Segment: Segment{Time: time.Unix(3600*hour, 0).UTC()}})
+		all = append(all, &Manifest{ID: fmt.Sprint(hour), Time: time.Unix(3600*hour, 0).UTC()})
 	}
 	for keep, want := range map[[2]int]string{{0, 0}: "[241 240 26 25 2 1]", {2, 2}: "[240 25 2 1]", {9, 0}: "[]"} {
 		if got := fmt.Sprint(Expired(all, keep[0], keep[1])); got != want {

@@ -49,8 +49,8 @@ const (
 	CmdReceipts = "_RECEIPTS"
 )
 
-// CmdSettled, followed by keys, is a guard at the head of a transaction that one shard runs without an intent. It answers null if
-// one of the keys has an open intent, which the transaction must not overtake. It needs level 7.
+// CmdSettled is a guard at the head of a transaction that one shard runs without an intent. It answers null if
+// one of the keys that follow it has an open intent, which the transaction must not overtake. It needs level 7.
 const CmdSettled = "_SETTLED"
 
 // HeadWords is the number of words up to and with the payload.

@@ -95,7 +95,7 @@ func (k *key) removal(e *element, words ...string) proposal {
 		shown += "..."
 	}
 	return proposal{
-		Plan: admin.Plan{Words: append(slices.Clip(words), shown)}, unshown: []string{fmt.Sprint(k.db), e.digest()}, element: e,
+		Words: append(slices.Clip(words), shown), unshown: []string{fmt.Sprint(k.db), e.digest()}, element: e,
 		run: func() (string, error) {
 			reply, err := k.v.conn.Change(append(words, string(e.data))...)
 			return admin.Plain(reply), err
@@ -134,7 +134,7 @@ func proposeDeleteAt(k *key, e *element, a args) (proposal, error) {
 		return admin.Plain(replies[1]), nil
 	}
 	return proposal{
-		Plan:    admin.Plan{Words: []string{"LSET", k.name, index, "MARK"}, Effect: effect},
+		Words: []string{"LSET", k.name, index, "MARK"}, Effect: effect,
 		unshown: []string{fmt.Sprint(k.db), e.digest(), strconv.Itoa(equals)}, element: e, run: run,
 	}, err
 }
@@ -146,7 +146,7 @@ func proposeEmpty(k *key, a args) (proposal, error) {
 		return proposal{}, errors.New("the queue is empty, or the key is no list and no sorted set")
 	}
 	effect := fmt.Sprintf("Deletes the %s %s in database %d, at this moment with %s.", k.title, nameText(k.name), k.db, admin.Counted(k.count, k.noun))
-	p := proposal{Plan: admin.Plan{Words: []string{"DEL", k.name}, Effect: effect}, unshown: []string{fmt.Sprint(k.db), k.kind}}
+	p := proposal{Words: []string{"DEL", k.name}, Effect: effect, unshown: []string{fmt.Sprint(k.db), k.kind}}
 	if a["arrivals"] == "delete" {
 		p.Effect += " All that arrive until you confirm are deleted too."
 		p.run = func() (string, error) {
@@ -165,17 +165,17 @@ func proposeEmpty(k *key, a args) (proposal, error) {
 
 // outline describes a queue by its length and its two ends. The ends show an arrival that a worker's take has made up for.
 func (k *key) outline(length int64) (string, error) {
-	text := fmt.Sprint(length)
+	text := fmt.Append(nil, length)
 	for _, end := range []place{{}, {fromRight: true}} {
 		there, err := k.readRange(end, 1)
 		if err != nil {
 			return "", err
 		}
 		for _, e := range there {
-			text += " " + e.digest()
+			text = fmt.Append(text, " ", e.digest())
 		}
 	}
-	return text, nil
+	return string(text), nil
 }
 
 var errChanged = errors.New("the queue has changed, so nothing was deleted: choose Empty queue again")
