@@ -111,13 +111,13 @@ func retentionOf(v resp.Value) Retention {
 	n := func(name string) int64 { return Field(v, name).Int }
 	suspended := Text(Field(v, "compact-suspended").Str)
 	r := Retention{
-		Limits: Limits{MaxAgeMS: n("trim-maxage"), MaxBytes: n("trim-maxbytes"), FullBytes: n("full-bytes"), Refs: Plain(Field(v, "trim-refs"))},
-		Own:    each(Field(v, "own"), Plain), Compact: cmp.Or(Text(Field(v, "compact").Str), suspended), CompactSuspended: suspended != "",
+		MaxAgeMS: n("trim-maxage"), MaxBytes: n("trim-maxbytes"), FullBytes: n("full-bytes"), Refs: Plain(Field(v, "trim-refs")),
+		Own: each(Field(v, "own"), Plain), Compact: cmp.Or(Text(Field(v, "compact").Str), suspended), CompactSuspended: suspended != "",
 		Bytes: n("bytes"), Trimmed: n("trimmed"), TrimmedPending: n("trimmed-pending"), Expiring: n("expiring"),
 		Scheduled: n("scheduled"), ScheduledBytes: n("scheduled-bytes"), Fence: n("fence"),
 		Walking: Plain(Field(v, "walk")) == "YES", NextStepMS: n("next-step-ms"),
-	}
-	r.DeleteEmptyMS = n("delete-empty")
+
+		DeleteEmptyMS: n("delete-empty")}
 	r.LocalMaxAgeMS, r.LocalMaxBytes = n("local-maxage"), n("local-maxbytes")
 	if r.ColdEntries = n("cold-entries"); r.tiers() || r.ColdEntries > 0 {
 		r.LocalBytes, r.ColdBytes, r.ColdSegments = n("local-bytes"), n("cold-bytes"), n("cold-segments")

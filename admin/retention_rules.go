@@ -21,7 +21,7 @@ type Rule struct {
 }
 
 func newRule(pattern string, words []string) Rule {
-	r := Rule{Pattern: Text(pattern), Limits: Limits{Refs: delRef}, words: words}
+	r := Rule{Pattern: Text(pattern), Refs: delRef, words: words}
 	for i := 1; i < len(words); i += 2 {
 		r.set(words[i-1], words[i])
 	}

@@ -285,7 +285,7 @@ type TierReport struct {
 // VerifyTier lets the node read the last block of each segment from the bucket, or all blocks if deep is set, and
 // look for unknown objects. It calls progress after each step. After an error, the report has the findings so far.
 func (c *Conn) VerifyTier(deep bool, progress func(*TierReport)) (TierReport, error) {
-	r := TierReport{Lost: []LostSegment{}, TierObjects: TierObjects{Unknown: []Text{}, Others: map[string]int64{}, Borrowed: map[string]int64{}}}
+	r := TierReport{Lost: []LostSegment{}, Unknown: []Text{}, Others: map[string]int64{}, Borrowed: map[string]int64{}}
 	err := c.checkTier(deep, func(step *TierStep) {
 		r.Segments, r.ReadBytes, r.LostCount = r.Segments+step.Segments, r.ReadBytes+step.ReadBytes, r.LostCount+int64(len(step.Lost))
 		r.Lost = append(r.Lost, step.Lost[:min(len(step.Lost), MaxNamedObjects-len(r.Lost))]...)

@@ -335,7 +335,7 @@ func testScanUnderLoad(t *testing.T) {
 // Below level 4, shards get the bound of the last release.
 func TestKeysBoundFollowsLevel(t *testing.T) {
 	for l, want := range map[uint8]int{3: 100_000, 4: 4_000_000} {
-		r := &Router{shared: shared{lim: Limits{}.withDefaults()}, level: func() uint8 { return l }}
+		r := &Router{lim: Limits{}.withDefaults(), level: func() uint8 { return l }}
 		if got := r.maxKeys(); got != want {
 			t.Errorf("level %d: %d names, want %d", l, got, want)
 		}

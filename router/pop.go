@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"millrace/internal/protocol/command"
 	"millrace/router/internal/socket"
 	"millrace/state/pop"
 )
@@ -34,7 +33,7 @@ func runPop(c *conn, q *request, argv [][]byte) {
 	default:
 		var ticket pop.LeaseID
 		rand.Read(ticket[:])
-		x := &xread{Read: command.Read{Keys: p.Sources, BlockMS: p.TimeoutMS}, r: c.r, q: q, parts: []xpart{{shard: shard}}}
+		x := &xread{Keys: p.Sources, BlockMS: p.TimeoutMS, r: c.r, q: q, parts: []xpart{{shard: shard}}}
 		b := &blockedRead{xread: x, pop: pop.Wrap(ticket, argv)}
 		q.blocks, c.blocked = true, b
 		c.serially(q, b.step)

@@ -34,7 +34,7 @@ func testStageOfUser(t *testing.T) {
 	var used atomic.Int64
 	g := newRig(t, 1, func(c *Config) { c.DiskUsed = used.Load })
 	g.dial().want("ACL SETUSER joe on nopass ~* +@all limit:disk=70", "+OK")
-	r := &Router{access: g.r.access, shared: shared{start: time.Now()}}
+	r := &Router{access: g.r.access, start: time.Now()}
 	q := &request{db: database.Number(1), quota: g.r.access.users().Get("joe").Quota}
 	for i, step := range []struct {
 		used  int64

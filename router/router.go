@@ -144,8 +144,8 @@ func New(cfg Config) (*Router, error) {
 		return nil, err
 	}
 	r := &Router{
-		shared: shared{lim: cfg.Limits, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope), log: cmp.Or(cfg.Logger, slog.Default()), start: time.Now()},
-		self:   cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
+		lim: cfg.Limits, settings: newSettings(&cfg.Limits, cfg.KeyspaceScope), log: cmp.Or(cfg.Logger, slog.Default()), start: time.Now(),
+		self: cfg.NodeID, plain: cfg.Listener, tls: cfg.TLSListener, topology: cfg.Topology,
 		version: cmp.Or(cfg.Version, "dev"), info: cfg.Info, resetStats: cfg.ResetStats, debug: cfg.Debug, operate: cfg.Operate, flush: cfg.EnableFlush,
 		level: cfg.Level, progress: cfg.Progress, catchUp: cfg.CatchUp, shutdown: cfg.Shutdown, trace: cfg.Trace, dir: cfg.DataDir,
 		tiered: cfg.Tiered, defaultDB: database.Number(cfg.DefaultDB), conns: make(map[uint64]*conn), nextID: cfg.ClientIDBase, clientParts: cfg.ClientListParts,

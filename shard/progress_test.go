@@ -142,7 +142,7 @@ func TestHangingReadIsNoProgress(t *testing.T) {
 			t.Error("a read that hangs counts as progress")
 		}
 	}}
-	if _, _, err := (watchedBatch{pebblekv.Batch{Reader: pebblekv.Reader{R: disk}}, &p.reads}).Get(nil); err != nil {
+	if _, _, err := (watchedBatch{pebblekv.Batch{R: disk}, &p.reads}).Get(nil); err != nil {
 		t.Fatal(err)
 	}
 	if !worksAfter(time.Minute) || p.idle() != 0 {

@@ -58,7 +58,7 @@ func (o ownLog) against(leader string, v witness.View) error {
 
 // mayCut returns a conflict, and halts the replica, if Raft must not delete the end of the log from first on.
 func (sh *shared) mayCut(first uint64) error {
-	own := ownLog{Log: votes.Log{Committed: sh.epochs.lastCommitted(0), List: sh.epochs.all()}}
+	own := ownLog{Committed: sh.epochs.lastCommitted(0), List: sh.epochs.all()}
 	if !rules.Cut(own.Log, first).Halt {
 		return nil
 	}

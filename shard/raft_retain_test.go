@@ -10,7 +10,6 @@ import (
 
 	"millrace/internal/protocol/call"
 	"millrace/shard/internal/votes"
-	"millrace/shard/witness"
 )
 
 func TestHolds(t *testing.T) {
@@ -26,7 +25,7 @@ func TestHolds(t *testing.T) {
 		{"away, and tiny records take longer than a copy", holdFacts{need: away, records: 1 << 20, bytes: 100 * mib, stateBytes: 200 * mib}, false},
 		{"running, beside a small state", holdFacts{need: running, records: 1000, bytes: 500 * mib}, true},
 		{"running, and too slow", holdFacts{need: running, records: 1000, bytes: 600 * mib}, false},
-		{"running, and as far behind as its copy has left it", holdFacts{need: need{graceBytes: 3 * gib}, records: 1000, bytes: 3 * gib, stateBytes: gib}, true},
+		{"running, and as far behind as its copy has left it", holdFacts{graceBytes: 3 * gib, records: 1000, bytes: 3 * gib, stateBytes: gib}, true},
 		{"copying, however long that takes", holdFacts{need: copying, records: 1 << 30, bytes: 50 * gib, stateBytes: gib}, true},
 		{"a tight disk has room for an ordinary log", holdFacts{need: copying, records: 1000, bytes: 60 * mib, tight: true}, true},
 		{"but not for one that is away", holdFacts{need: away, records: 1000, bytes: 60 * mib, stateBytes: gib, tight: true}, false},
@@ -98,7 +97,7 @@ func (w *testedLog) review(t *testing.T, applied map[string]uint64) {
 	t.Helper()
 	var s votes.Survey
 	for node, index := range applied {
-		s.Answers = append(s.Answers, votes.Answer{Node: node, View: witness.View{Hosted: true, Applied: index}})
+		s.Answers = append(s.Answers, votes.Answer{Node: node, Hosted: true, Applied: index})
 	}
 	w.needs.learn(s)
 	if err := w.releaseForReview(); err != nil {

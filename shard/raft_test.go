@@ -531,7 +531,7 @@ func testCommitIsNotBeyondWhatWasShown(t *testing.T) {
 	r := n.shard.supervisor.current.Load().raft
 	var resp raft.AppendEntriesResponse
 	if err := e.AppendEntries(raft.ServerID(old.id), raft.ServerAddress(old.id), &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(n.id), Addr: []byte(n.id)}, Term: r.CurrentTerm(),
+		ProtocolVersion: 3, ID: []byte(n.id), Addr: []byte(n.id), Term: r.CurrentTerm(),
 		PrevLogEntry: last, PrevLogTerm: common.Term, LeaderCommitIndex: r.CommitIndex(),
 	}, &resp); err != nil || !resp.Success {
 		t.Fatalf("%+v, %v", resp, err)

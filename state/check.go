@@ -344,11 +344,9 @@ func (c *shardCheck) checkPartitionCounts(sys *keyspace.System) error {
 // record, and reads rate bytes a second. Replicas that are asked directly are never at the same record. The token 0 only
 // makes a record, which moves the shard's clock.
 var mark = keyspace.Command{
-	Command: command.Command{
-		Name: "_mark", Arity: 3, Flags: command.Write | command.Fast | command.Internal, Group: "server",
-		Summary: "Marks the place in the log at which replicas are compared.",
-	},
-	Work: keyspace.ValueWork,
+	Name: "_mark", Arity: 3, Flags: command.Write | command.Fast | command.Internal, Group: "server",
+	Summary: "Marks the place in the log at which replicas are compared.",
+	Work:    keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		token, ok := keyspace.ParseUnsigned(argv[1])
 		rate, ok2 := keyspace.ParseUnsigned(argv[2])

@@ -18,12 +18,10 @@ import (
 // Settings, intents, receipts and the records of objects in the bucket stay. The counter of modifications also stays, so that a key
 // that is created again gets a new number. The work is a few range tombstones however large the shard is; compactions free the space later.
 var flushCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_flush", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Removes all keys of one shard.",
-	},
-	Work: keyspace.Work{Fixed: 20 + 2*keyspace.MaxSections},
-	Run:  runFlush,
+	Name: "_flush", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Removes all keys of one shard.",
+	Work:    keyspace.Work{Fixed: 20 + 2*keyspace.MaxSections},
+	Run:     runFlush,
 }
 
 func runFlush(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
@@ -45,12 +43,10 @@ const flushCost = 4096
 // for the next call, or 0 at the end. The first cursor is 0. If all keys of the shard are in database 0, one call
 // removes them as _FLUSH does.
 var flushDBCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Databases,
-		Summary: "Removes some keys of one database.",
-	},
-	Work: keyspace.Work{Fixed: keyspace.KeysWork.Most(2*flushMaxNames, 0) + 4*flushMaxNames + keyspace.MaxScanCount + flushCmd.Work.Fixed},
-	Run:  runFlushDB,
+	Name: "_flushdb", Arity: 2, Flags: command.Write | command.Internal, Group: "server", Level: level.Databases,
+	Summary: "Removes some keys of one database.",
+	Work:    keyspace.Work{Fixed: keyspace.KeysWork.Most(2*flushMaxNames, 0) + 4*flushMaxNames + keyspace.MaxScanCount + flushCmd.Work.Fixed},
+	Run:     runFlushDB,
 }
 
 // flushMaxNames bounds the keys, and the leases, that one _FLUSHDB removes. It passes at most keyspace.MaxScanCount keys of other databases.
@@ -130,12 +126,10 @@ func namesToFlush(tx *keyspace.Tx, from keyspace.Place) (names [][]byte, next ke
 // _FLUSHATONCE: takes all steps of _FLUSHDB, for a FLUSHDB in a transaction. If they are too many, or one is refused, the whole
 // call is undone. The flag Large allows that also if the command is alone in its call.
 var flushAtOnceCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.KeyspaceInMulti,
-		Summary: "Removes all keys of one database.",
-	},
-	Work: keyspace.Work{Fixed: keyspace.MaxWork + flushDBCmd.Work.Fixed},
-	Run:  runFlushAtOnce,
+	Name: "_flushatonce", Arity: 1, Flags: command.Write | command.Internal | command.Large, Group: "server", Level: level.KeyspaceInMulti,
+	Summary: "Removes all keys of one database.",
+	Work:    keyspace.Work{Fixed: keyspace.MaxWork + flushDBCmd.Work.Fixed},
+	Run:     runFlushAtOnce,
 }
 
 const (

@@ -12,11 +12,9 @@ import (
 
 // _PURGESTATUS: see remains.StatusCommand. The other commands of a purge are in package stream.
 var purgeStatusCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_purgestatus", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Vacuum,
-		Summary: "Answers which intents, receipts, leases and objects a purge has to wait for.",
-	},
-	Run: runPurgeStatus,
+	Name: "_purgestatus", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Vacuum,
+	Summary: "Answers which intents, receipts, leases and objects a purge has to wait for.",
+	Run:     runPurgeStatus,
 }
 
 func runPurgeStatus(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {

@@ -20,28 +20,26 @@ import (
 // _SETTING name value: sets one of Redis's stream-* parameters for this shard. The
 // router sends it to every shard for CONFIG SET.
 var setting = keyspace.Command{
-	Command: command.Command{
-		Name: "_setting", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Sets a stream-* parameter of one shard.",
-		Resolve: func(argv [][]byte) [][]byte {
-			argv, _ = resolveSetting(argv)
-			return argv
-		},
-		Check: func(argv [][]byte) *resp.Value {
-			argv, refusal := resolveSetting(argv)
-			if refusal != nil {
-				return refusal
-			}
-			if string(argv[1]) == protocol.PoliciesSetting {
-				return protocol.CheckPolicies(argv[2])
-			}
-			if string(argv[1]) == script.BudgetSetting {
-				_, refusal = script.ParseBudgetFactor(argv[2])
-				return refusal
-			}
-			_, _, refusal = parseSetting(new(keyspace.Settings), argv)
+	Name: "_setting", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Sets a stream-* parameter of one shard.",
+	Resolve: func(argv [][]byte) [][]byte {
+		argv, _ = resolveSetting(argv)
+		return argv
+	},
+	Check: func(argv [][]byte) *resp.Value {
+		argv, refusal := resolveSetting(argv)
+		if refusal != nil {
 			return refusal
-		},
+		}
+		if string(argv[1]) == protocol.PoliciesSetting {
+			return protocol.CheckPolicies(argv[2])
+		}
+		if string(argv[1]) == script.BudgetSetting {
+			_, refusal = script.ParseBudgetFactor(argv[2])
+			return refusal
+		}
+		_, _, refusal = parseSetting(new(keyspace.Settings), argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -66,11 +64,9 @@ var setting = keyspace.Command{
 
 // _SETPOLICIES old text: sets stream-policies to a plain text if this shard has stored exactly old. It answers 1 if so, and otherwise 0.
 var setPolicies = keyspace.Command{
-	Command: command.Command{
-		Name: "_setpolicies", Arity: 3, Flags: command.Write | command.Internal, Group: "server", Level: level.ConditionalPolicies,
-		Summary: "Sets stream-policies of one shard unless they have changed.",
-	},
-	Work: keyspace.ValueWork,
+	Name: "_setpolicies", Arity: 3, Flags: command.Write | command.Internal, Group: "server", Level: level.ConditionalPolicies,
+	Summary: "Sets stream-policies of one shard unless they have changed.",
+	Work:    keyspace.ValueWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if tx.Level < level.ConditionalPolicies {
 			return keyspace.ErrEarly, nil
@@ -90,10 +86,8 @@ var setPolicies = keyspace.Command{
 // _SETTINGS [UPGRADED]: the stream-* parameters of this shard, as a map. UPGRADED asks for the defaults of feature level 4, because
 // a shard without writes has no record of that level yet.
 var settingsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_settings", Arity: -1, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Returns the stream-* parameters of one shard.",
-	},
+	Name: "_settings", Arity: -1, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Returns the stream-* parameters of one shard.",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if len(argv) > 1 && tx.Batch == nil {
 			tx.Level = max(tx.Level, level.LargerScriptBudget)

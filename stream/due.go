@@ -61,12 +61,10 @@ func init() {
 
 // _DUE [NOSPACE] [SHORT]: does work of streams whose time has come. With NOSPACE, work that adds entries waits. With SHORT, it does less.
 var dueCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_due", Arity: -1, Flags: command.Write | command.Internal, Group: "stream",
-		Summary: "Does the work of streams that is due, such as the removal of old entries.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runDue),
+	Name: "_due", Arity: -1, Flags: command.Write | command.Internal, Group: "stream",
+	Summary: "Does the work of streams that is due, such as the removal of old entries.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runDue),
 }
 
 func runDue(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -42,7 +42,7 @@ func headRecord(name string, h *store.Head, hex string) recordCase {
 // bytes needs a new version, and its reason in docs/design.
 var records = []recordCase{
 	headRecord("head", &store.Head{
-		Key:   keyspace.Key{ExpireAtMS: 1 << 41, Modified: 77, Number: 70, Length: 3},
+		ExpireAtMS: 1 << 41, Modified: 77, Number: 70, Length: 3,
 		Added: 200, Last: streamid.ID{MS: 1 << 40, Seq: 7}, MaxDeleted: streamid.ID{MS: 5, Seq: 0},
 		First: streamid.ID{MS: 6, Seq: 1}, LastEntry: streamid.ID{MS: 1 << 40, Seq: 6}, GroupCount: 2, NextGID: 9, Pending: 4, Chunks: 2,
 		Tail: store.Chunk{First: streamid.ID{MS: 6, Seq: 2}, Last: streamid.ID{MS: 1 << 40, Seq: 6}, Total: 5, Live: 2, Bytes: 300, Fields: 0x0102030405060708},
@@ -54,8 +54,8 @@ var records = []recordCase{
 	headRecord("head with a fence", &store.Head{Fence: 300},
 		"01040000000000000000000000000000000000000002000000000000000000000000000000000000000000000000ac020000000000000000000000000000000000000000"),
 	headRecord("head with a policy", &store.Head{AgendaMS: 1 << 41, Policy: &store.Policy{
-		RuleSet: protocol.RuleSet{MaxLen: 2, MaxBytes: protocol.LimitOff, MaxAgeMS: 1002, FullBytes: 2000, Refs: 3},
-		Own:     protocol.RuleSet{MaxLen: 2, MaxBytes: protocol.LimitOff, Refs: 3}, Given: protocol.RuleSet{MaxLen: 7, MaxAgeMS: 1002, FullBytes: 2000, Refs: 1}, Trimmed: 300, TrimmedPending: 3,
+		MaxLen: 2, MaxBytes: protocol.LimitOff, MaxAgeMS: 1002, FullBytes: 2000, Refs: 3,
+		Own: protocol.RuleSet{MaxLen: 2, MaxBytes: protocol.LimitOff, Refs: 3}, Given: protocol.RuleSet{MaxLen: 7, MaxAgeMS: 1002, FullBytes: 2000, Refs: 1}, Trimmed: 300, TrimmedPending: 3,
 		Sizes: store.SizesHead{Bytes: 5000, UpTo: streamid.Max}, Ages: store.AgesHead{On: true, Marks: []store.AgeMark{{First: streamid.ID{MS: 4, Seq: 1}, Last: streamid.ID{MS: 5, Seq: 1}, AtMS: 1 << 41}}},
 	}},
 		"0104000000000000000000000000000000000000000200000000000000000000000000000000000000000000000000808080808040010201000003010700ea07d00f01ac02038827ffffffffffffffffff01ffffffffffffffffff010204010501808080808040000000000000000000000000000000000000"),
@@ -78,7 +78,7 @@ var records = []recordCase{
 		"020166017600820178787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878787878" +
 			"787878787878787878787878787878787878"},
-	{"run", store.Run{PendingEntry: store.PendingEntry{CID: 1, Time: 1 << 40, Deliveries: 3}, Start: streamid.ID{MS: 5, Seq: 1}, IDs: []streamid.ID{{MS: 5, Seq: 1}, {MS: 5, Seq: 300}, {MS: 7, Seq: 2}}},
+	{"run", store.Run{CID: 1, Time: 1 << 40, Deliveries: 3, Start: streamid.ID{MS: 5, Seq: 1}, IDs: []streamid.ID{{MS: 5, Seq: 1}, {MS: 5, Seq: 300}, {MS: 7, Seq: 2}}},
 		func(v any) []byte { r := v.(store.Run); return r.Append(nil) },
 		func(b []byte) (any, error) {
 			var r store.Run

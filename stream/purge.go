@@ -44,22 +44,18 @@ func (tx *Tx) keepPurgeable(k *keyspace.Key) error {
 
 // _PURGE order name …: see remains.Order.
 var purgeCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_purge", Arity: -3, Flags: command.Write | command.Internal, Group: "server", Level: level.Vacuum,
-		Summary: "Drops the deleted data that some keys still store.",
-	},
-	Work: keyspace.Work{Fixed: store.DueWork.Fixed, Word: 10},
-	Run:  store.WithTx(runPurge),
+	Name: "_purge", Arity: -3, Flags: command.Write | command.Internal, Group: "server", Level: level.Vacuum,
+	Summary: "Drops the deleted data that some keys still store.",
+	Work:    keyspace.Work{Fixed: store.DueWork.Fixed, Word: 10},
+	Run:     store.WithTx(runPurge),
 }
 
 // _PURGEREST: see remains.TidyCommand.
 var purgeRestCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_purgerest", Arity: 1, Flags: command.Write | command.Internal, Group: "server", Level: level.Vacuum,
-		Summary: "Drops deleted data that belongs to no key.",
-	},
-	Work: keyspace.Work{Fixed: groups.CleanupWork.Fixed + tier.TidyWork.Fixed},
-	Run:  store.WithTx(runPurgeRest),
+	Name: "_purgerest", Arity: 1, Flags: command.Write | command.Internal, Group: "server", Level: level.Vacuum,
+	Summary: "Drops deleted data that belongs to no key.",
+	Work:    keyspace.Work{Fixed: groups.CleanupWork.Fixed + tier.TidyWork.Fixed},
+	Run:     store.WithTx(runPurgeRest),
 }
 
 func runPurgeRest(tx *store.Tx, _ [][]byte) (resp.Value, error) {

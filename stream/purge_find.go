@@ -33,11 +33,9 @@ const (
 
 // _REMAINS query: see remains.Query.
 var remainsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_remains", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Vacuum,
-		Summary: "Lists keys whose deleted data is still stored.",
-	},
-	Run: store.WithTx(runRemains),
+	Name: "_remains", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.Vacuum,
+	Summary: "Lists keys whose deleted data is still stored.",
+	Run:     store.WithTx(runRemains),
 }
 
 func runRemains(tx *store.Tx, argv [][]byte) (resp.Value, error) {

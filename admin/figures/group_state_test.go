@@ -14,7 +14,7 @@ func TestAdviceCanBePasted(t *testing.T) {
 		"ann's $x":          `'ann'\''s $x' g --dead-letter '{ann'\''s $x}:dead'`,
 		"-y":                `'"-y"' g --dead-letter '{-y}:dead'`,
 	} {
-		g := admin.GroupInfo{Group: admin.Group{Stream: stream, Name: "g", State: "spent"}}
+		g := admin.GroupInfo{Stream: stream, Name: "g", State: "spent"}
 		if got := Advise(&g).Command; got != "millrace retry set "+want {
 			t.Errorf("%v: %s", stream, got)
 		}

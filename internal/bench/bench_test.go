@@ -441,12 +441,12 @@ func TestRing(t *testing.T) {
 // a deleted entry.
 func TestTokensRefuseOtherReplies(t *testing.T) {
 	for _, in := range []string{":1\r\n", "+OK\r\n", "*1\r\n:1\r\n", "*1\r\n*1\r\n$1\r\na\r\n", "*1\r\n*2\r\n:1\r\n*0\r\n", "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n$1\r\na\r\n", "*1\r\n*2\r\n$-1\r\n*0\r\n"} {
-		c := &consumer{worker: worker{load: &load{}}, delivery: newHistogram()}
+		c := &consumer{load: &load{}, delivery: newHistogram()}
 		if err := c.collect([]byte(in)); err == nil {
 			t.Errorf("%q was accepted as a reply to XREADGROUP", in)
 		}
 	}
-	c := &consumer{worker: worker{load: &load{}}, delivery: newHistogram()}
+	c := &consumer{load: &load{}, delivery: newHistogram()}
 	if err := c.collect([]byte("*1\r\n*2\r\n$1\r\ns\r\n*2\r\n*2\r\n$3\r\n1-0\r\n*-1\r\n*2\r\n$3\r\n2-0\r\n*2\r\n$1\r\nf\r\n$1\r\nx\r\n")); err != nil || c.nacks != 1 || c.delivered.Load() != 2 {
 		t.Errorf("a deleted entry among others: %v, %d, %d", err, c.nacks, c.delivered.Load())
 	}

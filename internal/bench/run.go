@@ -48,7 +48,7 @@ func Run(ctx context.Context, cfg Config, progress func(Progress)) (Report, erro
 		}
 		cfg.Name = hex.EncodeToString(b[:])
 	}
-	r := &run{load: load{cfg: &cfg}, report: newReport(&cfg)}
+	r := &run{cfg: &cfg, report: newReport(&cfg)}
 	if cfg.WaitReplicas > 0 {
 		r.wait = wire.Request(nil, "WAIT", strconv.Itoa(cfg.WaitReplicas), strconv.FormatInt(cfg.ReplyTimeout.Milliseconds(), 10))
 	}
@@ -187,7 +187,7 @@ func (r *run) makeConsumers(n int, places []place) ([]*consumer, error) {
 	consumers := make([]*consumer, n)
 	for i := range consumers {
 		p := places[i%len(places)]
-		c := &consumer{worker: worker{load: &r.load, addr: p.addr}, name: fmt.Sprint("c", i), delivery: newHistogram()}
+		c := &consumer{load: &r.load, addr: p.addr, name: fmt.Sprint("c", i), delivery: newHistogram()}
 		consumers[i] = c
 		number, sharing := i, n // c is consumer number of those sharing the streams
 		if r.cfg.ClusterAware {

@@ -25,7 +25,7 @@ const (
 // Backlogs returns the open intents of the shard, and the receipts that may hold data of clients.
 func Backlogs(tx *keyspace.Tx) (all []remains.Backlog, err error) {
 	err = eachOpenLedger(tx, func(home uint16, l *ledger) (bool, error) {
-		all = append(all, remains.Backlog{Queue: remains.Queue{Kind: remains.Intents, Home: home}, First: l.low, End: l.next})
+		all = append(all, remains.Backlog{Kind: remains.Intents, Home: home, First: l.low, End: l.next})
 		return true, nil
 	})
 	if err != nil {
@@ -37,7 +37,7 @@ func Backlogs(tx *keyspace.Tx) (all []remains.Backlog, err error) {
 	}
 	left := maxInspected
 	for i := 0; i < len(pairs); i += 2 {
-		b := remains.Backlog{Queue: remains.Queue{Kind: remains.Receipts, Home: pairs[i].Home, Origin: pairs[i+1].Home}, First: pairs[i+1].Seq}
+		b := remains.Backlog{Kind: remains.Receipts, Home: pairs[i].Home, Origin: pairs[i+1].Home, First: pairs[i+1].Seq}
 		if b.End, err = endOfData(tx, b.Home, pairs[i+1], &left); err != nil {
 			return nil, err
 		}

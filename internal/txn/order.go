@@ -100,12 +100,10 @@ func leaveChains(tx *keyspace.Tx, in *intent.Intent, bytes int) error {
 
 // _SETTLED: see intent.CmdSettled. Below its level it answers null, and the _BEGIN that follows is refused.
 var settledCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_settled", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal | command.Guard, Group: "transactions",
-		Keys: command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"}, Level: level.ConditionalIntents,
-		Summary: "Decides whether a transaction with conditions may run without an intent.",
-	},
-	Run: runSettled,
+	Name: "_settled", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal | command.Guard, Group: "transactions",
+	Keys: command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"}, Level: level.ConditionalIntents,
+	Summary: "Decides whether a transaction with conditions may run without an intent.",
+	Run:     runSettled,
 }
 
 func runSettled(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {

@@ -354,10 +354,10 @@ func TestTaggedNames(t *testing.T) {
 }
 
 func TestLagOutlivesItsLeader(t *testing.T) {
-	part := Part{Mirror: protocol.Mirror{Name: "m", State: protocol.MirrorFollowing}}
+	part := Part{Name: "m", State: protocol.MirrorFollowing}
 	b := newSite(t, level.Three)
 	newLink(nil, b, "")
-	old := &Puller{log: slog.New(slog.DiscardHandler), Target: Target{Level: func() uint8 { return level.Three }, Note: b.note}}
+	old := &Puller{log: slog.New(slog.DiscardHandler), Level: func() uint8 { return level.Three }, Note: b.note}
 	old.take([]Part{part})
 	old.note(part, &round{memory: &memory{equal: time.Now().Add(-time.Minute)}, err: errors.New("the source: connection refused")})
 	old.noteLags(t.Context())

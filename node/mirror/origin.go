@@ -140,7 +140,7 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 	if p := (pair{here: h}); !h.IsPartition() || !p.ownsDelayed(h.Part.Epoch) {
 		return false, c.alter(ctx, "RETIRE")
 	}
-	origin := copier{pair: pair{here: h}, Target: c.Target, name: string(h.Name), epoch: c.epoch}
+	origin := copier{here: h, Target: c.Target, name: string(h.Name), epoch: c.epoch}
 	if h.Added > 0 {
 		err = origin.write(ctx, 0, []string{"XTRIM", origin.name, "MAXLEN", "0"}, []string{"XSETID", origin.name, h.Last.String(), "ENTRIESADDED", "0"})
 	}

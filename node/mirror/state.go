@@ -180,7 +180,7 @@ func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
 	if !c.mayCopyOthers {
 		return errReceivers
 	}
-	other := copier{pair: pair{carries: true}, Target: c.Target, source: c.source, name: string(name)}
+	other := copier{carries: true, Target: c.Target, source: c.source, name: string(name)}
 	if other.there, err = c.source.head(ctx, name); err != nil || other.there.Length == 0 {
 		return err
 	}

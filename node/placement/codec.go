@@ -141,7 +141,7 @@ func (m *Map) appendRefs(dst []byte, ids []string) []byte {
 
 // DecodeMap decodes the bytes that Append wrote. Its errors wrap ErrFormat.
 func DecodeMap(b []byte) (*Map, error) {
-	d := decoder{Reader: wire.Reader{Rest: b}}
+	d := decoder{Rest: b}
 	m := d.readMap()
 	if d.err == nil && len(d.Rest) > 0 && m.Level >= level.Tiering {
 		d.optionalParts(m)

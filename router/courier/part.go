@@ -141,7 +141,7 @@ func (p *part) forward(nowMS int64, tail [][]byte) {
 		to := route{r, kv.Slot(partition.Inner(argv)[1])}
 		f := routes[to]
 		if f == nil {
-			f = &part{Part: intent.Part{Slot: to.slot}, path: intent.Below(p.path, len(p.forwards)), depth: p.depth + 1, causeMS: nowMS}
+			f = &part{Slot: to.slot, path: intent.Below(p.path, len(p.forwards)), depth: p.depth + 1, causeMS: nowMS}
 			routes[to], p.forwards = f, append(p.forwards, f)
 		}
 		f.Cmds, f.of = append(f.Cmds, argv), append(f.of, i)

@@ -27,11 +27,9 @@ const (
 // _CENSUS cursor: the next cursor or null, the work of the step, and the streams, lists and sorted sets that it has
 // passed, in the format of changes.Key.Append. The first cursor is empty.
 var census = keyspace.Command{
-	Command: command.Command{
-		Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Describes some streams, lists and sorted sets of one shard.",
-	},
-	Run: keyspace.OnlyOnView(runCensus),
+	Name: "_census", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Describes some streams, lists and sorted sets of one shard.",
+	Run:     keyspace.OnlyOnView(runCensus),
 }
 
 // runCensus walks the metadata, and not the index of names, so that a key of another type costs no look-up.
@@ -75,11 +73,9 @@ func runCensus(tx *keyspace.Tx, argv [][]byte) (_ resp.Value, err error) {
 // _CENSUSAGES key [key …]: for the first of these lists and sorted sets, how many milliseconds the oldest element has
 // waited. That is negative for a member that is not due yet, and null if it is unknown.
 var censusAges = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusages", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
-		Summary: "Tells how long the oldest elements of some keys have waited.",
-	},
-	Run: keyspace.OnlyOnView(runCensusAges),
+	Name: "_censusages", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
+	Summary: "Tells how long the oldest elements of some keys have waited.",
+	Run:     keyspace.OnlyOnView(runCensusAges),
 }
 
 func runCensusAges(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -112,10 +108,8 @@ func oldestMS(tx *keyspace.Tx, name []byte) (sinceMS int64, size int, err error)
 
 // _CENSUSSTAMPS: the changes.Stamps of this replica, or null if it keeps none.
 var censusStamps = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusstamps", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.CensusStamps,
-		Summary: "Returns counters that move when partitions change.",
-	},
+	Name: "_censusstamps", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.CensusStamps,
+	Summary: "Returns counters that move when partitions change.",
 	Run: keyspace.OnlyOnView(func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		if tx.Changes == nil {
 			return resp.Null(), nil

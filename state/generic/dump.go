@@ -16,17 +16,15 @@ import (
 // DUMP key: answers the value at key as a payload, which RESTORE reads here and in Redis,
 // or null when there is none. The payload has no deadline.
 var dump = keyspace.Command{
-	Command: command.Command{
-		Name: "dump", Arity: 2, Flags: command.ReadOnly,
-		Tips:       []string{"nondeterministic_output"},
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"keyspace", "read", "slow"},
-		Since:      "2.6.0", Group: "generic",
-		Summary:    "Writes a value as a payload for RESTORE.",
-		Complexity: "O(N) for a value of N bytes.",
-	},
-	Run: runDump,
+	Name: "dump", Arity: 2, Flags: command.ReadOnly,
+	Tips:       []string{"nondeterministic_output"},
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"keyspace", "read", "slow"},
+	Since:      "2.6.0", Group: "generic",
+	Summary:    "Writes a value as a payload for RESTORE.",
+	Complexity: "O(N) for a value of N bytes.",
+	Run:        runDump,
 }
 
 func runDump(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -50,23 +48,21 @@ func runDump(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // key from a payload that DUMP wrote, here or in Redis. IDLETIME and FREQ are checked and
 // ignored, because they serve Redis's eviction.
 var restore = keyspace.Command{
-	Command: command.Command{
-		Name: "restore", Arity: -4, Flags: command.Write | command.DenyOOM,
-		Usage: "key ttl:int serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:int] [FREQ frequency:int]",
-		History: []string{
-			"3.0.0 `REPLACE` is new.",
-			"5.0.0 `ABSTTL` is new.",
-			"5.0.0 `IDLETIME` and `FREQ` are new.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "OW update"},
-		Categories: []string{"keyspace", "write", "slow", "dangerous"},
-		Since:      "2.6.0", Group: "generic",
-		Summary:    "Creates a key from a payload that DUMP wrote.",
-		Complexity: "O(N) for a payload of N bytes.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseRestore(argv)
-			return refusal
-		},
+	Name: "restore", Arity: -4, Flags: command.Write | command.DenyOOM,
+	Usage: "key ttl:int serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:int] [FREQ frequency:int]",
+	History: []string{
+		"3.0.0 `REPLACE` is new.",
+		"5.0.0 `ABSTTL` is new.",
+		"5.0.0 `IDLETIME` and `FREQ` are new.",
+	},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "OW update"},
+	Categories: []string{"keyspace", "write", "slow", "dangerous"},
+	Since:      "2.6.0", Group: "generic",
+	Summary:    "Creates a key from a payload that DUMP wrote.",
+	Complexity: "O(N) for a payload of N bytes.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseRestore(argv)
+		return refusal
 	},
 	Work:     keyspace.Work{Fixed: 50 + 2*keyspace.PointDeleteMax + 2*keyspace.MaxRestoreRecords},
 	Destroys: func(argv [][]byte, _ int) bool { return hasReplace(argv[4:]) },

@@ -152,17 +152,15 @@ func setExpiry(tx *keyspace.Tx, key []byte, a *expireArgs) (resp.Value, error) {
 // PERSIST key: removes the deadline of a key. It answers 1 when there was a deadline,
 // otherwise 0.
 var persist = keyspace.Command{
-	Command: command.Command{
-		Name: "persist", Arity: 2, Flags: command.Write | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"keyspace", "write", "fast"},
-		Since:      "2.2.0", Group: "generic",
-		Summary:    "Lets a key live for ever again.",
-		Complexity: "O(1)",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runPersist,
+	Name: "persist", Arity: 2, Flags: command.Write | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"keyspace", "write", "fast"},
+	Since:      "2.2.0", Group: "generic",
+	Summary:    "Lets a key live for ever again.",
+	Complexity: "O(1)",
+	Work:       keyspace.ValueWork,
+	Run:        runPersist,
 }
 
 func runPersist(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -241,12 +239,10 @@ const (
 // _EXPIRE: removes keys whose deadlines have passed, section by section, the earliest of each first, and
 // answers their number.
 var expireCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_expire", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
-		Summary: "Removes names whose deadlines have passed.",
-	},
-	Work: keyspace.Work{Fixed: 2*(expireMaxRecords+keyspace.PointDeleteMax) + 10*expireMaxKeys},
-	Run:  runExpireDue,
+	Name: "_expire", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
+	Summary: "Removes names whose deadlines have passed.",
+	Work:    keyspace.Work{Fixed: 2*(expireMaxRecords+keyspace.PointDeleteMax) + 10*expireMaxKeys},
+	Run:     runExpireDue,
 }
 
 // restingMS is the time by which the deadline of a key that rests is put off, again and again.

@@ -25,32 +25,28 @@ var Commands = []*keyspace.Command{
 
 // DEL key [key …]: deletes keys and answers the number of those that existed.
 var del = keyspace.Command{
-	Command: command.Command{
-		Name: "del", Arity: -2, Flags: command.Write,
-		Usage:      "key...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RM delete"},
-		Categories: []string{"keyspace", "write", "slow"},
-		Since:      "1.0.0", Group: "generic",
-		Summary:    "Removes keys with their values.",
-		Complexity: "O(K) for K keys, however large the values are: many records go with one range tombstone.",
-	},
-	Work: keyspace.KeysWork,
-	Run:  runDel,
+	Name: "del", Arity: -2, Flags: command.Write,
+	Usage:      "key...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RM delete"},
+	Categories: []string{"keyspace", "write", "slow"},
+	Since:      "1.0.0", Group: "generic",
+	Summary:    "Removes keys with their values.",
+	Complexity: "O(K) for K keys, however large the values are: many records go with one range tombstone.",
+	Work:       keyspace.KeysWork,
+	Run:        runDel,
 }
 
 // UNLINK key [key …]: does the same as DEL. Both leave it to compactions to free the space.
 var unlink = keyspace.Command{
-	Command: command.Command{
-		Name: "unlink", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RM delete"},
-		Categories: []string{"keyspace", "write", "fast"},
-		Since:      "4.0.0", Group: "generic",
-		Summary:    "Removes keys with their values, as DEL does; compactions free the space in both cases.",
-		Complexity: "O(K) for K keys, however large the values are.",
-	},
-	Work: keyspace.KeysWork,
-	Run:  runDel,
+	Name: "unlink", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RM delete"},
+	Categories: []string{"keyspace", "write", "fast"},
+	Since:      "4.0.0", Group: "generic",
+	Summary:    "Removes keys with their values, as DEL does; compactions free the space in both cases.",
+	Complexity: "O(K) for K keys, however large the values are.",
+	Work:       keyspace.KeysWork,
+	Run:        runDel,
 }
 
 func runDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -74,34 +70,30 @@ func runDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // EXISTS key [key …]: answers the number of these keys that exist. A key that is given
 // twice counts twice.
 var exists = keyspace.Command{
-	Command: command.Command{
-		Name: "exists", Arity: -2, Flags: command.ReadOnly | command.Fast,
-		Usage: "key...",
-		History: []string{
-			"3.0.3 More than one key can be asked for.",
-		},
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Categories: []string{"keyspace", "read", "fast"},
-		Since:      "1.0.0", Group: "generic",
-		Summary:    "Counts the given keys that exist.",
-		Complexity: "O(K) for K keys.",
+	Name: "exists", Arity: -2, Flags: command.ReadOnly | command.Fast,
+	Usage: "key...",
+	History: []string{
+		"3.0.3 More than one key can be asked for.",
 	},
-	Run: countExisting,
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Categories: []string{"keyspace", "read", "fast"},
+	Since:      "1.0.0", Group: "generic",
+	Summary:    "Counts the given keys that exist.",
+	Complexity: "O(K) for K keys.",
+	Run:        countExisting,
 }
 
 // TOUCH key [key …]: does the same as EXISTS. Millrace keeps no access times, because it
 // evicts nothing.
 var touch = keyspace.Command{
-	Command: command.Command{
-		Name: "touch", Arity: -2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Categories: []string{"keyspace", "read", "fast"},
-		Since:      "3.2.1", Group: "generic",
-		Summary:    "Counts the given keys that exist; there are no access times to change.",
-		Complexity: "O(K) for K keys.",
-	},
-	Run: countExisting,
+	Name: "touch", Arity: -2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Categories: []string{"keyspace", "read", "fast"},
+	Since:      "3.2.1", Group: "generic",
+	Summary:    "Counts the given keys that exist; there are no access times to change.",
+	Complexity: "O(K) for K keys.",
+	Run:        countExisting,
 }
 
 func countExisting(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -120,16 +112,14 @@ func countExisting(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // TYPE key: answers the type of a key's value, or "none" when there is no such key.
 var typeCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "type", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"keyspace", "read", "fast"},
-		Since:      "1.0.0", Group: "generic",
-		Summary:    "Names the type of a value, or says none for a missing key.",
-		Complexity: "O(1)",
-	},
-	Run: runType,
+	Name: "type", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"keyspace", "read", "fast"},
+	Since:      "1.0.0", Group: "generic",
+	Summary:    "Names the type of a value, or says none for a missing key.",
+	Complexity: "O(1)",
+	Run:        runType,
 }
 
 func runType(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -143,17 +133,15 @@ func runType(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // RENAME key newkey: moves a value to another key, with its time to live, groups, pending
 // entries and idempotent producers. A value that was at newkey is removed.
 var rename = keyspace.Command{
-	Command: command.Command{
-		Name: "rename", Arity: 3, Flags: command.Write,
-		Usage:      "key newkey:key",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; OW update"},
-		Categories: []string{"keyspace", "write", "slow"},
-		Since:      "1.0.0", Group: "generic",
-		Summary:    "Moves a value to another key, whose old value is lost.",
-		Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
-	},
-	Work:     renameWork,
-	Destroys: keyspace.Always,
+	Name: "rename", Arity: 3, Flags: command.Write,
+	Usage:      "key newkey:key",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; OW update"},
+	Categories: []string{"keyspace", "write", "slow"},
+	Since:      "1.0.0", Group: "generic",
+	Summary:    "Moves a value to another key, whose old value is lost.",
+	Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
+	Work:       renameWork,
+	Destroys:   keyspace.Always,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		refusal, _, err := renameKey(tx, argv[1], argv[2], false)
 		if err != nil || refusal != nil {
@@ -166,20 +154,18 @@ var rename = keyspace.Command{
 // RENAMENX key newkey: does the same as RENAME and answers 1, but only when newkey does not
 // exist. Otherwise it answers 0.
 var renamenx = keyspace.Command{
-	Command: command.Command{
-		Name: "renamenx", Arity: 3, Flags: command.Write | command.Fast,
-		Usage: "key newkey:key",
-		History: []string{
-			"3.2.0 Giving the same name twice is answered 0, no error.",
-		},
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; OW insert"},
-		Categories: []string{"keyspace", "write", "fast"},
-		Since:      "1.0.0", Group: "generic",
-		Summary:    "Moves a value to another key, unless that exists.",
-		Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
+	Name: "renamenx", Arity: 3, Flags: command.Write | command.Fast,
+	Usage: "key newkey:key",
+	History: []string{
+		"3.2.0 Giving the same name twice is answered 0, no error.",
 	},
-	Work:     renameWork,
-	Destroys: func(_ [][]byte, at int) bool { return at == 1 },
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; OW insert"},
+	Categories: []string{"keyspace", "write", "fast"},
+	Since:      "1.0.0", Group: "generic",
+	Summary:    "Moves a value to another key, unless that exists.",
+	Complexity: "O(N) for a stream with N groups, and otherwise O(1).",
+	Work:       renameWork,
+	Destroys:   func(_ [][]byte, at int) bool { return at == 1 },
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		refusal, done, err := renameKey(tx, argv[1], argv[2], true)
 		switch {
@@ -227,18 +213,16 @@ func renameKey(tx *keyspace.Tx, from, to []byte, onlyNew bool) (refusal *resp.Va
 // COPY source destination [DB index] [REPLACE]: copies a value to another key of the same database, with its time
 // to live, groups, pending entries and idempotent producers.
 var copyCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "copy", Arity: -3, Flags: command.Write | command.DenyOOM,
-		Usage:      "source:key destination:key [DB destination-db:int] [REPLACE]",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RO access; OW update"},
-		Categories: []string{"keyspace", "write", "slow"},
-		Since:      "6.2.0", Group: "generic",
-		Summary:    "Gives a second key a copy of a value, with its time to live and its groups.",
-		Complexity: "O(N) for a value of N records; a string has two.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseCopy(argv, database.Of(argv[1]))
-			return refusal
-		},
+	Name: "copy", Arity: -3, Flags: command.Write | command.DenyOOM,
+	Usage:      "source:key destination:key [DB destination-db:int] [REPLACE]",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RO access; OW update"},
+	Categories: []string{"keyspace", "write", "slow"},
+	Since:      "6.2.0", Group: "generic",
+	Summary:    "Gives a second key a copy of a value, with its time to live and its groups.",
+	Complexity: "O(N) for a value of N records; a string has two.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseCopy(argv, database.Of(argv[1]))
+		return refusal
 	},
 	Work:     keyspace.Work{Fixed: 50 + 2*keyspace.PointDeleteMax + 4*copyMaxRecords},
 	Destroys: func(argv [][]byte, at int) bool { return at == 2 && hasReplace(argv[3:]) },

@@ -13,13 +13,11 @@ import (
 // OBJECT describes a value as an object in Redis's memory. Millrace has no such objects. It
 // gives the answers that clients of Redis expect for a value of this kind.
 var object = keyspace.Command{
-	Command: command.Command{
-		Name: "object", Arity: -2,
-		Categories: []string{"slow"},
-		Since:      "2.2.3", Group: "generic",
-		Summary:    "Describes a value as Redis would keep it in memory.",
-		Complexity: "As each subcommand says.",
-	},
+	Name: "object", Arity: -2,
+	Categories: []string{"slow"},
+	Since:      "2.2.3", Group: "generic",
+	Summary:    "Describes a value as Redis would keep it in memory.",
+	Complexity: "As each subcommand says.",
 	Subs: []*keyspace.Command{
 		objectAbout("encoding", "2.2.3", "Names the encoding that Redis would choose for a value.", encoding),
 		objectAbout("freq", "4.0.0", "Refused: no access frequency is tracked.", func(*keyspace.Tx, *keyspace.Key) (resp.Value, error) { return errNoFreq, nil }),
@@ -35,12 +33,10 @@ var errNoFreq = resp.Err("ERR An LFU maxmemory policy is not selected, access fr
 // otherwise the result of about.
 func objectAbout(name, since, summary string, about func(*keyspace.Tx, *keyspace.Key) (resp.Value, error)) *keyspace.Command {
 	return &keyspace.Command{
-		Command: command.Command{
-			Name: "object|" + name, Usage: "key", Arity: 3, Tips: []string{"nondeterministic_output"}, Flags: command.ReadOnly,
-			Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO"},
-			Categories: []string{"keyspace", "read", "slow"},
-			Since:      since, Group: "generic", Summary: summary, Complexity: "O(1)",
-		},
+		Name: "object|" + name, Usage: "key", Arity: 3, Tips: []string{"nondeterministic_output"}, Flags: command.ReadOnly,
+		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO"},
+		Categories: []string{"keyspace", "read", "slow"},
+		Since:      since, Group: "generic", Summary: summary, Complexity: "O(1)",
 		Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 			k, err := tx.Key(argv[2])
 			if err != nil || k == nil {
@@ -53,13 +49,11 @@ func objectAbout(name, since, summary string, about func(*keyspace.Tx, *keyspace
 
 // OBJECT HELP: lists the subcommands.
 var objectHelp = keyspace.Command{
-	Command: command.Command{
-		Name: "object|help", Arity: 2, Flags: command.Loading | command.Stale,
-		Categories: []string{"keyspace", "slow"},
-		Since:      "6.2.0", Group: "generic",
-		Summary:    "Lists the subcommands, with a sentence on each.",
-		Complexity: "O(1)",
-	},
+	Name: "object|help", Arity: 2, Flags: command.Loading | command.Stale,
+	Categories: []string{"keyspace", "slow"},
+	Since:      "6.2.0", Group: "generic",
+	Summary:    "Lists the subcommands, with a sentence on each.",
+	Complexity: "O(1)",
 	Run: func(*keyspace.Tx, [][]byte) (resp.Value, error) {
 		return keyspace.HelpText(
 			"OBJECT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -80,14 +74,12 @@ var objectHelp = keyspace.Command{
 // MEMORY is a container of the state machine and of the router: MEMORY USAGE is here, and
 // the other subcommands are the router's.
 var memory = keyspace.Command{
-	Command: command.Command{
-		Name: "memory", Arity: -2,
-		Categories: []string{"slow"},
-		Since:      "4.0.0", Group: "server",
-		Summary:    "Describes the use of memory.",
-		Complexity: "As each subcommand says.",
-	},
-	Subs: []*keyspace.Command{&memoryUsage},
+	Name: "memory", Arity: -2,
+	Categories: []string{"slow"},
+	Since:      "4.0.0", Group: "server",
+	Summary:    "Describes the use of memory.",
+	Complexity: "As each subcommand says.",
+	Subs:       []*keyspace.Command{&memoryUsage},
 }
 
 // MEMORY USAGE key [SAMPLES count]: answers the bytes of all records that belong to
@@ -95,18 +87,16 @@ var memory = keyspace.Command{
 // numerous, such as entries, it reads only count records and extrapolates from them. The
 // default count is 5; with 0 it reads all records.
 var memoryUsage = keyspace.Command{
-	Command: command.Command{
-		Name: "memory|usage", Arity: -3, Flags: command.ReadOnly,
-		Usage:      "key [SAMPLES count:int]",
-		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO"},
-		Categories: []string{"read", "slow"},
-		Since:      "4.0.0", Group: "server",
-		Summary:    "Estimates the bytes that a key takes in one replica, before compression.",
-		Complexity: "O(N) for N records that are read.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseMemoryUsage(argv)
-			return refusal
-		},
+	Name: "memory|usage", Arity: -3, Flags: command.ReadOnly,
+	Usage:      "key [SAMPLES count:int]",
+	Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO"},
+	Categories: []string{"read", "slow"},
+	Since:      "4.0.0", Group: "server",
+	Summary:    "Estimates the bytes that a key takes in one replica, before compression.",
+	Complexity: "O(N) for N records that are read.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseMemoryUsage(argv)
+		return refusal
 	},
 	Run: runMemoryUsage,
 }

@@ -15,11 +15,9 @@ import (
 // than max keys. From feature level 4 on, it looks only at those with the prefix of pattern, provided that these share a slot. They do
 // in a numbered database, and if the prefix has a hash tag.
 var keysCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_keys", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "generic",
-		Summary: "Answers the key names of one shard that match a pattern.",
-	},
-	Run: RunKeys,
+	Name: "_keys", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "generic",
+	Summary: "Answers the key names of one shard that match a pattern.",
+	Run:     RunKeys,
 }
 
 const (

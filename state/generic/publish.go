@@ -39,17 +39,15 @@ func publishCommand(name, usage, since, complexity string, sharded bool) keyspac
 		summary = "Sends a message to the subscribers of a sharded channel."
 	}
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: 3, Flags: command.Write | command.Loading | command.Stale | command.Fast,
-			Usage:      usage,
-			Categories: []string{"pubsub", "fast"},
-			Since:      since, Group: command.PubSub, Level: level.PubSub,
-			Summary:    summary,
-			Complexity: complexity,
-			Check:      checkPublish,
-		},
-		Work: keyspace.Work{Fixed: 10}, // it touches no key; these are the operations of any call
-		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPublish(tx, argv, sharded) },
+		Name: name, Arity: 3, Flags: command.Write | command.Loading | command.Stale | command.Fast,
+		Usage:      usage,
+		Categories: []string{"pubsub", "fast"},
+		Since:      since, Group: command.PubSub, Level: level.PubSub,
+		Summary:    summary,
+		Complexity: complexity,
+		Check:      checkPublish,
+		Work:       keyspace.Work{Fixed: 10}, // it touches no key; these are the operations of any call
+		Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPublish(tx, argv, sharded) },
 	}
 }
 

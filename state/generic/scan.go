@@ -16,21 +16,19 @@ import (
 // the cursor belongs to. At the end of the shard the next cursor is the first place of the
 // following slot, which belongs to another shard. A numbered database ends with its slot.
 var scan = keyspace.Command{
-	Command: command.Command{
-		Name: "scan", Arity: -2, Flags: command.ReadOnly,
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "cursor:int [MATCH pattern:pattern] [COUNT count:int] [TYPE type]",
-		History: []string{
-			"6.0.0 `TYPE` is new.",
-		},
-		Categories: []string{"keyspace", "read", "slow"},
-		Since:      "2.8.0", Group: "generic",
-		Summary:    "Lists key names step by step; a cursor leads from one call to the next.",
-		Complexity: "O(COUNT) for each call, and O(N) for a whole scan of N keys.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := keyspace.ParseScan(argv)
-			return refusal
-		},
+	Name: "scan", Arity: -2, Flags: command.ReadOnly,
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "cursor:int [MATCH pattern:pattern] [COUNT count:int] [TYPE type]",
+	History: []string{
+		"6.0.0 `TYPE` is new.",
+	},
+	Categories: []string{"keyspace", "read", "slow"},
+	Since:      "2.8.0", Group: "generic",
+	Summary:    "Lists key names step by step; a cursor leads from one call to the next.",
+	Complexity: "O(COUNT) for each call, and O(N) for a whole scan of N keys.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := keyspace.ParseScan(argv)
+		return refusal
 	},
 	Run: RunScan,
 }
@@ -127,11 +125,9 @@ func wanted(tx *keyspace.Tx, key []byte, a *keyspace.ScanArgs) (ok bool, cost in
 // shard has none. random is 64 random bits in decimal. They come from the router, because
 // the state machine sees no randomness.
 var randomKey = keyspace.Command{
-	Command: command.Command{
-		Name: "_randomkey", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "generic",
-		Summary: "Answers a key name of one shard, chosen by a number.",
-	},
-	Run: runRandomKey,
+	Name: "_randomkey", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "generic",
+	Summary: "Answers a key name of one shard, chosen by a number.",
+	Run:     runRandomKey,
 }
 
 const (
@@ -237,20 +233,16 @@ func firstKey(tx *keyspace.Tx, from keyspace.Place) (keyspace.Place, error) {
 // cursor on, expired keys included and partitions left out. The cursor is 0 in the first call, and 0 is answered at
 // the end.
 var slotNames = keyspace.Command{
-	Command: command.Command{
-		Name: "_slotnames", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
-		Summary: "Answers key names of one slot.",
-	},
-	Run: runSlotNames,
+	Name: "_slotnames", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
+	Summary: "Answers key names of one slot.",
+	Run:     runSlotNames,
 }
 
 // _SLOTCOUNT slot cursor max: answers the next cursor and the number of keys that
 // _SLOTNAMES would answer.
 var slotCount = keyspace.Command{
-	Command: command.Command{
-		Name: "_slotcount", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
-		Summary: "Counts key names of one slot.",
-	},
+	Name: "_slotcount", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "cluster",
+	Summary: "Counts key names of one slot.",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		n := int64(0)
 		next, err := slotStep(tx, argv, func([]byte) { n++ })
@@ -299,10 +291,8 @@ func slotStep(tx *keyspace.Tx, argv [][]byte, f func(key []byte)) (next resp.Val
 
 // DBSize is _DBSIZE, which answers the number of keys that the command's database has in the shard.
 var DBSize = keyspace.Command{
-	Command: command.Command{
-		Name: "_dbsize", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
-		Summary: "Returns the number of keys of one shard.",
-	},
+	Name: "_dbsize", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
+	Summary: "Returns the number of keys of one shard.",
 	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		n, err := tx.KeyCount()
 		return resp.Int(int64(n)), err
@@ -312,10 +302,8 @@ var DBSize = keyspace.Command{
 // _KEYSPACE: the number of keys of the shard in database 0, and the number of those with a deadline. The same two
 // numbers follow for the other databases, up to the last one that has keys here. [keyspace.KeyCounts.Add] reads the answer.
 var keyspaceCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_keyspace", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
-		Summary: "Returns the numbers of keys and of keys with an expiration time of one shard.",
-	},
+	Name: "_keyspace", Arity: 1, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "server",
+	Summary: "Returns the numbers of keys and of keys with an expiration time of one shard.",
 	Run: func(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {
 		counts, err := tx.KeyCounts()
 		var out []resp.Value

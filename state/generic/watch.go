@@ -20,11 +20,9 @@ import (
 // _MODIFIED key [key …]: answers the modification number of each key, or zero for a key
 // that does not exist.
 var modifiedCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_modified", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "transactions",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Answers the modification numbers of keys.",
-	},
+	Name: "_modified", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "transactions",
+	Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Summary: "Answers the modification numbers of keys.",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		out := make([]resp.Value, len(argv)-1)
 		for i, key := range argv[1:] {
@@ -42,11 +40,9 @@ var modifiedCmd = keyspace.Command{
 // Otherwise it answers null, and the rest of the EXEC is not run. The number of a key that
 // was deleted or has expired is zero.
 var watched = keyspace.Command{
-	Command: command.Command{
-		Name: "_watched", Arity: -3, Flags: command.ReadOnly | command.Fast | command.Internal | command.Guard, Group: "transactions",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 2, Access: "RO"},
-		Summary: "Decides whether an EXEC is run.",
-	},
+	Name: "_watched", Arity: -3, Flags: command.ReadOnly | command.Fast | command.Internal | command.Guard, Group: "transactions",
+	Keys:    command.Keys{First: 1, Last: -1, Step: 2, Access: "RO"},
+	Summary: "Decides whether an EXEC is run.",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		for i := 1; i+1 < len(argv); i += 2 {
 			n, err := modifiedNumber(tx, argv[i])

@@ -17,7 +17,7 @@ func Backlogs(tx *keyspace.Tx) (all []remains.Backlog, err error) {
 		if left == 0 {
 			return true, nil
 		}
-		b := remains.Backlog{Queue: remains.Queue{Kind: remains.Leases, Home: sec.Slot}, First: math.MaxUint64}
+		b := remains.Backlog{Kind: remains.Leases, Home: sec.Slot, First: math.MaxUint64}
 		lo, hi := keyspace.TimeBounds(sec.Slot, kv.SystemLeaseTime, sec.Leases.FirstMS)
 		err := tx.Scan(lo, hi, func(key, _ []byte) (bool, error) {
 			_, name := keyspace.TimeOfKey(key)

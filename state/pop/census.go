@@ -21,11 +21,9 @@ const (
 // _CENSUSLEASES: the number of the shard's keys without partitions, and then [key, leased elements, key, …], or
 // null if the leases are too many to read.
 var censusCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusleases", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
-		Summary: "Counts the keys of one shard, and the leased elements of each.",
-	},
-	Run: keyspace.OnlyOnView(runCensus),
+	Name: "_censusleases", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
+	Summary: "Counts the keys of one shard, and the leased elements of each.",
+	Run:     keyspace.OnlyOnView(runCensus),
 }
 
 func runCensus(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {

@@ -35,36 +35,32 @@ var bzpopmax = ofKeys("bzpopmax", "sorted-set", "5.0.0", "Removes and answers th
 
 // BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout: LMOVE that waits for an element.
 var blmove = keyspace.Command{
-	Command: command.Command{
-		Name: "blmove", Arity: 6, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
-		Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT) timeout:double",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
-		Categories: []string{"write", "list", "slow", "blocking"},
-		Since:      "6.2.0", Group: "list",
-		Summary:    "Moves an element from an end of one list to an end of another, and waits if there is none.",
-		Complexity: "O(1)",
-		Check:      checkArgs,
-	},
-	Work: keyspace.KeysWork,
-	Run:  runNow,
+	Name: "blmove", Arity: 6, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
+	Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT) timeout:double",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
+	Categories: []string{"write", "list", "slow", "blocking"},
+	Since:      "6.2.0", Group: "list",
+	Summary:    "Moves an element from an end of one list to an end of another, and waits if there is none.",
+	Complexity: "O(1)",
+	Check:      checkArgs,
+	Work:       keyspace.KeysWork,
+	Run:        runNow,
 }
 
 // BRPOPLPUSH source destination timeout: BLMOVE with RIGHT LEFT.
 var brpoplpush = keyspace.Command{
-	Command: command.Command{
-		Name: "brpoplpush", Arity: 4, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
-		Usage:      "source:key destination:key timeout:double",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
-		Categories: []string{"write", "list", "slow", "blocking"},
-		Since:      "2.2.0", Group: "list",
-		Deprecated: "6.2.0 `BLMOVE` with the `RIGHT` and `LEFT` arguments",
-		History:    []string{historyTimeout},
-		Summary:    "Moves the last element of one list to the front of another, and waits if there is none.",
-		Complexity: "O(1)",
-		Check:      checkArgs,
-	},
-	Work: keyspace.KeysWork,
-	Run:  runNow,
+	Name: "brpoplpush", Arity: 4, Flags: command.Write | command.DenyOOM | command.Blocking, Level: level.BlockingPops,
+	Usage:      "source:key destination:key timeout:double",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
+	Categories: []string{"write", "list", "slow", "blocking"},
+	Since:      "2.2.0", Group: "list",
+	Deprecated: "6.2.0 `BLMOVE` with the `RIGHT` and `LEFT` arguments",
+	History:    []string{historyTimeout},
+	Summary:    "Moves the last element of one list to the front of another, and waits if there is none.",
+	Complexity: "O(1)",
+	Check:      checkArgs,
+	Work:       keyspace.KeysWork,
+	Run:        runNow,
 }
 
 const historyTimeout = "6.0.0 The timeout may have a fraction."

@@ -41,13 +41,11 @@ type LeaseID [16]byte
 //	null                   no source has an element, so the call may wait
 //	WRONGTYPE              the same, but a source holds another type; see state.Blocked.Ignores
 var popCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_pop", Arity: -5, Flags: command.Write | command.Blocking | command.Internal, Group: "list", Level: level.BlockingPops,
-		Keys:    command.Keys{Find: findKeys, Access: "RW access delete"},
-		Summary: "Runs a blocking pop, and keeps its element until the reply is confirmed.",
-	},
-	Work: manyWork,
-	Run:  runPop,
+	Name: "_pop", Arity: -5, Flags: command.Write | command.Blocking | command.Internal, Group: "list", Level: level.BlockingPops,
+	Keys:    command.Keys{Find: findKeys, Access: "RW access delete"},
+	Summary: "Runs a blocking pop, and keeps its element until the reply is confirmed.",
+	Work:    manyWork,
+	Run:     runPop,
 }
 
 func runPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -196,12 +194,10 @@ func endLease(tx *keyspace.Tx, sec *keyspace.Section, atMS int64, name []byte) e
 // _CONFIRM confirmation [confirmation …]: deletes leases whose replies have been sent, and answers how many there were.
 // It may be repeated.
 var confirmCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_confirm", Arity: -2, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
-		Summary: "Ends the leases of pops whose replies have been sent.",
-	},
-	Work: keyspace.Work{Fixed: 10, Word: 4},
-	Run:  runConfirm,
+	Name: "_confirm", Arity: -2, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
+	Summary: "Ends the leases of pops whose replies have been sent.",
+	Work:    keyspace.Work{Fixed: 10, Word: 4},
+	Run:     runConfirm,
 }
 
 func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -235,12 +231,10 @@ func runConfirm(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // _RETURN: puts back the elements of leases that were not confirmed in time.
 var returnCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
-		Summary: "Puts back popped elements whose replies were not confirmed.",
-	},
-	Work: keyspace.Work{Fixed: manyWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases + keyspace.ElementsWork.Word*returnMaxElements},
-	Run:  runReturn,
+	Name: "_return", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.BlockingPops,
+	Summary: "Puts back popped elements whose replies were not confirmed.",
+	Work:    keyspace.Work{Fixed: manyWork.Fixed + 4*keyspace.MaxSections + 40*returnMaxLeases + keyspace.ElementsWork.Word*returnMaxElements},
+	Run:     runReturn,
 }
 
 func runReturn(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {

@@ -13,12 +13,10 @@ import (
 
 // _RENEW: lets leases from before a reset of the shard's time end as if they had begun now.
 var renewCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_renew", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.TimeResets,
-		Summary: "Lets leases count from now, after the shard's time was set back.",
-	},
-	Work: returnCmd.Work,
-	Run:  runRenew,
+	Name: "_renew", Arity: 1, Flags: command.Write | command.Internal, Group: "list", Level: level.TimeResets,
+	Summary: "Lets leases count from now, after the shard's time was set back.",
+	Work:    returnCmd.Work,
+	Run:     runRenew,
 }
 
 func runRenew(tx *keyspace.Tx, _ [][]byte) (resp.Value, error) {

@@ -62,7 +62,7 @@ var ownCommands = keyspace.NewTable([]*keyspace.Command{
 })
 
 func ownCommand(name string, arity int, categories string, run func(*keyspace.Tx, [][]byte) (resp.Value, error)) *keyspace.Command {
-	return &keyspace.Command{Command: command.Command{Name: name, Arity: arity, Categories: strings.Fields(categories)}, Run: run}
+	return &keyspace.Command{Name: name, Arity: arity, Categories: strings.Fields(categories), Run: run}
 }
 
 // PING [message]

@@ -25,11 +25,9 @@ type finder func(tx *keyspace.Tx, arg []byte) (*lua.Script, *resp.Value, error)
 
 func evalCommand(name, summary string, find finder) keyspace.Command {
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: keyspace.ScriptGroup,
-			Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
-			Summary: summary, Level: level.Scripts,
-		},
+		Name: name, Arity: -4, Flags: command.Write | command.Internal | command.Large, Group: keyspace.ScriptGroup,
+		Keys:    command.Keys{Count: 2, Every: 1, Access: "RW access update"},
+		Summary: summary, Level: level.Scripts,
 		Work: keyspace.Work{Fixed: 12 * maxBudgetFactor * factorUnits},
 		Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return observedEval(tx, argv, find) },
 	}

@@ -11,7 +11,7 @@ func TestCheckFileGoesOn(t *testing.T) {
 	var b bytes.Buffer
 	w := NewFileWriter(&b)
 	for name := range byte(7) {
-		w.Write(&Key{Name: []byte{name}, Value: Value{String: bytes.Repeat([]byte("x"), checkStep/2)}})
+		w.Write(&Key{Name: []byte{name}, String: bytes.Repeat([]byte("x"), checkStep/2)})
 	}
 	w.Close()
 	check := func(file []byte, from Checked) (reports []Checked, err error) {
@@ -42,7 +42,7 @@ func TestCheckFileFindsEachCut(t *testing.T) {
 	var b bytes.Buffer
 	w := NewFileWriter(&b)
 	for name := range byte(3) {
-		w.Write(&Key{Name: []byte{name}, Database: uint64(name), ExpireAtMS: int64(name), Value: Value{String: []byte("v")}})
+		w.Write(&Key{Name: []byte{name}, Database: uint64(name), ExpireAtMS: int64(name), String: []byte("v")})
 	}
 	w.Close()
 	for n := range b.Len() + 1 {

@@ -146,7 +146,7 @@ func printFields(words []string) string {
 // a model. After each command Check must find no disagreement.
 func TestEntriesAgainstModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		w := &modelWalk{entryWalk: entryWalk{T: rt}, m: &entryModel{}, r: statetest.OpenRig(rt)}
+		w := &modelWalk{T: rt, m: &entryModel{}, r: statetest.OpenRig(rt)}
 		defer w.r.Close()
 		w.expect("+OK", "_setting", "stream-node-max-entries", fmt.Sprint(rapid.IntRange(1, 5).Draw(rt, "chunk size")))
 		rt.Repeat(actionsOf(map[string]func(){
@@ -310,7 +310,7 @@ func TestEntriesAgainstRedis(t *testing.T) {
 	redis := statetest.NewLiveRedis(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		redis.T = rt
-		w := &redisWalk{entryWalk: entryWalk{T: rt}, r: statetest.OpenRig(rt), redis: redis}
+		w := &redisWalk{T: rt, r: statetest.OpenRig(rt), redis: redis}
 		defer w.r.Close()
 		redis.Do(statetest.Argv("FLUSHALL"))
 		w.set("stream-node-max-entries", rapid.SampledFrom([]int{0, 1, 2, 3, 10, 100, 200}).Draw(rt, "chunk size"))

@@ -168,7 +168,7 @@ func TestRestoreKeepsMaxPending(t *testing.T) {
 			s.Last, s.Added = last, 4
 			r.want("OK", r.send("_XLOAD", r.draft(p), fmt.Sprint(i+1), string(rdb.EncodeStream(&s))))
 		}
-		r.Partitions = append(r.Partitions, protocol.Partition{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{Last: last}}}})
+		r.Partitions = append(r.Partitions, protocol.Partition{Key: &rdb.Key{Stream: &rdb.Stream{Last: last}}})
 	}
 	r.Partitions[2].Cuts = []streamid.ID{{MS: 4}}
 	r.want("OK", r.send("_XCHANGE", "s", "RESTORE", string(r.Definition(r.root, "t", []uint64{6, 6, 6}))))

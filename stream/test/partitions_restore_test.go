@@ -29,8 +29,8 @@ func newRestoreRig(t *testing.T) *restoreRig {
 	r := &restoreRig{changeRig: newChangeRig(t), root: &rdb.Stream{Groups: []rdb.Group{{Name: []byte("g")}}}}
 	r.Layout = partition.Layout{Name: []byte("s"), Field: []byte("k"), Salts: partition.Place([]byte("s"), nil, 2, r.Slots()), Earlier: []int{1}}
 	r.Partitions = []protocol.Partition{
-		{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{Last: restoredIDs[0]}}}, Cuts: restoredIDs[:1]},
-		{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{Last: restoredIDs[1]}}}, Waiting: []string{"g"}},
+		{Key: &rdb.Key{Stream: &rdb.Stream{Last: restoredIDs[0]}}, Cuts: restoredIDs[:1]},
+		{Key: &rdb.Key{Stream: &rdb.Stream{Last: restoredIDs[1]}}, Waiting: []string{"g"}},
 	}
 	return r
 }

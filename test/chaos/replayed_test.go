@@ -15,7 +15,7 @@ func TestReplayKinds(t *testing.T) {
 			t.Errorf("there is no fault %q", name)
 		}
 	}
-	c := &chaos{options: options{only: []string{"kill all", "wiped"}}}
+	c := &chaos{only: []string{"kill all", "wiped"}}
 	if got := c.replayKinds(); !slices.Equal(got, []string{"kill all"}) {
 		t.Errorf("%q", got)
 	}

@@ -130,7 +130,7 @@ func TestFindTimeInGapReadsLittle(t *testing.T) {
 	ctx, store := t.Context(), directory(t.TempDir())
 	r := must(Init(ctx, store, nil))
 	begin := time.Date(2020, 12, 26, 12, 0, 0, 0, time.UTC)
-	m := &Manifest{ID: begin.Format(idLayout), Archived: true, Segment: Segment{Time: begin}}
+	m := &Manifest{ID: begin.Format(idLayout), Archived: true, Time: begin}
 	must(0, r.publish(ctx, manifestFile(m.ID), m))
 	for n := 1; n <= 100; n++ {
 		must(0, r.publish(ctx, segmentFile(m.ID, n), Segment{Time: begin.Add(5*time.Minute + time.Duration(n)*10*time.Second)}))
@@ -187,7 +187,7 @@ func TestRestoreKeepsAhead(t *testing.T) {
 func TestDaysOfBackupsThatLieAhead(t *testing.T) {
 	var all []*Manifest
 	for day := range int64(4) {
-		all = append(all, &Manifest{ID: fmt.Sprint(day), Segment: Segment{Time: time.UnixMilli(100*86400_000 + day).UTC(), Taken: time.Unix(86400*day, 0).UTC()}})
+		all = append(all, &Manifest{ID: fmt.Sprint(day), Time: time.UnixMilli(100*86400_000 + day).UTC(), Taken: time.Unix(86400*day, 0).UTC()})
 	}
 	if got := fmt.Sprint(Expired(all, 1, 3)); got != "[0]" {
 		t.Errorf("%s expire", got)

@@ -129,7 +129,7 @@ func coldFilesOf(listed map[string]objstore.File) coldFiles {
 			return n
 		}
 		object := parts[1]
-		f := coldFile{Piece: Piece{File: name, Bytes: number(3), Stored: number(4)}, offset: number(2), encrypted: parts[5] == "e"}
+		f := coldFile{File: name, Bytes: number(3), Stored: number(4), offset: number(2), encrypted: parts[5] == "e"}
 		if f.Stored == listed[name].Bytes && !all.has(objectRange{object, f.offset, f.Bytes}) {
 			all[object] = append(all[object], f)
 		}

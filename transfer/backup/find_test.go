@@ -15,7 +15,7 @@ func TestFindTime(t *testing.T) {
 	second := first.Add(2 * time.Hour)
 	id := func(at time.Time) string { return at.Format(idLayout) }
 	for _, at := range []time.Time{first, second} {
-		must(0, r.publish(ctx, manifestFile(id(at)), &Manifest{ID: id(at), Segment: Segment{Time: at}}))
+		must(0, r.publish(ctx, manifestFile(id(at)), &Manifest{ID: id(at), Time: at}))
 	}
 	must(0, r.publish(ctx, segmentFile(id(first), 1), Segment{Time: first.Add(time.Hour)}))
 

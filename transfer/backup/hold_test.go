@@ -92,7 +92,7 @@ func TestMissingIdentityIsNoDamage(t *testing.T) {
 	must(0, writer.Put(ctx, "c/encrypted", func(io.Writer) error { return nil }))
 	r := &Repository{Tier: must(tier.Open(bucket, ""))}
 	for object, damaged := range map[string]bool{"c/encrypted": false, "c/missing": true} {
-		if _, err := r.tierBlock(ctx, cold.Ref{Object: object, Row: cold.Row{Size: 1}}); err == nil || errors.Is(err, ErrDamaged) != damaged {
+		if _, err := r.tierBlock(ctx, cold.Ref{Object: object, Size: 1}); err == nil || errors.Is(err, ErrDamaged) != damaged {
 			t.Errorf("%s: %v", object, err)
 		}
 	}

@@ -25,19 +25,19 @@ func TestStepsOfOneDatabase(t *testing.T) {
 		"COPY DB s2":                             others,
 		"FLUSHDB; SWAPDB 0 1; SWAPDB 2 2":        "",
 	} {
-		if got, err := stepsOf(&Import{Options: Options{Match: "s*"}, database: 2}, lines); got != want || err != nil {
+		if got, err := stepsOf(&Import{Match: "s*", database: 2}, lines); got != want || err != nil {
 			t.Errorf("%s:\n got %s, %v\nwant %s", lines, got, err, want)
 		}
 	}
 	for _, lines := range []string{"FLUSHALL ASYNC", "SELECT 2; FLUSHDB", "SWAPDB 2 5", "SWAPDB 0 2", "SELECT x"} {
-		if _, err := stepsOf(&Import{Options: Options{Match: "*"}, database: 2}, lines); err == nil {
+		if _, err := stepsOf(&Import{Match: "*", database: 2}, lines); err == nil {
 			t.Errorf("%s is accepted", lines)
 		}
 	}
 }
 
 func TestCommandsOfValkey(t *testing.T) {
-	if got, _ := stepsOf(&Import{Options: Options{Match: "*"}}, "HSETEX h FIELDS 2 a 1 b 2"); got != "HSET h a 1 b 2" {
+	if got, _ := stepsOf(&Import{Match: "*"}, "HSETEX h FIELDS 2 a 1 b 2"); got != "HSET h a 1 b 2" {
 		t.Errorf("%q", got)
 	}
 	const dump = "\x00\x03abcP\x00\x16\x86\xf9\xac\xdf \xc5\x16" // of the string abc, by Valkey 9.1

@@ -192,7 +192,7 @@ func (l *linesLoader) checkLink(key, to string, replacedSource bool) error {
 
 // emptyDefinition returns the definition of a stream that has only a layout.
 func emptyDefinition(l partition.Layout) []byte {
-	empty := protocol.Partition{Key: &rdb.Key{Value: rdb.Value{Stream: &rdb.Stream{}}}}
+	empty := protocol.Partition{Key: &rdb.Key{Stream: &rdb.Stream{}}}
 	p := protocol.Partitioning{Layout: l, Partitions: slices.Repeat([]protocol.Partition{empty}, l.Len())}
 	return p.Definition(empty.Stream, "", make([]uint64, l.Len()))
 }

@@ -73,7 +73,7 @@ func TestSteps(t *testing.T) {
 		"SELECT 1; SET s 1; FLUSHDB; SELECT 0; DEL s":   "DEL s; left out: commands in other databases than 0",
 		"SELECT 1; SET other 1":                         "",
 	} {
-		if got, err := stepsOf(&Import{Options: Options{Match: "s*"}}, lines); got != want || err != nil {
+		if got, err := stepsOf(&Import{Match: "s*"}, lines); got != want || err != nil {
 			t.Errorf("%s:\n got %s, %v\nwant %s", lines, got, err, want)
 		}
 	}
@@ -81,7 +81,7 @@ func TestSteps(t *testing.T) {
 
 func TestCommandsThatEndAnImport(t *testing.T) {
 	for _, line := range []string{"FLUSHALL", "FLUSHDB", "SWAPDB 0 1", "RESTORE-ASKING s 0 x", "SETBIT s 0 1"} {
-		if _, err := stepsOf(&Import{Options: Options{Match: "*", Strict: true}}, line); err == nil {
+		if _, err := stepsOf(&Import{Match: "*", Strict: true}, line); err == nil {
 			t.Errorf("%s is accepted", line)
 		}
 	}
@@ -89,7 +89,7 @@ func TestCommandsThatEndAnImport(t *testing.T) {
 
 // A replay postpones deadlines, and begins each key from nothing.
 func TestReplay(t *testing.T) {
-	im := &Import{Options: Options{Match: "*"}, replay: &replay{used: make(map[xxh3.Uint128]bool)}}
+	im := &Import{Match: "*", replay: &replay{used: make(map[xxh3.Uint128]bool)}}
 	got, err := stepsOf(im, "INCR n; INCR n; SET s pxat PXAT 4; PEXPIREAT s 5")
 	want := fmt.Sprintf("DEL n; INCR n; INCR n; DEL s; SET s pxat PXAT %d; PEXPIREAT s %d", int64(postponeMS+4), int64(postponeMS+5))
 	if got != want || err != nil {

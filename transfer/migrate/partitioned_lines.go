@@ -151,7 +151,7 @@ func (im *Import) comparePartitioned(k *fileKey) error {
 	for i, part := range k.partitions {
 		s := *part.Stream
 		s.Policy, s.Compact = k.Stream.Policy, k.Stream.Compact
-		direct := &fileKey{Key: &rdb.Key{Name: admin.Field(rows[i], "name").Str, Value: rdb.Value{Stream: &s}, Chunks: part.Chunks}}
+		direct := &fileKey{Key: &rdb.Key{Name: admin.Field(rows[i], "name").Str, Stream: &s, Chunks: part.Chunks}}
 		err := im.compareGroups(string(direct.Name), &s)
 		if err == nil {
 			err = cmp.Or(im.compareEntries(direct.Key), im.compareOptions(direct))

@@ -24,7 +24,7 @@ func TestRenumbering(t *testing.T) {
 		var numbers []uint64
 		r, err := ParseRenumbering(strings.Fields(pairs))
 		if err == nil {
-			numbers, err = (&Import{Options: Options{Renumber: r}}).neededDatabases(source)
+			numbers, err = (&Import{Renumber: r}).neededDatabases(source)
 		}
 		if got := fmt.Sprint(numbers, err); !strings.Contains(got, want) {
 			t.Errorf("%q: got %s, want %s", pairs, got, want)

@@ -145,7 +145,7 @@ func TestSealerTriesAgain(t *testing.T) {
 }
 
 func TestMissExpect(t *testing.T) {
-	block := cold.Ref{Row: cold.Row{Count: 100, Plain: 1000}}
+	block := cold.Ref{Count: 100, Plain: 1000}
 	for _, tc := range []struct {
 		name           string
 		behind         int

@@ -43,7 +43,7 @@ func TestArchiveIsAwaited(t *testing.T) {
 		{"it has stalled", 14 * time.Minute, true},
 		{"it has ended", 15 * time.Minute, false},
 	} {
-		b := &Service{Env: Env{NowMS: func() int64 { return 1000 + c.lag.Milliseconds() }}}
+		b := &Service{NowMS: func() int64 { return 1000 + c.lag.Milliseconds() }}
 		if _, awaited := b.ArchiveLag(); awaited {
 			t.Error("an archive is awaited before its first report")
 		}

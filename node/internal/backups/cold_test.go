@@ -8,7 +8,7 @@ import (
 
 func TestParseRun(t *testing.T) {
 	ref := func(object string, offset, size uint32) string {
-		return string(cold.Ref{Object: object, Offset: offset, Row: cold.Row{Count: 1, Size: size, Plain: 1}}.Append(nil))
+		return string(cold.Ref{Object: object, Offset: offset, Count: 1, Size: size, Plain: 1}.Append(nil))
 	}
 	for _, c := range []struct {
 		name, blocks string

@@ -25,18 +25,16 @@ type countedStream struct {
 func parseStream(row resp.Value) countedStream {
 	f := row.Elems
 	s := countedStream{
-		Stream: admin.Stream{
-			Name:      admin.Text(f[0].Str),
-			Entries:   f[1].Int,
-			Bytes:     f[2].Int,
-			Added:     f[3].Int,
-			LastMS:    f[4].Int,
-			Groups:    f[5].Int,
-			Scheduled: f[7].Int,
-			ColdBytes: optional(row, 9).Int,
-		},
-		cold:   admin.Cold{ColdBytes: optional(row, 9).Int, ColdEntries: optional(row, 10).Int, ColdSegments: optional(row, 11).Int},
-		groups: parseGroups(f[6]),
+		Name:      admin.Text(f[0].Str),
+		Entries:   f[1].Int,
+		Bytes:     f[2].Int,
+		Added:     f[3].Int,
+		LastMS:    f[4].Int,
+		Groups:    f[5].Int,
+		Scheduled: f[7].Int,
+		ColdBytes: optional(row, 9).Int,
+		cold:      admin.Cold{ColdBytes: optional(row, 9).Int, ColdEntries: optional(row, 10).Int, ColdSegments: optional(row, 11).Int},
+		groups:    parseGroups(f[6]),
 	}
 	s.partition, s.Pending = f[6].Kind != resp.KindArray, f[6].Int
 	if encoded := optional(row, 8).Str; len(encoded) > 0 {

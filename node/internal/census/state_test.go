@@ -196,7 +196,7 @@ func TestLagAge(t *testing.T) {
 }
 
 func TestLagAgeOfARetryThatFallsDue(t *testing.T) {
-	g := groupRow{Group: admin.Group{LagMS: new(int64(0))}, facts: groupstate.Facts{NowMS: 1000, RetryMS: 4000}}
+	g := groupRow{LagMS: new(int64(0)), facts: groupstate.Facts{NowMS: 1000, RetryMS: 4000}}
 	if before, after := *g.lagAgeAfter(time.Second), *g.lagAgeAfter(time.Minute); before != 0 || after != 57_000 {
 		t.Errorf("the ages are %d and %d ms", before, after)
 	}

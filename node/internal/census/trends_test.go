@@ -85,7 +85,7 @@ func (r *busyRig) run(steps int) {
 	for range steps {
 		for name, rate := range r.rates {
 			r.added[name] += rate * int64(TrendStep.Seconds())
-			r.ledger.putStream(&streamRow{Stream: admin.Stream{Name: name, Added: r.added[name]}})
+			r.ledger.putStream(&streamRow{Name: name, Added: r.added[name]})
 		}
 		r.tables[1] = r.ledger.publish(time.Now(), 0)
 		r.Add(r.tables)

@@ -16,19 +16,19 @@ func TestDeposedByNarrowLink(t *testing.T) {
 		paused bool          // node a, until then
 		want   string
 	}{
-		{name: "a narrow link", network: network{nodes: "abc", wait: jamA, moving: "abc"}, lostAt: 2 * sec, want: "a"},
-		{name: "only the others get bytes", network: network{nodes: "abc", wait: jamA, moving: "bc"}, lostAt: 2 * sec, want: "a"},
-		{name: "only the node gets bytes", network: network{nodes: "abc", wait: jamA, moving: "a"}, lostAt: 2 * sec, want: "a"},
-		{name: "five nodes far apart", network: network{nodes: "abcde", distance: 150 * ms, wait: jamA, moving: "abcde"}, lostAt: 2 * sec, want: "a"},
-		{name: "a burst that ends no leadership", network: network{nodes: "abc", wait: jamA, moving: "abc"}},
-		{name: "a loss long after it", network: network{nodes: "abc", wait: jamA, moving: "abc"}, lostAt: 2*sec + jamLife + reportLife},
-		{name: "a cut, or a node that is killed", network: network{nodes: "abc", wait: jamA}, lostAt: 2 * sec},
-		{name: "a pause", network: network{nodes: "abc", wait: jamA, moving: "abc"}, lostAt: 2 * sec, paused: true},
-		{name: "a busy processor", network: network{nodes: "abc", wait: jamA, moving: "abc", late: 200 * ms}, lostAt: 2 * sec},
-		{name: "a snapshot", network: network{nodes: "abc", wait: jamA, moving: "abc", snapshot: 2 * sec}, lostAt: 2 * sec},
-		{name: "overload everywhere", network: network{nodes: "abc", wait: briefly(behind("abc", 1500*ms)), moving: "abc"}, lostAt: 2 * sec},
-		{name: "the narrow link of another node", network: network{nodes: "abc", wait: briefly(behind("b", 1500*ms)), moving: "abc"}, lostAt: 2 * sec},
-		{name: "a great distance", network: network{nodes: "abc", distance: 300 * ms, wait: briefly(behind("a", 30*ms)), moving: "abc"}, lostAt: 2 * sec},
+		{name: "a narrow link", nodes: "abc", wait: jamA, moving: "abc", lostAt: 2 * sec, want: "a"},
+		{name: "only the others get bytes", nodes: "abc", wait: jamA, moving: "bc", lostAt: 2 * sec, want: "a"},
+		{name: "only the node gets bytes", nodes: "abc", wait: jamA, moving: "a", lostAt: 2 * sec, want: "a"},
+		{name: "five nodes far apart", nodes: "abcde", distance: 150 * ms, wait: jamA, moving: "abcde", lostAt: 2 * sec, want: "a"},
+		{name: "a burst that ends no leadership", nodes: "abc", wait: jamA, moving: "abc"},
+		{name: "a loss long after it", nodes: "abc", wait: jamA, moving: "abc", lostAt: 2*sec + jamLife + reportLife},
+		{name: "a cut, or a node that is killed", nodes: "abc", wait: jamA, lostAt: 2 * sec},
+		{name: "a pause", nodes: "abc", wait: jamA, moving: "abc", lostAt: 2 * sec, paused: true},
+		{name: "a busy processor", nodes: "abc", wait: jamA, moving: "abc", late: 200 * ms, lostAt: 2 * sec},
+		{name: "a snapshot", nodes: "abc", wait: jamA, moving: "abc", snapshot: 2 * sec, lostAt: 2 * sec},
+		{name: "overload everywhere", nodes: "abc", wait: briefly(behind("abc", 1500*ms)), moving: "abc", lostAt: 2 * sec},
+		{name: "the narrow link of another node", nodes: "abc", wait: briefly(behind("b", 1500*ms)), moving: "abc", lostAt: 2 * sec},
+		{name: "a great distance", nodes: "abc", distance: 300 * ms, wait: briefly(behind("a", 30*ms)), moving: "abc", lostAt: 2 * sec},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for tc.at < time.Minute {

@@ -23,9 +23,9 @@ import (
 // TestMetaGolden fixes the bytes, because nodes of different versions exchange them.
 func TestMetaGolden(t *testing.T) {
 	a := announcement{
-		start: time.UnixMilli(0x0102030405),
-		host:  "node-1",
-		Meta:  Meta{Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Short: true, Full: true, Scarce: true, Exhausted: true, TakenZero: true, TakenNumbered: true, DiskMiB: 0x21222324, DiskUsed: 85},
+		start:  time.UnixMilli(0x0102030405),
+		host:   "node-1",
+		Levels: level.Range{Min: 1, Max: 3}, PeerPort: 7947, ClientPort: 6379, HTTPPort: 9646, Cluster: 0x0102030405060708, Secrets: 0x1112131415161718, InCluster: true, Draining: true, Short: true, Full: true, Scarce: true, Exhausted: true, TakenZero: true, TakenNumbered: true, DiskMiB: 0x21222324, DiskUsed: 85,
 	}
 	want := "01" + "0000000102030405" + "0103" + "1f0b" + "18eb" + "25ae" + "0102030405060708" + "1112131415161718" + "ff" + "21222324" + "55" + "06" + hex.EncodeToString([]byte("node-1"))
 	if got := hex.EncodeToString(a.encode()); got != want {
@@ -76,8 +76,8 @@ func TestBadMeta(t *testing.T) {
 // FuzzGossipMeta takes in a node with arbitrary metadata. If it becomes a member, its addresses can be
 // dialled and its metadata can be encoded again.
 func FuzzGossipMeta(f *testing.F) {
-	f.Add(announcement{host: "node-1", Meta: Meta{PeerPort: 1, Draining: true}}.encode())
-	f.Add(announcement{host: "::1", Meta: Meta{Cluster: 7}}.encode())
+	f.Add(announcement{host: "node-1", PeerPort: 1, Draining: true}.encode())
+	f.Add(announcement{host: "::1", Cluster: 7}.encode())
 	d, conflict := delegate{&Gossip{strangers: newStrangers()}}, conflictDelegate{id(1), &conflicts{seen: make(chan struct{}, 1)}, newMembers()}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n := &memberlist.Node{Name: id(1), Addr: net.IPv4(192, 0, 2, 1), Port: 7946, Meta: b}

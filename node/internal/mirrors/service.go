@@ -51,7 +51,7 @@ func New(env Env) *Service {
 func (mr *Service) Run(ctx context.Context) error { return mr.puller.Run(ctx, mr.Log) }
 
 func (mr *Service) newPuller() *mirror.Puller {
-	return &mirror.Puller{Target: mirror.Target{
+	return &mirror.Puller{
 		Parts: mr.ledParts, Dial: mr.dialSource, Feed: mr.ownFeed, Level: mr.Members.Level, CopyLag: mr.copyLag,
 		Note: func(ctx context.Context, shard uint32, argv ...string) error {
 			_, err := mr.Shards.Caller.Do(ctx, shard, call.Write, leadercall.Words(argv)...)
@@ -66,8 +66,7 @@ func (mr *Service) newPuller() *mirror.Puller {
 		},
 		Finish: func(ctx context.Context, reply resp.Value) (resp.Value, error) {
 			return courier.Finish(mr.cluster(ctx), reply)
-		},
-	}}
+		}}
 }
 
 // cluster returns this cluster for calls that end with ctx.

@@ -73,7 +73,7 @@ func TestGolden(t *testing.T) {
 			"0002 01 00 00 0000000000000001 0000000000000002 0000000000000003 01 6c 00 00 00 0000000000000000 0000000000000000 0000000000000000 00"},
 		{"hello info", appendHello(nil, &HelloInfo{NodeID: "n", ClusterID: "", Version: "v", Expect: 3, Lowest: "m"}), "01 6e 00 01 76 00 00 00 03 01 6d"},
 		{"chunk", appendChunk(nil, 2, []byte("123456789")), "0000001a 09 00000002 0000000000000000 e3069283 313233343536373839"},
-		{"greeting", appendGreeting(nil, &greeting{code: 2, nonce: bytes.Repeat([]byte{7}, 32), target: "t", identity: identity{node: "n", cluster: "c", address: "a:1", run: 3, levels: level.Range{Min: 1, Max: 2}}}, true),
+		{"greeting", appendGreeting(nil, &greeting{code: 2, nonce: bytes.Repeat([]byte{7}, 32), target: "t", node: "n", cluster: "c", address: "a:1", run: 3, levels: level.Range{Min: 1, Max: 2}}, true),
 			"6d696c6c72616365 0102 02 0000000000000003" + strings.Repeat("07", 32) + "01 6e 01 63 01 74 03 613a31"},
 		{"proof", proof([]byte("key"), labelDialler, []byte("hello"), []byte("challenge"), nil), "9c9187d7ce4b391686c9a4818d0cece26898bed34a12ee77b7fd476997c24d65"},
 	} {
@@ -217,7 +217,7 @@ func (rt roundTrip) calls() {
 }
 
 func (rt roundTrip) greeting() {
-	g := greeting{code: 1, nonce: bytes.Repeat([]byte{byte(rt.r.Uint32())}, nonceSize), target: nodeID(1), identity: identity{node: nodeID(2), cluster: "c", address: "h:1", run: rt.r.Uint64(), levels: level.Served}}
+	g := greeting{code: 1, nonce: bytes.Repeat([]byte{byte(rt.r.Uint32())}, nonceSize), target: nodeID(1), node: nodeID(2), cluster: "c", address: "h:1", run: rt.r.Uint64(), levels: level.Served}
 	g2, err := parseGreeting(appendGreeting(nil, &g, true), true)
 	rt.same("greeting", g2, g, err)
 }

@@ -305,7 +305,7 @@ func (s *shaker) self(code uint8) *greeting {
 	nonce := make([]byte, nonceSize)
 	rand.Read(nonce) //nolint:errcheck // never fails
 	return &greeting{code: code, nonce: nonce,
-		identity: identity{node: s.node, cluster: s.cluster(), address: s.address(), run: s.run, levels: level.Spoken, meets: s.meets}}
+		node: s.node, cluster: s.cluster(), address: s.address(), run: s.run, levels: level.Spoken, meets: s.meets}
 }
 
 // otherCluster returns ErrOtherCluster if both IDs are known and differ.

@@ -114,9 +114,9 @@ func newLedReplica(t *testing.T) ledReplica {
 	n := newNet(t, 2, nil)
 	a, b := n.nodes[0], n.nodes[1]
 	connect(t, a, b)
-	r := ledReplica{leader: a, from: a.Transport(1, TransportOptions{})}
-	r.replica = &replica{node: b, shard: 1, fsm: &listFSM{}, log: raft.NewInmemStore(), snaps: raft.NewInmemSnapshotStore(), logs: &logBuffer{}}
-	r.conf = raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(a.id), Address: raft.ServerAddress(a.id)}, {ID: raft.ServerID(b.id), Address: raft.ServerAddress(b.id)}, {ID: "c", Address: "c"}}}
+	r := ledReplica{leader: a, from: a.Transport(1, TransportOptions{}),
+		replica: &replica{node: b, shard: 1, fsm: &listFSM{}, log: raft.NewInmemStore(), snaps: raft.NewInmemSnapshotStore(), logs: &logBuffer{}},
+		conf:    raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(a.id), Address: raft.ServerAddress(a.id)}, {ID: raft.ServerID(b.id), Address: raft.ServerAddress(b.id)}, {ID: "c", Address: "c"}}}}
 	r.start(t, func(c *raft.Config) { c.HeartbeatTimeout, c.ElectionTimeout = time.Minute, time.Minute })
 	t.Cleanup(func() { r.stop(t) })
 	if err := r.BootstrapCluster(r.conf).Error(); err != nil {

@@ -105,10 +105,9 @@ func (c *clientTraffic) own() admin.ClientList {
 	}
 	l.Total = len(l.Rows)
 	for _, u := range c.Traffic.Users() {
-		l.Users = append(l.Users, admin.UserTraffic{User: admin.Text(u.Name), Clients: u.Clients, Traffic: admin.Traffic{
+		l.Users = append(l.Users, admin.UserTraffic{User: admin.Text(u.Name), Clients: u.Clients,
 			Commands: u.Total.Commands, BytesIn: u.Total.BytesIn, BytesOut: u.Total.BytesOut,
-			CommandRate: u.Rates.Commands, InRate: u.Rates.BytesIn, OutRate: u.Rates.BytesOut,
-		}})
+			CommandRate: u.Rates.Commands, InRate: u.Rates.BytesIn, OutRate: u.Rates.BytesOut})
 	}
 	return l
 }

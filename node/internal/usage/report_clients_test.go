@@ -30,10 +30,10 @@ func TestPagesOfClients(t *testing.T) {
 		}
 		parts := make(map[string]admin.ClientList)
 		for n, node := range []string{"a", "b"} {
-			own := admin.ClientList{Users: []admin.UserTraffic{{User: "ann", Clients: 300, Traffic: admin.Traffic{Commands: 7, InRate: 2}}}}
+			own := admin.ClientList{Users: []admin.UserTraffic{{User: "ann", Clients: 300, Commands: 7, InRate: 2}}}
 			for i := range 300 {
 				id := int64(2*i + n)
-				own.Rows = append(own.Rows, admin.Client{Node: node, ID: id, User: "ann", Name: fmt.Sprint("w", id), Traffic: admin.Traffic{CommandRate: float64(id), InRate: float64(1000 - id)}})
+				own.Rows = append(own.Rows, admin.Client{Node: node, ID: id, User: "ann", Name: fmt.Sprint("w", id), CommandRate: float64(id), InRate: float64(1000 - id)})
 			}
 			parts[node] = decodePart(t, partOf(own, q))
 		}
@@ -43,7 +43,7 @@ func TestPagesOfClients(t *testing.T) {
 		}
 		return ids, l
 	}
-	sum := []admin.UserTraffic{{User: "ann", Clients: 600, Traffic: admin.Traffic{Commands: 14, InRate: 4}}}
+	sum := []admin.UserTraffic{{User: "ann", Clients: 600, Commands: 14, InRate: 4}}
 	if ids, l := page("COUNT", "3"); !slices.Equal(ids, []int64{599, 598, 597}) || l.Total != 600 || !slices.Equal(l.Users, sum) || l.Gaps() != "" {
 		t.Errorf("the busiest: %+v", l)
 	}
@@ -62,16 +62,16 @@ func TestClientsOfAnOlderNode(t *testing.T) {
 		return func(request ...string) resp.Value { return table.Run(t.Context(), "PART", leadercall.Words(request)) }
 	}
 	const line = "id=4 user=bob tot-net-in=900 tot-net-out=50 tot-cmds=30 node=old\n"
-	idle, busy := admin.Client{Traffic: admin.Traffic{Commands: 99}}, admin.Client{Traffic: admin.Traffic{CommandRate: 0.1}}
+	idle, busy := admin.Client{Commands: 99}, admin.Client{CommandRate: 0.1}
 	l := mergeClients(map[string]admin.ClientList{
 		"old": decodePart(t, askClients(q, "old", olderNode(resp.BulkString(line+line)))),
-		"new": {Rows: []admin.Client{idle, busy}, Users: []admin.UserTraffic{{User: "ann", Traffic: admin.Traffic{Commands: 9, CommandRate: 2}}}},
+		"new": {Rows: []admin.Client{idle, busy}, Users: []admin.UserTraffic{{User: "ann", Commands: 9, CommandRate: 2}}},
 	}, nil, q)
 	const u = admin.Unknown
-	client := admin.Client{Node: "old", ID: 4, User: "bob", Traffic: admin.Traffic{Commands: 30, BytesIn: 900, BytesOut: 50, CommandRate: u, InRate: u, OutRate: u}}
+	client := admin.Client{Node: "old", ID: 4, User: "bob", Commands: 30, BytesIn: 900, BytesOut: 50, CommandRate: u, InRate: u, OutRate: u}
 	users := []admin.UserTraffic{
-		{User: "ann", Partial: true, Traffic: admin.Traffic{Commands: 9, BytesIn: u, BytesOut: u, CommandRate: 2, InRate: u, OutRate: u}},
-		{User: "bob", Partial: true, Clients: 2, Traffic: admin.Traffic{Commands: u, BytesIn: u, BytesOut: u, CommandRate: u, InRate: u, OutRate: u}},
+		{User: "ann", Partial: true, Commands: 9, BytesIn: u, BytesOut: u, CommandRate: 2, InRate: u, OutRate: u},
+		{User: "bob", Partial: true, Clients: 2, Commands: u, BytesIn: u, BytesOut: u, CommandRate: u, InRate: u, OutRate: u},
 	}
 	if !slices.Equal(l.Rows, []admin.Client{busy, client, client, idle}) || !slices.Equal(l.Users, users) || !slices.Equal(l.Uncounted, []string{"old"}) {
 		t.Errorf("%+v", l)

@@ -52,7 +52,7 @@ func (u *scriptUsage) own() (s figures.Scripts) {
 
 // mergeScripts adds up the parts of the nodes, and keeps the admin.MaxCount scripts that cost most.
 func mergeScripts(parts map[string]figures.Scripts, missing []string) figures.Scripts {
-	all, bySHA := figures.Scripts{Scripts: admin.Scripts{Missing: missing}}, make(map[string]admin.Script)
+	all, bySHA := figures.Scripts{Missing: missing}, make(map[string]admin.Script)
 	for _, part := range parts {
 		all.OtherCalls += part.OtherCalls
 		if part.CountedMS > 0 {

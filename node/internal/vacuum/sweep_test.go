@@ -34,7 +34,7 @@ func TestIntentsOfAllShardsComeFirst(t *testing.T) {
 				var status remains.Status
 				if shard == 1 && looksLeft > 0 {
 					looksLeft--
-					status.Backlogs = []remains.Backlog{{Queue: remains.Queue{Kind: remains.Intents}, End: 1}}
+					status.Backlogs = []remains.Backlog{{Kind: remains.Intents, End: 1}}
 				}
 				return remains.Reply(&status), nil
 			case "_remains":

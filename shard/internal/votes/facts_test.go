@@ -112,7 +112,7 @@ func (m *model) survey(voters, reach nodeSet) Survey {
 // inquire asks all nodes. A node that knows of its loss may have lost the map too, and then awaits only the voters of its log.
 func (m *model) inquire(r *replica, c conditions) Inquiry {
 	reach := c.reach | only(r.process.node)
-	q := Inquiry{Survey: Survey{Voters: setNames[everyone], Answers: m.gather(m.answers[1][:0], reach)}, WaitOver: true}
+	q := Inquiry{Voters: setNames[everyone], Answers: m.gather(m.answers[1][:0], reach), WaitOver: true}
 	if c.oldMap && r.doubt.cause == forgot {
 		q.Voters, q.Unplaced = setNames[r.log.voters()|only(r.process.node)], true
 	}

@@ -171,7 +171,7 @@ func (b *bound) electionSteps(w *world, r *replica, list []step) []step {
 	hasRoom := r.log.last < b.records
 	switch {
 	case r.short():
-		list = append(list, step{verb: resumes, who: n, conditions: conditions{reach: everyone}})
+		list = append(list, step{verb: resumes, who: n, reach: everyone})
 	case r.role == candidate && hasRoom && r.granted.majorityOf(voters):
 		list = append(list, step{verb: wins, who: n})
 	}
@@ -184,7 +184,7 @@ func (b *bound) electionSteps(w *world, r *replica, list []step) []step {
 	}
 	if r.doubt.cause >= crashed && r.doubt.floorOf != everyone {
 		for c := range nodes {
-			list = append(list, step{verb: polls, who: n, whom: c, conditions: conditions{reach: everyone}})
+			list = append(list, step{verb: polls, who: n, whom: c, reach: everyone})
 		}
 	}
 	if r.role != candidate || r.granted.majorityOf(voters) {

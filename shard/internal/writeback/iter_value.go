@@ -20,7 +20,7 @@ type valueIter struct {
 // iterValue returns an iterator over a range for which isOneValue is true.
 func (b *Batch) iterValue(lo, hi []byte) *valueIter {
 	v := b.cache.valueOf(lo)
-	it := &valueIter{mergedIter: mergedIter{shared: v.within(lo, hi)}, batch: b, of: v}
+	it := &valueIter{shared: v.within(lo, hi), batch: b, of: v}
 	it.init(b.cache.cfg.DB, lo, hi, v.complete.within(lo, hi))
 	it.stored.learns = true
 	v.open = append(v.open, it)

@@ -17,15 +17,15 @@ func TestMetaBytes(t *testing.T) {
 		m   *meta
 		hex string
 	}{
-		{&Hash, &meta{Key: keyspace.Key{ExpireAtMS: 1 << 41, Length: 300}, added: 400, large: true}, "0303808080808080014d46ac02900301"},
-		{&Set, &meta{Key: keyspace.Key{Length: 3}, added: 4, integers: 2}, "0603004d4603040002"},
-		{&Set, &meta{Key: keyspace.Key{Length: 1}, added: 1, large: true, longBytes: 70_000}, "0604004d4601010100f0a204"},
+		{&Hash, &meta{ExpireAtMS: 1 << 41, Length: 300, added: 400, large: true}, "0303808080808080014d46ac02900301"},
+		{&Set, &meta{Length: 3, added: 4, integers: 2}, "0603004d4603040002"},
+		{&Set, &meta{Length: 1, added: 1, large: true, longBytes: 70_000}, "0604004d4601010100f0a204"},
 		{
-			&SortedSet, &meta{Key: keyspace.Key{Length: 2}, added: 3, least: least, greatest: greatest, loose: 5},
+			&SortedSet, &meta{Length: 2, added: 3, least: least, greatest: greatest, loose: 5},
 			"0403004d460203000509400fffffffffffff6109c00400000000000062",
 		},
 		{
-			&SortedSet, &meta{Key: keyspace.Key{Length: 2}, added: 3, least: least, greatest: greatest, counted: countedRanges{{sortable(0), sortable(4), 1}}},
+			&SortedSet, &meta{Length: 2, added: 3, least: least, greatest: greatest, counted: countedRanges{{sortable(0), sortable(4), 1}}},
 			"0405004d460203000009400fffffffffffff6109c00400000000000062" + "00018000000000000000c01000000000000001",
 		},
 	} {

@@ -17,18 +17,16 @@ import (
 // HSET key field value [field value …]: sets fields of the hash at key, which is made if there
 // is none. It answers how many fields are new.
 var hset = keyspace.Command{
-	Command: command.Command{
-		Name: "hset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key field_value:(field value)...",
-		History:    []string{"4.0.0 Takes any number of fields with their values."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Sets fields of a hash, which is made if there is none.",
-		Complexity: "O(N) for N fields.",
-	},
-	CheckAt: checkHSet,
-	Work:    keyspace.ElementsWork,
+	Name: "hset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key field_value:(field value)...",
+	History:    []string{"4.0.0 Takes any number of fields with their values."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Sets fields of a hash, which is made if there is none.",
+	Complexity: "O(N) for N fields.",
+	CheckAt:    checkHSet,
+	Work:       keyspace.ElementsWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		n, refusal, err := setFields(tx, argv)
 		if err != nil || refusal != nil {
@@ -40,18 +38,16 @@ var hset = keyspace.Command{
 
 // HMSET key field value [field value …]: HSET, and answers OK.
 var hmset = keyspace.Command{
-	Command: command.Command{
-		Name: "hmset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key field_value:(field value)...",
-		Deprecated: "4.0.0 `HSET` with multiple field-value pairs",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Sets fields of a hash and answers OK.",
-		Complexity: "O(N) for N fields.",
-	},
-	CheckAt: checkHSet,
-	Work:    keyspace.ElementsWork,
+	Name: "hmset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key field_value:(field value)...",
+	Deprecated: "4.0.0 `HSET` with multiple field-value pairs",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Sets fields of a hash and answers OK.",
+	Complexity: "O(N) for N fields.",
+	CheckAt:    checkHSet,
+	Work:       keyspace.ElementsWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		_, refusal, err := setFields(tx, argv)
 		if err != nil || refusal != nil {
@@ -112,18 +108,16 @@ func hashToModify(tx *keyspace.Tx, key []byte) (*meta, error) {
 // HSETNX key field value: sets a field of the hash at key if the field is not there, and answers
 // whether it did.
 var hsetnx = keyspace.Command{
-	Command: command.Command{
-		Name: "hsetnx", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key field value",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Sets a field of a hash unless it is there.",
-		Complexity: "O(1)",
-	},
-	CheckAt: checkFields,
-	Work:    keyspace.ValueWork,
-	Run:     runHSetNX,
+	Name: "hsetnx", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key field value",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Sets a field of a hash unless it is there.",
+	Complexity: "O(1)",
+	CheckAt:    checkFields,
+	Work:       keyspace.ValueWork,
+	Run:        runHSetNX,
 }
 
 func runHSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -147,15 +141,13 @@ func runHSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // HINCRBY key field n: adds n to the number in a field of the hash at key, 0 if there is none, and
 // answers the sum.
 var hincrby = keyspace.Command{
-	Command: command.Command{
-		Name: "hincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key field increment:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Adds to the whole number in a field of a hash.",
-		Complexity: "O(1)",
-	},
+	Name: "hincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key field increment:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Adds to the whole number in a field of a hash.",
+	Complexity: "O(1)",
 	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
 		_, refusal := parseHIncrBy(featureLevel, argv)
 		return refusal
@@ -206,15 +198,13 @@ func runHIncrBy(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // HINCRBYFLOAT key field n: adds n to the decimal number in a field of the hash at key, 0 if there
 // is none, and answers the sum as text.
 var hincrbyfloat = keyspace.Command{
-	Command: command.Command{
-		Name: "hincrbyfloat", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key field increment:double",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.6.0", Group: "hash",
-		Summary:    "Adds to the decimal number in a field of a hash.",
-		Complexity: "O(1)",
-	},
+	Name: "hincrbyfloat", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key field increment:double",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.6.0", Group: "hash",
+	Summary:    "Adds to the decimal number in a field of a hash.",
+	Complexity: "O(1)",
 	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
 		_, refusal := parseIncrement(featureLevel, argv)
 		return refusal
@@ -273,19 +263,17 @@ func runHIncrByFloat(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // HDEL key field [field …]: removes fields from the hash at key, and answers how many there were. An
 // empty hash is removed.
 var hdel = keyspace.Command{
-	Command: command.Command{
-		Name: "hdel", Arity: -3, Flags: command.Write | command.Fast,
-		Usage:      "key field...",
-		History:    []string{"2.4.0 Accepts multiple `field` arguments."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Removes fields from a hash.",
-		Complexity: "O(N) for N fields.",
-	},
-	CheckAt: checkNames,
-	Work:    keyspace.ElementsWork,
-	Run:     runHDel,
+	Name: "hdel", Arity: -3, Flags: command.Write | command.Fast,
+	Usage:      "key field...",
+	History:    []string{"2.4.0 Accepts multiple `field` arguments."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Removes fields from a hash.",
+	Complexity: "O(N) for N fields.",
+	CheckAt:    checkNames,
+	Work:       keyspace.ElementsWork,
+	Run:        runHDel,
 }
 
 func runHDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -300,16 +288,14 @@ func runHDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // HGET key field: the value of a field of the hash at key, null if there is none.
 var hget = keyspace.Command{
-	Command: command.Command{
-		Name: "hget", Arity: 3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key field",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Answers the value of one field of a hash.",
-		Complexity: "O(1)",
-	},
-	Run: aboutOne(keyspace.TypeHash, answerValue),
+	Name: "hget", Arity: 3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key field",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Answers the value of one field of a hash.",
+	Complexity: "O(1)",
+	Run:        aboutOne(keyspace.TypeHash, answerValue),
 }
 
 func answerValue(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
@@ -323,45 +309,39 @@ func answerValue(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
 // HMGET key field [field …]: the values of fields of the hash at key, null for those that are not
 // there.
 var hmget = keyspace.Command{
-	Command: command.Command{
-		Name: "hmget", Arity: -3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key field...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Answers the values of several fields of a hash.",
-		Complexity: "O(N) for N fields.",
-	},
-	CheckAt: checkNames,
-	Run:     aboutEach(keyspace.TypeHash, answerValue),
+	Name: "hmget", Arity: -3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key field...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Answers the values of several fields of a hash.",
+	Complexity: "O(N) for N fields.",
+	CheckAt:    checkNames,
+	Run:        aboutEach(keyspace.TypeHash, answerValue),
 }
 
 // HEXISTS key field: whether the hash at key has a field.
 var hexists = keyspace.Command{
-	Command: command.Command{
-		Name: "hexists", Arity: 3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key field",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Tells whether a hash has a field.",
-		Complexity: "O(1)",
-	},
-	Run: aboutOne(keyspace.TypeHash, answerContains),
+	Name: "hexists", Arity: 3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key field",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Tells whether a hash has a field.",
+	Complexity: "O(1)",
+	Run:        aboutOne(keyspace.TypeHash, answerContains),
 }
 
 // HSTRLEN key field: the bytes of a field's value, 0 if there is none.
 var hstrlen = keyspace.Command{
-	Command: command.Command{
-		Name: "hstrlen", Arity: 3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key field",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "hash", "fast"},
-		Since:      "3.2.0", Group: "hash",
-		Summary:    "Answers the length in bytes of a single hash field.",
-		Complexity: "O(1)",
-	},
-	Run: aboutOne(keyspace.TypeHash, answerLength),
+	Name: "hstrlen", Arity: 3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key field",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "hash", "fast"},
+	Since:      "3.2.0", Group: "hash",
+	Summary:    "Answers the length in bytes of a single hash field.",
+	Complexity: "O(1)",
+	Run:        aboutOne(keyspace.TypeHash, answerLength),
 }
 
 func answerLength(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
@@ -371,15 +351,13 @@ func answerLength(tx *keyspace.Tx, m *meta, field []byte) (resp.Value, error) {
 
 // HLEN key: the number of fields of the hash at key, 0 if there is none.
 var hlen = keyspace.Command{
-	Command: command.Command{
-		Name: "hlen", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "hash", "fast"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Counts the fields of a hash.",
-		Complexity: "O(1)",
-	},
+	Name: "hlen", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "hash", "fast"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Counts the fields of a hash.",
+	Complexity: "O(1)",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return elementCount(tx, argv[1], keyspace.TypeHash)
 	},
@@ -388,47 +366,41 @@ var hlen = keyspace.Command{
 // HGETALL key: all fields of the hash at key with their values. A small hash has them in the order
 // in which they were added.
 var hgetall = keyspace.Command{
-	Command: command.Command{
-		Name: "hgetall", Arity: 2, Flags: command.ReadOnly,
-		Usage:      "key",
-		Tips:       []string{"nondeterministic_output_order"},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "slow"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Answers all fields of a hash with their values.",
-		Complexity: "O(N) for N fields. Recently removed fields add to the time.",
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], true, true) },
+	Name: "hgetall", Arity: 2, Flags: command.ReadOnly,
+	Usage:      "key",
+	Tips:       []string{"nondeterministic_output_order"},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "slow"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Answers all fields of a hash with their values.",
+	Complexity: "O(N) for N fields. Recently removed fields add to the time.",
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], true, true) },
 }
 
 // HKEYS key: all fields of the hash at key, in the order of HGETALL.
 var hkeys = keyspace.Command{
-	Command: command.Command{
-		Name: "hkeys", Arity: 2, Flags: command.ReadOnly,
-		Usage:      "key",
-		Tips:       []string{"nondeterministic_output_order"},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "slow"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Answers the names of all fields of a hash.",
-		Complexity: "O(N) for N fields.",
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], true, false) },
+	Name: "hkeys", Arity: 2, Flags: command.ReadOnly,
+	Usage:      "key",
+	Tips:       []string{"nondeterministic_output_order"},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "slow"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Answers the names of all fields of a hash.",
+	Complexity: "O(N) for N fields.",
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], true, false) },
 }
 
 // HVALS key: the values of all fields of the hash at key, in the order of HGETALL.
 var hvals = keyspace.Command{
-	Command: command.Command{
-		Name: "hvals", Arity: 2, Flags: command.ReadOnly,
-		Usage:      "key",
-		Tips:       []string{"nondeterministic_output_order"},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "slow"},
-		Since:      "2.0.0", Group: "hash",
-		Summary:    "Answers the values of all fields of a hash.",
-		Complexity: "O(N) for N fields.",
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], false, true) },
+	Name: "hvals", Arity: 2, Flags: command.ReadOnly,
+	Usage:      "key",
+	Tips:       []string{"nondeterministic_output_order"},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "slow"},
+	Since:      "2.0.0", Group: "hash",
+	Summary:    "Answers the values of all fields of a hash.",
+	Complexity: "O(N) for N fields.",
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return allFields(tx, argv[1], false, true) },
 }
 
 // allFields returns the names or the values of all fields, or a map of both.

@@ -23,18 +23,16 @@ var (
 // HPERSIST key FIELDS numfields field [field …]: changes nothing. It is a write all the same, because users' rules and
 // read-only scripts treat it as one in Redis.
 var hpersist = keyspace.Command{
-	Command: command.Command{
-		Name: "hpersist", Arity: -5, Flags: command.Write | command.Fast, Level: level.FieldsHaveNoExpiry,
-		Usage:      countedFieldsUsage,
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "hash", "fast"},
-		Since:      "7.4.0", Group: "hash",
-		Summary:    "Removes the deadline of fields of a hash, which is none for each.",
-		Complexity: "O(N) for N fields.",
-	},
-	CheckAt: checkCountedFields,
-	Work:    keyspace.ElementsWork,
-	Run:     runNoExpiry,
+	Name: "hpersist", Arity: -5, Flags: command.Write | command.Fast, Level: level.FieldsHaveNoExpiry,
+	Usage:      countedFieldsUsage,
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "hash", "fast"},
+	Since:      "7.4.0", Group: "hash",
+	Summary:    "Removes the deadline of fields of a hash, which is none for each.",
+	Complexity: "O(N) for N fields.",
+	CheckAt:    checkCountedFields,
+	Work:       keyspace.ElementsWork,
+	Run:        runNoExpiry,
 }
 
 const (
@@ -46,18 +44,16 @@ const (
 // askingExpiry returns a command that asks for the expiry of fields. measure names its answer in the summary.
 func askingExpiry(name, measure string, tips ...string) keyspace.Command {
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: -5, Flags: command.ReadOnly | command.Fast, Level: level.FieldsHaveNoExpiry,
-			Usage:      countedFieldsUsage,
-			Tips:       tips,
-			Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-			Categories: []string{"read", "hash", "fast"},
-			Since:      "7.4.0", Group: "hash",
-			Summary:    "Asks fields of a hash for their " + measure + ", which is none for each.",
-			Complexity: "O(N) for N fields.",
-		},
-		CheckAt: checkCountedFields,
-		Run:     runNoExpiry,
+		Name: name, Arity: -5, Flags: command.ReadOnly | command.Fast, Level: level.FieldsHaveNoExpiry,
+		Usage:      countedFieldsUsage,
+		Tips:       tips,
+		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "hash", "fast"},
+		Since:      "7.4.0", Group: "hash",
+		Summary:    "Asks fields of a hash for their " + measure + ", which is none for each.",
+		Complexity: "O(N) for N fields.",
+		CheckAt:    checkCountedFields,
+		Run:        runNoExpiry,
 	}
 }
 

@@ -14,17 +14,15 @@ import (
 // HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]: some fields of the hash at key with
 // their values, and the cursor to continue with, 0 at the end. A small hash is answered as a whole.
 var hscan = keyspace.Command{
-	Command: command.Command{
-		Name: "hscan", Arity: -3, Flags: command.ReadOnly,
-		Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int] [NOVALUES]",
-		Tips:       []string{"nondeterministic_output"},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "hash", "slow"},
-		Since:      "2.8.0", Group: "hash",
-		Summary:    "Walks over the fields of a hash in steps.",
-		Complexity: "O(1) for a step, O(N) for a whole walk over N fields.",
-		Check:      checkCursor,
-	},
+	Name: "hscan", Arity: -3, Flags: command.ReadOnly,
+	Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int] [NOVALUES]",
+	Tips:       []string{"nondeterministic_output"},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "hash", "slow"},
+	Since:      "2.8.0", Group: "hash",
+	Summary:    "Walks over the fields of a hash in steps.",
+	Complexity: "O(1) for a step, O(N) for a whole walk over N fields.",
+	Check:      checkCursor,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return scanElements(tx, argv, keyspace.TypeHash)
 	},
@@ -33,17 +31,15 @@ var hscan = keyspace.Command{
 // SSCAN key cursor [MATCH pattern] [COUNT count]: some members of the set at key, and the cursor to
 // continue with, 0 at the end. A small set is answered as a whole.
 var sscan = keyspace.Command{
-	Command: command.Command{
-		Name: "sscan", Arity: -3, Flags: command.ReadOnly, Level: level.Sets,
-		Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "set", "slow"},
-		Since:      "2.8.0", Group: "set",
-		Summary:    "Walks over the members of a set in steps.",
-		Complexity: "O(1) for a step, O(N) for a whole walk over N members.",
-		Tips:       []string{"nondeterministic_output"},
-		Check:      checkCursor,
-	},
+	Name: "sscan", Arity: -3, Flags: command.ReadOnly, Level: level.Sets,
+	Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "set", "slow"},
+	Since:      "2.8.0", Group: "set",
+	Summary:    "Walks over the members of a set in steps.",
+	Complexity: "O(1) for a step, O(N) for a whole walk over N members.",
+	Tips:       []string{"nondeterministic_output"},
+	Check:      checkCursor,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return scanElements(tx, argv, keyspace.TypeSet)
 	},
@@ -52,17 +48,15 @@ var sscan = keyspace.Command{
 // ZSCAN key cursor [MATCH pattern] [COUNT count]: some members of the sorted set at key with their
 // scores, and the cursor to continue with, 0 at the end. A small sorted set is answered as a whole.
 var zscan = keyspace.Command{
-	Command: command.Command{
-		Name: "zscan", Arity: -3, Flags: command.ReadOnly,
-		Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
-		Tips:       []string{"nondeterministic_output"},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "slow"},
-		Since:      "2.8.0", Group: "sorted-set",
-		Summary:    "Walks over the members of a sorted set in steps.",
-		Complexity: "O(1) for a step, O(N) for a whole walk over N members.",
-		Check:      checkCursor,
-	},
+	Name: "zscan", Arity: -3, Flags: command.ReadOnly,
+	Usage:      "key cursor:int [MATCH pattern:pattern] [COUNT count:int]",
+	Tips:       []string{"nondeterministic_output"},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "slow"},
+	Since:      "2.8.0", Group: "sorted-set",
+	Summary:    "Walks over the members of a sorted set in steps.",
+	Complexity: "O(1) for a step, O(N) for a whole walk over N members.",
+	Check:      checkCursor,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return scanElements(tx, argv, keyspace.TypeZSet)
 	},

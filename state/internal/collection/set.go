@@ -22,19 +22,17 @@ import (
 // SADD key member [member …]: adds members to the set at key, which is created if there is none. It answers
 // how many are new.
 var sadd = keyspace.Command{
-	Command: command.Command{
-		Name: "sadd", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Sets,
-		Usage:      "key member...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "set", "fast"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Adds members to a set, and answers how many are new.",
-		Complexity: "O(N) for N members.",
-		History:    []string{"2.4.0 Takes any number of members."},
-	},
-	CheckAt: checkSetMembers,
-	Work:    keyspace.ElementsWork,
-	Run:     runSAdd,
+	Name: "sadd", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Sets,
+	Usage:      "key member...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "set", "fast"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Adds members to a set, and answers how many are new.",
+	Complexity: "O(N) for N members.",
+	History:    []string{"2.4.0 Takes any number of members."},
+	CheckAt:    checkSetMembers,
+	Work:       keyspace.ElementsWork,
+	Run:        runSAdd,
 }
 
 func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -77,19 +75,17 @@ func runSAdd(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // SREM key member [member …]: removes members from the set at key, and answers how many there were. An
 // empty set is removed.
 var srem = keyspace.Command{
-	Command: command.Command{
-		Name: "srem", Arity: -3, Flags: command.Write | command.Fast, Level: level.Sets,
-		Usage:      "key member...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "set", "fast"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Removes members from a set, and answers how many were there.",
-		Complexity: "O(N) for N members.",
-		History:    []string{"2.4.0 Takes any number of members."},
-	},
-	CheckAt: checkSetMembers,
-	Work:    keyspace.ElementsWork,
-	Run:     runSRem,
+	Name: "srem", Arity: -3, Flags: command.Write | command.Fast, Level: level.Sets,
+	Usage:      "key member...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "set", "fast"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Removes members from a set, and answers how many were there.",
+	Complexity: "O(N) for N members.",
+	History:    []string{"2.4.0 Takes any number of members."},
+	CheckAt:    checkSetMembers,
+	Work:       keyspace.ElementsWork,
+	Run:        runSRem,
 }
 
 func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -104,15 +100,13 @@ func runSRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // SCARD key: the number of members of the set at key, 0 if there is none.
 var scard = keyspace.Command{
-	Command: command.Command{
-		Name: "scard", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "set", "fast"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Counts the members of a set.",
-		Complexity: "O(1)",
-	},
+	Name: "scard", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "set", "fast"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Counts the members of a set.",
+	Complexity: "O(1)",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return elementCount(tx, argv[1], keyspace.TypeSet)
 	},
@@ -120,16 +114,14 @@ var scard = keyspace.Command{
 
 // SISMEMBER key member: whether the set at key has a member.
 var sismember = keyspace.Command{
-	Command: command.Command{
-		Name: "sismember", Arity: 3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
-		Usage:      "key member",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "set", "fast"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Tells whether a set has a member.",
-		Complexity: "O(1)",
-	},
-	Run: aboutOne(keyspace.TypeSet, answerContains),
+	Name: "sismember", Arity: 3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
+	Usage:      "key member",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "set", "fast"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Tells whether a set has a member.",
+	Complexity: "O(1)",
+	Run:        aboutOne(keyspace.TypeSet, answerContains),
 }
 
 // answerContains answers 1 if the set or hash m has an element, and otherwise 0. m may be nil.
@@ -143,32 +135,28 @@ func answerContains(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error)
 
 // SMISMEMBER key member [member …]: the reply of SISMEMBER for each member.
 var smismember = keyspace.Command{
-	Command: command.Command{
-		Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
-		Usage:      "key member...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "set", "fast"},
-		Since:      "6.2.0", Group: "set",
-		Summary:    "Tells for each of several members whether a set has it.",
-		Complexity: "O(N) for N members.",
-	},
-	CheckAt: checkSetMembers,
-	Run:     aboutEach(keyspace.TypeSet, answerContains),
+	Name: "smismember", Arity: -3, Flags: command.ReadOnly | command.Fast, Level: level.Sets,
+	Usage:      "key member...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "set", "fast"},
+	Since:      "6.2.0", Group: "set",
+	Summary:    "Tells for each of several members whether a set has it.",
+	Complexity: "O(N) for N members.",
+	CheckAt:    checkSetMembers,
+	Run:        aboutEach(keyspace.TypeSet, answerContains),
 }
 
 // SMEMBERS key: all members of the set at key. A small set has them in Redis's order; see sortSet.
 var smembers = keyspace.Command{
-	Command: command.Command{
-		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Sets,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "set", "slow"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Lists every member of a set.",
-		Complexity: "O(N) for N members. Recently removed members add to the time.",
-		Tips:       []string{"nondeterministic_output_order"},
-	},
-	Run: runSMembers,
+	Name: "smembers", Arity: 2, Flags: command.ReadOnly, Level: level.Sets,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "set", "slow"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Lists every member of a set.",
+	Complexity: "O(N) for N members. Recently removed members add to the time.",
+	Tips:       []string{"nondeterministic_output_order"},
+	Run:        runSMembers,
 }
 
 func runSMembers(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {

@@ -75,15 +75,13 @@ func (p setPlan) reads() uint64 {
 // ofSets returns a command that combines the sets at its keys.
 func ofSets(name, summary, complexity string, plan func(sets []*meta) setPlan) keyspace.Command {
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: -2, Flags: command.ReadOnly, Level: level.SetAlgebra,
-			Usage:      "key...",
-			Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO access"},
-			Categories: []string{"read", "set", "slow"},
-			Since:      "1.0.0", Group: "set", Summary: summary, Complexity: complexity,
-			Tips:  []string{"nondeterministic_output_order"},
-			Check: checkSetKeys,
-		},
+		Name: name, Arity: -2, Flags: command.ReadOnly, Level: level.SetAlgebra,
+		Usage:      "key...",
+		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO access"},
+		Categories: []string{"read", "set", "slow"},
+		Since:      "1.0.0", Group: "set", Summary: summary, Complexity: complexity,
+		Tips:  []string{"nondeterministic_output_order"},
+		Check: checkSetKeys,
 		Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 			sets, refusal, err := lookupSets(tx, argv)
 			if err != nil || refusal != nil {

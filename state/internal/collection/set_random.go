@@ -14,20 +14,18 @@ import (
 
 // SPOP key [count]: removes a random member from the set at key, or so many, and answers them.
 var spop = keyspace.Command{
-	Command: command.Command{
-		Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Sets,
-		Usage:      "key [count:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "set", "fast"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Takes members out of a set by chance, and answers them.",
-		Complexity: "O(N) for N members that are removed. Members that were removed shortly before add to the time.",
-		History:    []string{"3.2.0 `count` is new."},
-		Tips:       []string{"nondeterministic_output"},
-		Check:      checkPopCount,
-	},
-	Work: keyspace.PopWork,
-	Run:  runSPop,
+	Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Sets,
+	Usage:      "key [count:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "set", "fast"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Takes members out of a set by chance, and answers them.",
+	Complexity: "O(N) for N members that are removed. Members that were removed shortly before add to the time.",
+	History:    []string{"3.2.0 `count` is new."},
+	Tips:       []string{"nondeterministic_output"},
+	Check:      checkPopCount,
+	Work:       keyspace.PopWork,
+	Run:        runSPop,
 }
 
 func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -78,20 +76,18 @@ func runSPop(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // SRANDMEMBER key [count]: a random member of the set at key, or up to count different ones. A negative count asks
 // for exactly so many, each chosen anew.
 var srandmember = keyspace.Command{
-	Command: command.Command{
-		Name: "srandmember", Arity: -2, Flags: command.ReadOnly, Level: level.Sets,
-		Usage:      "key [count:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "set", "slow"},
-		Since:      "1.0.0", Group: "set",
-		Summary:    "Answers random members of a set.",
-		Complexity: "O(N) for N members that are answered.",
-		History:    []string{"2.6.0 `count` is new."},
-		Tips:       []string{"nondeterministic_output"},
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseRandomCount(argv)
-			return refusal
-		},
+	Name: "srandmember", Arity: -2, Flags: command.ReadOnly, Level: level.Sets,
+	Usage:      "key [count:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "set", "slow"},
+	Since:      "1.0.0", Group: "set",
+	Summary:    "Answers random members of a set.",
+	Complexity: "O(N) for N members that are answered.",
+	History:    []string{"2.6.0 `count` is new."},
+	Tips:       []string{"nondeterministic_output"},
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseRandomCount(argv)
+		return refusal
 	},
 	Run: runSRandMember,
 }

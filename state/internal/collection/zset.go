@@ -17,20 +17,18 @@ import (
 // sorted set at key scores; the set is made if there is none. It answers how many members are new,
 // with CH how many were added or changed, and with INCR the new score of the one member.
 var zadd = keyspace.Command{
-	Command: command.Command{
-		Name: "zadd", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage: "key condition:[NX|XX] comparison:[GT|LT] [change=CH] [increment=INCR] score_member:(score:double member)...",
-		History: []string{
-			"2.4.0 Takes any number of elements.",
-			"3.0.2 The options `NX`, `XX`, `CH` and `INCR` came.",
-			"6.2.0 The options `GT` and `LT` came.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "sortedset", "fast"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Adds members with scores, or gives members that are there a new score.",
-		Complexity: "O(log N) for each member, with N members in the set.",
+	Name: "zadd", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage: "key condition:[NX|XX] comparison:[GT|LT] [change=CH] [increment=INCR] score_member:(score:double member)...",
+	History: []string{
+		"2.4.0 Takes any number of elements.",
+		"3.0.2 The options `NX`, `XX`, `CH` and `INCR` came.",
+		"6.2.0 The options `GT` and `LT` came.",
 	},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "sortedset", "fast"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Adds members with scores, or gives members that are there a new score.",
+	Complexity: "O(log N) for each member, with N members in the set.",
 	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
 		_, refusal := parseZAdd(featureLevel, argv, false)
 		return refusal
@@ -42,15 +40,13 @@ var zadd = keyspace.Command{
 // ZINCRBY key increment member: adds to the score of a member of the sorted set at key, which is 0
 // if there is none, and answers the sum.
 var zincrby = keyspace.Command{
-	Command: command.Command{
-		Name: "zincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key increment:int member",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "sortedset", "fast"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Adds a number to one member's score, and answers the sum.",
-		Complexity: "O(log N) with N members in the set.",
-	},
+	Name: "zincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key increment:int member",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "sortedset", "fast"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Adds a number to one member's score, and answers the sum.",
+	Complexity: "O(log N) with N members in the set.",
 	CheckAt: func(featureLevel uint8, argv [][]byte) *resp.Value {
 		_, refusal := parseZAdd(featureLevel, argv, true)
 		return refusal
@@ -218,15 +214,13 @@ func (r *zaddRun) change() error {
 
 // ZCARD key: the number of members of the sorted set at key, 0 if there is none.
 var zcard = keyspace.Command{
-	Command: command.Command{
-		Name: "zcard", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Counts the members of a sorted set.",
-		Complexity: "O(1)",
-	},
+	Name: "zcard", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Counts the members of a sorted set.",
+	Complexity: "O(1)",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return elementCount(tx, argv[1], keyspace.TypeZSet)
 	},
@@ -234,32 +228,28 @@ var zcard = keyspace.Command{
 
 // ZSCORE key member: the score of a member of the sorted set at key, null if there is none.
 var zscore = keyspace.Command{
-	Command: command.Command{
-		Name: "zscore", Arity: 3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key member",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Answers one member's score, or null.",
-		Complexity: "O(1)",
-	},
-	Run: aboutOne(keyspace.TypeZSet, answerScore),
+	Name: "zscore", Arity: 3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key member",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Answers one member's score, or null.",
+	Complexity: "O(1)",
+	Run:        aboutOne(keyspace.TypeZSet, answerScore),
 }
 
 // ZMSCORE key member [member …]: the scores of members of the sorted set at key, null for those that
 // are not there.
 var zmscore = keyspace.Command{
-	Command: command.Command{
-		Name: "zmscore", Arity: -3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key member...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "6.2.0", Group: "sorted-set",
-		Summary:    "Answers the scores of several members of a sorted set.",
-		Complexity: "O(N) for N members.",
-	},
-	CheckAt: checkNames,
-	Run:     runZMScore,
+	Name: "zmscore", Arity: -3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key member...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "6.2.0", Group: "sorted-set",
+	Summary:    "Answers the scores of several members of a sorted set.",
+	Complexity: "O(N) for N members.",
+	CheckAt:    checkNames,
+	Run:        runZMScore,
 }
 
 func answerScore(tx *keyspace.Tx, m *meta, member []byte) (resp.Value, error) {

@@ -13,18 +13,16 @@ import (
 
 // ZCOUNT key min max: the number of members of the sorted set at key with scores from min to max.
 var zcount = keyspace.Command{
-	Command: command.Command{
-		Name: "zcount", Arity: 4, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key min:double max:double",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "2.0.0", Group: "sorted-set",
-		Summary:    "Counts the members of a sorted set in a range of scores.",
-		Complexity: "O(M) for M members in the range. O(K) if the K members outside it are at most M/8 and at most 16,384. O(1) for a range that a script has counted lately.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseScoreRange(argv[2], argv[3])
-			return refusal
-		},
+	Name: "zcount", Arity: 4, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key min:double max:double",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "2.0.0", Group: "sorted-set",
+	Summary:    "Counts the members of a sorted set in a range of scores.",
+	Complexity: "O(M) for M members in the range. O(K) if the K members outside it are at most M/8 and at most 16,384. O(1) for a range that a script has counted lately.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseScoreRange(argv[2], argv[3])
+		return refusal
 	},
 	Run: runZCount,
 }

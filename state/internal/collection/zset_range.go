@@ -401,34 +401,30 @@ func endMember(tx *keyspace.Tx, m *meta, last bool) (e takenMember, refusal *res
 // ZRANK key member [WITHSCORE]: how many members of the sorted set at key come before a member, null
 // if it is not there. WITHSCORE adds its score.
 var zrank = keyspace.Command{
-	Command: command.Command{
-		Name: "zrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key member [WITHSCORE]",
-		History:    []string{"7.2.0 The option `WITHSCORE` came."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "2.0.0", Group: "sorted-set",
-		Summary:    "Answers the rank of a member of a sorted set.",
-		Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
-		Check:      checkRank,
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, false) },
+	Name: "zrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key member [WITHSCORE]",
+	History:    []string{"7.2.0 The option `WITHSCORE` came."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "2.0.0", Group: "sorted-set",
+	Summary:    "Answers the rank of a member of a sorted set.",
+	Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
+	Check:      checkRank,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, false) },
 }
 
 // ZREVRANK key member [WITHSCORE]: as ZRANK, and counts the members that come after it.
 var zrevrank = keyspace.Command{
-	Command: command.Command{
-		Name: "zrevrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key member [WITHSCORE]",
-		History:    []string{"7.2.0 The option `WITHSCORE` came."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "sortedset", "fast"},
-		Since:      "2.0.0", Group: "sorted-set",
-		Summary:    "Answers the rank of a member of a sorted set from the end.",
-		Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
-		Check:      checkRank,
-	},
-	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, true) },
+	Name: "zrevrank", Arity: -3, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key member [WITHSCORE]",
+	History:    []string{"7.2.0 The option `WITHSCORE` came."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "sortedset", "fast"},
+	Since:      "2.0.0", Group: "sorted-set",
+	Summary:    "Answers the rank of a member of a sorted set from the end.",
+	Complexity: "O(R) for R members between it and the nearer end. Recently removed members add to the time.",
+	Check:      checkRank,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return rankOf(tx, argv, true) },
 }
 
 func checkRank(argv [][]byte) *resp.Value {

@@ -14,19 +14,17 @@ import (
 // ZREM key member [member …]: removes members from the sorted set at key, and answers how many
 // there were. An empty sorted set is removed.
 var zrem = keyspace.Command{
-	Command: command.Command{
-		Name: "zrem", Arity: -3, Flags: command.Write | command.Fast,
-		Usage:      "key member...",
-		History:    []string{"2.4.0 Takes any number of members."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "sortedset", "fast"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Takes members out, and answers how many were there.",
-		Complexity: "O(M log N) for M members of N.",
-	},
-	CheckAt: checkNames,
-	Work:    keyspace.ElementsWork,
-	Run:     runZRem,
+	Name: "zrem", Arity: -3, Flags: command.Write | command.Fast,
+	Usage:      "key member...",
+	History:    []string{"2.4.0 Takes any number of members."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "sortedset", "fast"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Takes members out, and answers how many were there.",
+	Complexity: "O(M log N) for M members of N.",
+	CheckAt:    checkNames,
+	Work:       keyspace.ElementsWork,
+	Run:        runZRem,
 }
 
 func runZRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -42,34 +40,30 @@ func runZRem(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // ZPOPMIN key [count]: removes the member with the least score from the sorted set at key, or so
 // many, and answers them with their scores.
 var zpopmin = keyspace.Command{
-	Command: command.Command{
-		Name: "zpopmin", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key [count:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "sortedset", "fast"},
-		Since:      "5.0.0", Group: "sorted-set",
-		Summary:    "Removes and answers the members of a sorted set with the least scores.",
-		Complexity: "O(M log N) for M members of N.",
-		Check:      checkPopCount,
-	},
-	Work: keyspace.PopWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, false) },
+	Name: "zpopmin", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key [count:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "sortedset", "fast"},
+	Since:      "5.0.0", Group: "sorted-set",
+	Summary:    "Removes and answers the members of a sorted set with the least scores.",
+	Complexity: "O(M log N) for M members of N.",
+	Check:      checkPopCount,
+	Work:       keyspace.PopWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, false) },
 }
 
 // ZPOPMAX key [count]: as ZPOPMIN, of the greatest scores.
 var zpopmax = keyspace.Command{
-	Command: command.Command{
-		Name: "zpopmax", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key [count:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "sortedset", "fast"},
-		Since:      "5.0.0", Group: "sorted-set",
-		Summary:    "Removes and answers the members of a sorted set with the greatest scores.",
-		Complexity: "O(M log N) for M members of N.",
-		Check:      checkPopCount,
-	},
-	Work: keyspace.PopWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, true) },
+	Name: "zpopmax", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key [count:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "sortedset", "fast"},
+	Since:      "5.0.0", Group: "sorted-set",
+	Summary:    "Removes and answers the members of a sorted set with the greatest scores.",
+	Complexity: "O(M log N) for M members of N.",
+	Check:      checkPopCount,
+	Work:       keyspace.PopWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runZPop(tx, argv, true) },
 }
 
 func checkPopCount(argv [][]byte) *resp.Value {
@@ -197,19 +191,17 @@ var execRangeWork = keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 2*keyspace.M
 // max, and answers how many there were. All of them go at once, however many they are; otherwise the
 // budget of the EXEC bounds them, or keyspace.MaxElements below level 4. Outside MULTI, the router sends steps instead (see zremScores).
 var zremrangebyscore = keyspace.Command{
-	Command: command.Command{
-		Name: "zremrangebyscore", Arity: 4, Flags: command.Write,
-		Usage:      "key min:double max:double",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "sortedset", "slow"},
-		Since:      "1.2.0", Group: "sorted-set",
-		Summary:    "Removes the members of a sorted set in a range of scores.",
-		Complexity: "O(M log N) for M members of N; O(1) for all.",
-		Step:       &zremScores.Command,
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseScoreRange(argv[2], argv[3])
-			return refusal
-		},
+	Name: "zremrangebyscore", Arity: 4, Flags: command.Write,
+	Usage:      "key min:double max:double",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "sortedset", "slow"},
+	Since:      "1.2.0", Group: "sorted-set",
+	Summary:    "Removes the members of a sorted set in a range of scores.",
+	Complexity: "O(M log N) for M members of N; O(1) for all.",
+	Step:       &zremScores.Command,
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseScoreRange(argv[2], argv[3])
+		return refusal
 	},
 	Work: execRangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byScore(argv) },
@@ -217,19 +209,17 @@ var zremrangebyscore = keyspace.Command{
 
 // ZREMRANGEBYRANK key start stop: as ZREMRANGEBYSCORE, by ranks.
 var zremrangebyrank = keyspace.Command{
-	Command: command.Command{
-		Name: "zremrangebyrank", Arity: 4, Flags: command.Write,
-		Usage:      "key start:int stop:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "sortedset", "slow"},
-		Since:      "2.0.0", Group: "sorted-set",
-		Summary:    "Removes the members of a sorted set in a range of ranks.",
-		Complexity: "O(S + M log N) for M members of N, with S between them and the nearer end; O(1) for all.",
-		Step:       &zremRanks.Command,
-		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := parseRanks(argv[2], argv[3])
-			return refusal
-		},
+	Name: "zremrangebyrank", Arity: 4, Flags: command.Write,
+	Usage:      "key start:int stop:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "sortedset", "slow"},
+	Since:      "2.0.0", Group: "sorted-set",
+	Summary:    "Removes the members of a sorted set in a range of ranks.",
+	Complexity: "O(S + M log N) for M members of N, with S between them and the nearer end; O(1) for all.",
+	Step:       &zremRanks.Command,
+	Check: func(argv [][]byte) *resp.Value {
+		_, _, refusal := parseRanks(argv[2], argv[3])
+		return refusal
 	},
 	Work: execRangeWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return (&rangeRemoval{tx: tx}).byRank(argv) },
@@ -339,13 +329,11 @@ var zremRanks = zremStep("_zremranks", func(tx *keyspace.Tx, argv [][]byte) (res
 
 func zremStep(name string, run func(*keyspace.Tx, [][]byte) (resp.Value, error)) keyspace.Command {
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: 4, Flags: command.Write | command.Internal, Group: "sorted-set", Level: level.RangeRemovalSteps,
-			Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-			Summary: "Removes a part of a range of a sorted set, and answers the range that is left.",
-		},
-		Work: keyspace.RangeWork,
-		Run:  run,
+		Name: name, Arity: 4, Flags: command.Write | command.Internal, Group: "sorted-set", Level: level.RangeRemovalSteps,
+		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+		Summary: "Removes a part of a range of a sorted set, and answers the range that is left.",
+		Work:    keyspace.RangeWork,
+		Run:     run,
 	}
 }
 

@@ -12,17 +12,15 @@ import (
 
 // LSET key index element: replaces the element with an index.
 var lset = keyspace.Command{
-	Command: command.Command{
-		Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, Level: level.Lists,
-		Usage:      "key index:int element",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Replaces the element of a list that has an index.",
-		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
-	},
-	Work: searchWork,
-	Run:  runLSet,
+	Name: "lset", Arity: 4, Flags: command.Write | command.DenyOOM, Level: level.Lists,
+	Usage:      "key index:int element",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Replaces the element of a list that has an index.",
+	Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
+	Work:       searchWork,
+	Run:        runLSet,
 }
 
 var errIndex = resp.Err("ERR index out of range")
@@ -51,18 +49,16 @@ func runLSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // LREM key count element: removes the first count elements that equal element, and answers their number.
 // A negative count searches from the right end, and 0 removes all.
 var lrem = keyspace.Command{
-	Command: command.Command{
-		Name: "lrem", Arity: 4, Flags: command.Write, Level: level.Lists,
-		Usage:      "key count:int element",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Removes the elements of a list that equal a value.",
-		Complexity: "O(N) for N elements that are searched.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := parseSignedCount(argv[2])
-			return refusal
-		},
+	Name: "lrem", Arity: 4, Flags: command.Write, Level: level.Lists,
+	Usage:      "key count:int element",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Removes the elements of a list that equal a value.",
+	Complexity: "O(N) for N elements that are searched.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, _, refusal := parseSignedCount(argv[2])
+		return refusal
 	},
 	Work: searchWork,
 	Run:  runLRem,
@@ -155,18 +151,16 @@ func (l access) remove(r *removal) error {
 
 // LTRIM key start stop: removes all elements but those from one index to another.
 var ltrim = keyspace.Command{
-	Command: command.Command{
-		Name: "ltrim", Arity: 4, Flags: command.Write, Level: level.Lists,
-		Usage:      "key start:int stop:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Keeps only the elements of a list from one index to another.",
-		Complexity: "O(N) for N removed elements up to 10,000, and O(1) for more, after both indexes are found as by LINDEX.",
-		Check:      checkIndexRange,
-	},
-	Work: searchWork,
-	Run:  runLTrim,
+	Name: "ltrim", Arity: 4, Flags: command.Write, Level: level.Lists,
+	Usage:      "key start:int stop:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Keeps only the elements of a list from one index to another.",
+	Complexity: "O(N) for N removed elements up to 10,000, and O(1) for more, after both indexes are found as by LINDEX.",
+	Check:      checkIndexRange,
+	Work:       searchWork,
+	Run:        runLTrim,
 }
 
 func runLTrim(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {

@@ -16,70 +16,62 @@ import (
 // LPUSH key element [element …]: adds the elements, one after another, at the left end of the list at key,
 // which is made if there is none. It answers the new length.
 var lpush = keyspace.Command{
-	Command: command.Command{
-		Name: "lpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
-		Usage:      "key element...",
-		History:    []string{"2.4.0 Takes any number of elements."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Adds elements at the left end of a list, which is made if there is none.",
-		Complexity: "O(N) for N elements.",
-		Check:      checkPush,
-	},
-	Work: keyspace.ElementsWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPush(tx, argv, Left) },
+	Name: "lpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
+	Usage:      "key element...",
+	History:    []string{"2.4.0 Takes any number of elements."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Adds elements at the left end of a list, which is made if there is none.",
+	Complexity: "O(N) for N elements.",
+	Check:      checkPush,
+	Work:       keyspace.ElementsWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPush(tx, argv, Left) },
 }
 
 // RPUSH key element [element …]: as LPUSH, at the right end.
 var rpush = keyspace.Command{
-	Command: command.Command{
-		Name: "rpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
-		Usage:      "key element...",
-		History:    []string{"2.4.0 Takes any number of elements."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Adds elements at the right end of a list, which is made if there is none.",
-		Complexity: "O(N) for N elements.",
-		Check:      checkPush,
-	},
-	Work: keyspace.ElementsWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPush(tx, argv, Right) },
+	Name: "rpush", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
+	Usage:      "key element...",
+	History:    []string{"2.4.0 Takes any number of elements."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Adds elements at the right end of a list, which is made if there is none.",
+	Complexity: "O(N) for N elements.",
+	Check:      checkPush,
+	Work:       keyspace.ElementsWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPush(tx, argv, Right) },
 }
 
 // LPUSHX key element [element …]: as LPUSH, but answers 0 if there is no list.
 var lpushx = keyspace.Command{
-	Command: command.Command{
-		Name: "lpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
-		Usage:      "key element...",
-		History:    []string{"4.0.0 Takes any number of elements."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "2.2.0", Group: "list",
-		Summary:    "Adds elements at the left end of a list that exists.",
-		Complexity: "O(N) for N elements.",
-		Check:      checkPush,
-	},
-	Work: keyspace.ElementsWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPushX(tx, argv, Left) },
+	Name: "lpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
+	Usage:      "key element...",
+	History:    []string{"4.0.0 Takes any number of elements."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "2.2.0", Group: "list",
+	Summary:    "Adds elements at the left end of a list that exists.",
+	Complexity: "O(N) for N elements.",
+	Check:      checkPush,
+	Work:       keyspace.ElementsWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPushX(tx, argv, Left) },
 }
 
 // RPUSHX key element [element …]: as LPUSHX, at the right end.
 var rpushx = keyspace.Command{
-	Command: command.Command{
-		Name: "rpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
-		Usage:      "key element...",
-		History:    []string{"4.0.0 Takes any number of elements."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "2.2.0", Group: "list",
-		Summary:    "Adds elements at the right end of a list that exists.",
-		Complexity: "O(N) for N elements.",
-		Check:      checkPush,
-	},
-	Work: keyspace.ElementsWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPushX(tx, argv, Right) },
+	Name: "rpushx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.Lists,
+	Usage:      "key element...",
+	History:    []string{"4.0.0 Takes any number of elements."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "2.2.0", Group: "list",
+	Summary:    "Adds elements at the right end of a list that exists.",
+	Complexity: "O(N) for N elements.",
+	Check:      checkPush,
+	Work:       keyspace.ElementsWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPushX(tx, argv, Right) },
 }
 
 // maxNewElements bounds the elements that one push or RESTORE adds to a list.
@@ -160,36 +152,32 @@ func (l access) push(end End, elements ...[]byte) error {
 
 // LPOP key [count]: removes the element at the left end of the list at key, or so many, and answers them.
 var lpop = keyspace.Command{
-	Command: command.Command{
-		Name: "lpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
-		Usage:      "key [count:int]",
-		History:    []string{"6.2.0 `count` is new."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Removes and answers elements at the left end of a list.",
-		Complexity: "O(N) for N elements that are removed.",
-		Check:      checkPop,
-	},
-	Work: popManyWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Left) },
+	Name: "lpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
+	Usage:      "key [count:int]",
+	History:    []string{"6.2.0 `count` is new."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Removes and answers elements at the left end of a list.",
+	Complexity: "O(N) for N elements that are removed.",
+	Check:      checkPop,
+	Work:       popManyWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Left) },
 }
 
 // RPOP key [count]: as LPOP, at the right end.
 var rpop = keyspace.Command{
-	Command: command.Command{
-		Name: "rpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
-		Usage:      "key [count:int]",
-		History:    []string{"6.2.0 `count` is new."},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "list", "fast"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Removes and answers elements at the right end of a list.",
-		Complexity: "O(N) for N elements that are removed.",
-		Check:      checkPop,
-	},
-	Work: popManyWork,
-	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Right) },
+	Name: "rpop", Arity: -2, Flags: command.Write | command.Fast, Level: level.Lists,
+	Usage:      "key [count:int]",
+	History:    []string{"6.2.0 `count` is new."},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "list", "fast"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Removes and answers elements at the right end of a list.",
+	Complexity: "O(N) for N elements that are removed.",
+	Check:      checkPop,
+	Work:       popManyWork,
+	Run:        func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runPop(tx, argv, Right) },
 }
 
 func checkPop(argv [][]byte) *resp.Value {
@@ -280,18 +268,16 @@ func (l access) cutAfter(end End, e *element) {
 // LMOVE source destination LEFT|RIGHT LEFT|RIGHT: moves the element at an end of one list to an end of
 // another, or of the same, and answers it.
 var lmove = keyspace.Command{
-	Command: command.Command{
-		Name: "lmove", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
-		Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT)",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "6.2.0", Group: "list",
-		Summary:    "Moves an element from an end of one list to an end of another.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := parseMove(argv)
-			return refusal
-		},
+	Name: "lmove", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
+	Usage:      "source:key destination:key wherefrom:(LEFT|RIGHT) whereto:(LEFT|RIGHT)",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "6.2.0", Group: "list",
+	Summary:    "Moves an element from an end of one list to an end of another.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, _, refusal := parseMove(argv)
+		return refusal
 	},
 	Work: moveWork,
 	Run:  runLMove,
@@ -299,17 +285,15 @@ var lmove = keyspace.Command{
 
 // RPOPLPUSH source destination: LMOVE with RIGHT LEFT.
 var rpoplpush = keyspace.Command{
-	Command: command.Command{
-		Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM, Level: level.Lists,
-		Usage:      "source:key destination:key",
-		Deprecated: "6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "1.2.0", Group: "list",
-		Summary:    "Moves an element from the right end of one list to the left end of another.",
-		Complexity: "O(1)",
-	},
-	Work: moveWork,
+	Name: "rpoplpush", Arity: 3, Flags: command.Write | command.DenyOOM, Level: level.Lists,
+	Usage:      "source:key destination:key",
+	Deprecated: "6.2.0 `LMOVE` with the `RIGHT` and `LEFT` arguments",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW insert"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "1.2.0", Group: "list",
+	Summary:    "Moves an element from the right end of one list to the left end of another.",
+	Complexity: "O(1)",
+	Work:       moveWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		return Move(tx, argv[1], argv[2], Right, Left)
 	},

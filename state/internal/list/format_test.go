@@ -11,7 +11,7 @@ import (
 )
 
 func TestMetaBytes(t *testing.T) {
-	m := &meta{Key: keyspace.Key{Length: 3}, ends: [2]int64{-2, 5}, outer: [2]int64{1, 0}, gapped: [2]int64{-1, 5}}
+	m := &meta{Length: 3, ends: [2]int64{-2, 5}, outer: [2]int64{1, 0}, gapped: [2]int64{-1, 5}}
 	m.Name, m.Type, m.Modified, m.Number, m.Value = []byte("s"), Type.Number, 77, 70, m
 	m.Prefix = keyspace.ValuePrefix(kv.Slot(m.Name), m.Number)
 	decode := func(b []byte) (*keyspace.Key, error) { return keyspace.Types{&Type}.DecodeKey(m.Name, b) }

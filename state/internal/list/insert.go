@@ -12,18 +12,16 @@ import (
 // LINSERT key BEFORE|AFTER pivot element: inserts element beside the first one that equals pivot. It answers
 // the new length, or -1 if there is no pivot.
 var linsert = keyspace.Command{
-	Command: command.Command{
-		Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
-		Usage:      "key where:(BEFORE|AFTER) pivot element",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "list", "slow"},
-		Since:      "2.2.0", Group: "list",
-		Summary:    "Inserts an element into a list, before or after another.",
-		Complexity: "O(N) for N elements up to the pivot.",
-		Check:      checkLInsert,
-	},
-	Work: searchWork,
-	Run:  runLInsert,
+	Name: "linsert", Arity: 5, Flags: command.Write | command.DenyOOM, Level: level.Lists,
+	Usage:      "key where:(BEFORE|AFTER) pivot element",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "list", "slow"},
+	Since:      "2.2.0", Group: "list",
+	Summary:    "Inserts an element into a list, before or after another.",
+	Complexity: "O(N) for N elements up to the pivot.",
+	Check:      checkLInsert,
+	Work:       searchWork,
+	Run:        runLInsert,
 }
 
 func runLInsert(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {

@@ -12,16 +12,14 @@ import (
 
 // LLEN key: the number of elements of the list at key, 0 where there is none.
 var llen = keyspace.Command{
-	Command: command.Command{
-		Name: "llen", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Lists,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "list", "fast"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Counts the elements of a list.",
-		Complexity: "O(1)",
-	},
-	Run: runLLen,
+	Name: "llen", Arity: 2, Flags: command.ReadOnly | command.Fast, Level: level.Lists,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "list", "fast"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Counts the elements of a list.",
+	Complexity: "O(1)",
+	Run:        runLLen,
 }
 
 func runLLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -30,16 +28,14 @@ func runLLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // LINDEX key index: the element with an index, or null. A negative index counts from the right end.
 var lindex = keyspace.Command{
-	Command: command.Command{
-		Name: "lindex", Arity: 3, Flags: command.ReadOnly, Level: level.Lists,
-		Usage:      "key index:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "list", "slow"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Answers the element of a list that has an index.",
-		Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
-	},
-	Run: runLIndex,
+	Name: "lindex", Arity: 3, Flags: command.ReadOnly, Level: level.Lists,
+	Usage:      "key index:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "list", "slow"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Answers the element of a list that has an index.",
+	Complexity: "O(1), or O(N) if LREM has left gaps on both sides of the element.",
+	Run:        runLIndex,
 }
 
 func runLIndex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -58,17 +54,15 @@ func runLIndex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // LRANGE key start stop: the elements from one index to another, both included.
 var lrange = keyspace.Command{
-	Command: command.Command{
-		Name: "lrange", Arity: 4, Flags: command.ReadOnly, Level: level.Lists,
-		Usage:      "key start:int stop:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "list", "slow"},
-		Since:      "1.0.0", Group: "list",
-		Summary:    "Answers the elements of a list from one index to another.",
-		Complexity: "O(N) for N elements, after the start is found as by LINDEX.",
-		Check:      checkIndexRange,
-	},
-	Run: runLRange,
+	Name: "lrange", Arity: 4, Flags: command.ReadOnly, Level: level.Lists,
+	Usage:      "key start:int stop:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "list", "slow"},
+	Since:      "1.0.0", Group: "list",
+	Summary:    "Answers the elements of a list from one index to another.",
+	Complexity: "O(N) for N elements, after the start is found as by LINDEX.",
+	Check:      checkIndexRange,
+	Run:        runLRange,
 }
 
 func runLRange(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -128,18 +122,16 @@ func (r indexRange) within(length int64) (first, count int64) {
 // element, or null. RANK begins with a later match, from the right end if it is negative. COUNT asks for an array of so
 // many indexes, and MAXLEN bounds the elements that are compared. For both, 0 means all.
 var lpos = keyspace.Command{
-	Command: command.Command{
-		Name: "lpos", Arity: -3, Flags: command.ReadOnly, Level: level.Lists,
-		Usage:      "key element [RANK rank:int] [COUNT num-matches:int] [MAXLEN len:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "list", "slow"},
-		Since:      "6.0.6", Group: "list",
-		Summary:    "Answers the indexes of the elements of a list that equal a value.",
-		Complexity: "O(N) for N elements that are searched.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseLPos(argv)
-			return refusal
-		},
+	Name: "lpos", Arity: -3, Flags: command.ReadOnly, Level: level.Lists,
+	Usage:      "key element [RANK rank:int] [COUNT num-matches:int] [MAXLEN len:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "list", "slow"},
+	Since:      "6.0.6", Group: "list",
+	Summary:    "Answers the indexes of the elements of a list that equal a value.",
+	Complexity: "O(N) for N elements that are searched.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseLPos(argv)
+		return refusal
 	},
 	Run: runLPos,
 }

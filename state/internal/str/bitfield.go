@@ -14,19 +14,17 @@ import (
 // BITFIELD key [GET type offset | SET type offset value | INCRBY type offset n | OVERFLOW rule …]: reads and changes
 // integers of up to 64 bits within the string at key. Bit 0 is the highest bit of the first byte. The string grows with zeros.
 var bitfield = keyspace.Command{
-	Command: command.Command{
-		Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.BitFields,
-		Usage: "key operation:[GET get-block:(encoding offset:int) | write:([OVERFLOW overflow-block:(WRAP|SAT|FAIL)] " +
-			"write-operation:(SET set-block:(encoding offset:int value:int) | INCRBY incrby-block:(encoding offset:int increment:int)))]...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
-		Categories: []string{"write", "bitmap", "slow"},
-		Since:      "3.2.0", Group: "bitmap",
-		Summary:    "Reads and changes integers at positions of bits in a string.",
-		Complexity: "O(N) for a string of N bytes, which is read and written as a whole.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseBitfield(argv, false)
-			return refusal
-		},
+	Name: "bitfield", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.BitFields,
+	Usage: "key operation:[GET get-block:(encoding offset:int) | write:([OVERFLOW overflow-block:(WRAP|SAT|FAIL)] " +
+		"write-operation:(SET set-block:(encoding offset:int value:int) | INCRBY incrby-block:(encoding offset:int increment:int)))]...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
+	Categories: []string{"write", "bitmap", "slow"},
+	Since:      "3.2.0", Group: "bitmap",
+	Summary:    "Reads and changes integers at positions of bits in a string.",
+	Complexity: "O(N) for a string of N bytes, which is read and written as a whole.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseBitfield(argv, false)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runBitOps(tx, argv, false) },
@@ -34,18 +32,16 @@ var bitfield = keyspace.Command{
 
 // BITFIELD_RO key [GET type offset …]: BITFIELD without changes.
 var bitfieldRO = keyspace.Command{
-	Command: command.Command{
-		Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, Level: level.BitFields,
-		Usage:      "key [GET get-block:(encoding offset:int)]...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "bitmap", "fast"},
-		Since:      "6.0.0", Group: "bitmap",
-		Summary:    "Reads integers at positions of bits in a string.",
-		Complexity: "O(N) for a string of N bytes, which is read as a whole.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseBitfield(argv, true)
-			return refusal
-		},
+	Name: "bitfield_ro", Arity: -2, Flags: command.ReadOnly | command.Fast, Level: level.BitFields,
+	Usage:      "key [GET get-block:(encoding offset:int)]...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "bitmap", "fast"},
+	Since:      "6.0.0", Group: "bitmap",
+	Summary:    "Reads integers at positions of bits in a string.",
+	Complexity: "O(N) for a string of N bytes, which is read as a whole.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseBitfield(argv, true)
+		return refusal
 	},
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) { return runBitOps(tx, argv, true) },
 }

@@ -16,19 +16,17 @@ import (
 // condition holds for the string there, and answers how many keys it deleted. So the owner of
 // a lock can release it, but only as long as the lock has the owner's value.
 var delex = keyspace.Command{
-	Command: command.Command{
-		Name: "delex", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key condition:[IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest:int | IFDNE ifdne-digest:int]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete variable_flags"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "8.4.0", Group: "string",
-		Summary:    "Deletes a key if its string has, or has not, a certain value or digest.",
-		Complexity: "O(N) for a string of N bytes.",
-		Check:      checkDelex,
-	},
-	Work:     keyspace.ValueWork,
-	Destroys: func(argv [][]byte, _ int) bool { return len(argv) == 2 }, // a condition needs a string
-	Run:      runDelex,
+	Name: "delex", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key condition:[IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest:int | IFDNE ifdne-digest:int]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete variable_flags"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "8.4.0", Group: "string",
+	Summary:    "Deletes a key if its string has, or has not, a certain value or digest.",
+	Complexity: "O(N) for a string of N bytes.",
+	Check:      checkDelex,
+	Work:       keyspace.ValueWork,
+	Destroys:   func(argv [][]byte, _ int) bool { return len(argv) == 2 }, // a condition needs a string
+	Run:        runDelex,
 }
 
 var (
@@ -79,15 +77,13 @@ func runDelex(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // DIGEST key: answers the digest of a string, which SET and DELEX compare with IFDEQ and
 // IFDNE. A client can so change a large string under a condition without sending it back.
 var digest = keyspace.Command{
-	Command: command.Command{
-		Name: "digest", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "fast"},
-		Since:      "8.4.0", Group: "string",
-		Summary:    "Answers the XXH3 digest of a string, in hexadecimal.",
-		Complexity: "O(N) for a string of N bytes.",
-	},
+	Name: "digest", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "fast"},
+	Since:      "8.4.0", Group: "string",
+	Summary:    "Answers the XXH3 digest of a string, in hexadecimal.",
+	Complexity: "O(N) for a string of N bytes.",
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		v, k, refusal, err := lookup(tx, argv[1])
 		if err != nil || refusal != nil {

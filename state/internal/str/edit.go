@@ -14,17 +14,15 @@ import (
 // APPEND key value: adds value to the end of the string at key, or creates the string, and
 // answers its new length. The whole string is written again.
 var appendCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "append", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key value",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "2.0.0", Group: "string",
-		Summary:    "Adds bytes to the end of a string, which is empty before the first call.",
-		Complexity: "O(N) for a result of N bytes, which is written as a whole.",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runAppend,
+	Name: "append", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key value",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "2.0.0", Group: "string",
+	Summary:    "Adds bytes to the end of a string, which is empty before the first call.",
+	Complexity: "O(N) for a result of N bytes, which is written as a whole.",
+	Work:       keyspace.ValueWork,
+	Run:        runAppend,
 }
 
 func runAppend(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -43,18 +41,16 @@ func runAppend(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // SETRANGE key offset value: writes value over the bytes of a string from offset on, and
 // answers the new length. Bytes that are missing before offset become zero.
 var setrange = keyspace.Command{
-	Command: command.Command{
-		Name: "setrange", Arity: 4, Flags: command.Write | command.DenyOOM,
-		Usage:      "key offset:int value",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "string", "slow"},
-		Since:      "2.2.0", Group: "string",
-		Summary:    "Puts bytes into a string from a position on, and fills any gap with zero bytes.",
-		Complexity: "O(N) for a result of N bytes, which is written as a whole.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseOffset(argv)
-			return refusal
-		},
+	Name: "setrange", Arity: 4, Flags: command.Write | command.DenyOOM,
+	Usage:      "key offset:int value",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "string", "slow"},
+	Since:      "2.2.0", Group: "string",
+	Summary:    "Puts bytes into a string from a position on, and fills any gap with zero bytes.",
+	Complexity: "O(N) for a result of N bytes, which is written as a whole.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseOffset(argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  runSetRange,
@@ -170,17 +166,15 @@ func addTo(tx *keyspace.Tx, key []byte, n int64) (resp.Value, error) {
 // INCRBYFLOAT key n: adds n to the decimal number that a string holds, 0 if there is none,
 // and answers the sum as text. The numbers are those of HINCRBYFLOAT.
 var incrbyfloat = keyspace.Command{
-	Command: command.Command{
-		Name: "incrbyfloat", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key increment:double",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "2.6.0", Group: "string",
-		Summary:    "Adds to the decimal number that a string holds.",
-		Complexity: "O(1)",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runIncrByFloat,
+	Name: "incrbyfloat", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key increment:double",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "2.6.0", Group: "string",
+	Summary:    "Adds to the decimal number that a string holds.",
+	Complexity: "O(1)",
+	Work:       keyspace.ValueWork,
+	Run:        runIncrByFloat,
 }
 
 // runIncrByFloat looks at the string before it reads the increment, as Redis does.

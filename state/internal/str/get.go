@@ -10,16 +10,14 @@ import (
 
 // GET key: answers the string at key, or null when there is none.
 var get = keyspace.Command{
-	Command: command.Command{
-		Name: "get", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "fast"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Reads a string.",
-		Complexity: "O(1)",
-	},
-	Run: runGet,
+	Name: "get", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "fast"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Reads a string.",
+	Complexity: "O(1)",
+	Run:        runGet,
 }
 
 func runGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -32,17 +30,15 @@ func runGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // GETDEL key: answers the string at key as GET does, and deletes it.
 var getdel = keyspace.Command{
-	Command: command.Command{
-		Name: "getdel", Arity: 2, Flags: command.Write | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "6.2.0", Group: "string",
-		Summary:    "Reads a string and removes it.",
-		Complexity: "O(1)",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runGetDel,
+	Name: "getdel", Arity: 2, Flags: command.Write | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access delete"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "6.2.0", Group: "string",
+	Summary:    "Reads a string and removes it.",
+	Complexity: "O(1)",
+	Work:       keyspace.ValueWork,
+	Run:        runGetDel,
 }
 
 func runGetDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -59,18 +55,16 @@ func runGetDel(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // GETEX key [EX s | PX ms | EXAT unix-s | PXAT unix-ms | PERSIST]: answers the string at key
 // as GET does, and sets or removes its deadline.
 var getex = keyspace.Command{
-	Command: command.Command{
-		Name: "getex", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | PERSIST]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "6.2.0", Group: "string",
-		Summary:    "Reads a string and sets or removes its deadline.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseGetEx(argv)
-			return refusal
-		},
+	Name: "getex", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | PERSIST]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "6.2.0", Group: "string",
+	Summary:    "Reads a string and sets or removes its deadline.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseGetEx(argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  runGetEx,
@@ -120,16 +114,14 @@ func runGetEx(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // MGET key [key …]: answers the string at each key, or null for a key without a string.
 var mget = keyspace.Command{
-	Command: command.Command{
-		Name: "mget", Arity: -2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "fast"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Reads several strings; the answer has a null for a key without a string.",
-		Complexity: "O(K) for K keys.",
-	},
-	Run: runMGet,
+	Name: "mget", Arity: -2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "fast"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Reads several strings; the answer has a null for a key without a string.",
+	Complexity: "O(K) for K keys.",
+	Run:        runMGet,
 }
 
 // maxMGetBytes bounds the total size of the values that one MGET reads from a shard.
@@ -163,16 +155,14 @@ func runMGet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // STRLEN key: answers the length of the string at key in bytes, or 0 when there is none.
 var strlen = keyspace.Command{
-	Command: command.Command{
-		Name: "strlen", Arity: 2, Flags: command.ReadOnly | command.Fast,
-		Usage:      "key",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "string", "fast"},
-		Since:      "2.2.0", Group: "string",
-		Summary:    "Counts the bytes of a string.",
-		Complexity: "O(1)",
-	},
-	Run: runStrLen,
+	Name: "strlen", Arity: 2, Flags: command.ReadOnly | command.Fast,
+	Usage:      "key",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "string", "fast"},
+	Since:      "2.2.0", Group: "string",
+	Summary:    "Counts the bytes of a string.",
+	Complexity: "O(1)",
+	Run:        runStrLen,
 }
 
 func runStrLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -189,33 +179,29 @@ func runStrLen(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 // GETRANGE key start end: answers the bytes of a string from start to end, both included. A
 // negative place counts from the end of the string: -1 is the last byte.
 var getrange = keyspace.Command{
-	Command: command.Command{
-		Name: "getrange", Arity: 4, Flags: command.ReadOnly,
-		Usage:      "key start:int end:int",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "slow"},
-		Since:      "2.4.0", Group: "string",
-		Summary:    "Reads a part of a string, by the places of its first and its last byte.",
-		Complexity: "O(N) for a string of N bytes, which is read as a whole.",
-		Check:      checkGetRange,
-	},
-	Run: runGetRange,
+	Name: "getrange", Arity: 4, Flags: command.ReadOnly,
+	Usage:      "key start:int end:int",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "slow"},
+	Since:      "2.4.0", Group: "string",
+	Summary:    "Reads a part of a string, by the places of its first and its last byte.",
+	Complexity: "O(N) for a string of N bytes, which is read as a whole.",
+	Check:      checkGetRange,
+	Run:        runGetRange,
 }
 
 // SUBSTR key start end: the old name of GETRANGE.
 var substr = keyspace.Command{
-	Command: command.Command{
-		Name: "substr", Arity: 4, Flags: command.ReadOnly,
-		Usage:      "key start:int end:int",
-		Deprecated: "2.0.0 `GETRANGE`",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "slow"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Reads a part of a string; an old name of GETRANGE.",
-		Complexity: "O(N) for a string of N bytes, which is read as a whole.",
-		Check:      checkGetRange,
-	},
-	Run: runGetRange,
+	Name: "substr", Arity: 4, Flags: command.ReadOnly,
+	Usage:      "key start:int end:int",
+	Deprecated: "2.0.0 `GETRANGE`",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "slow"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Reads a part of a string; an old name of GETRANGE.",
+	Complexity: "O(N) for a string of N bytes, which is read as a whole.",
+	Check:      checkGetRange,
+	Run:        runGetRange,
 }
 
 func checkGetRange(argv [][]byte) *resp.Value {

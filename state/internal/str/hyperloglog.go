@@ -13,50 +13,44 @@ import (
 
 // PFADD key [element …]: adds elements to the HyperLogLog in the string at key. It answers 1 if it has created or changed the string.
 var pfadd = keyspace.Command{
-	Command: command.Command{
-		Name: "pfadd", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.HyperLogLog,
-		Usage:      "key [element...]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
-		Categories: []string{"write", "hyperloglog", "fast"},
-		Since:      "2.8.9", Group: "hyperloglog",
-		Summary:    "Notes elements in a string that estimates how many different ones it has seen.",
-		Complexity: "O(N) for N elements. The string of up to 12 KiB is written as a whole if it changes.",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runPFAdd,
+	Name: "pfadd", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, Level: level.HyperLogLog,
+	Usage:      "key [element...]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW insert"},
+	Categories: []string{"write", "hyperloglog", "fast"},
+	Since:      "2.8.9", Group: "hyperloglog",
+	Summary:    "Notes elements in a string that estimates how many different ones it has seen.",
+	Complexity: "O(N) for N elements. The string of up to 12 KiB is written as a whole if it changes.",
+	Work:       keyspace.ValueWork,
+	Run:        runPFAdd,
 }
 
 // PFCOUNT key [key …]: the estimated number of elements in the union of HyperLogLogs. With one key, it also stores that number
 // in the string, where GET shows it. That makes it a write to the shard, although clients know it as a read.
 var pfcount = keyspace.Command{
-	Command: command.Command{
-		Name: "pfcount", Arity: -2, Flags: command.Write | command.ReadOnly, Level: level.HyperLogLog,
-		Usage:      "key...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RW access"},
-		Categories: []string{"read", "hyperloglog", "slow"},
-		Since:      "2.8.9", Group: "hyperloglog",
-		Summary:    "Estimates how many different elements some HyperLogLogs have seen together.",
-		Complexity: "O(N) for N keys.",
-		Check:      checkSketchKeys,
-	},
-	Work: unionWork,
-	Run:  runPFCount,
+	Name: "pfcount", Arity: -2, Flags: command.Write | command.ReadOnly, Level: level.HyperLogLog,
+	Usage:      "key...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RW access"},
+	Categories: []string{"read", "hyperloglog", "slow"},
+	Since:      "2.8.9", Group: "hyperloglog",
+	Summary:    "Estimates how many different elements some HyperLogLogs have seen together.",
+	Complexity: "O(N) for N keys.",
+	Check:      checkSketchKeys,
+	Work:       unionWork,
+	Run:        runPFCount,
 }
 
 // PFMERGE destkey [sourcekey …]: adds the elements of the sources to the HyperLogLog at destkey, which keeps its deadline.
 var pfmerge = keyspace.Command{
-	Command: command.Command{
-		Name: "pfmerge", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.HyperLogLog,
-		Usage:      "destkey:key [sourcekey:key...]",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RW access insert; RO access"},
-		Categories: []string{"write", "hyperloglog", "slow"},
-		Since:      "2.8.9", Group: "hyperloglog",
-		Summary:    "Adds to one HyperLogLog all that some others have seen.",
-		Complexity: "O(N) for N keys.",
-		Check:      checkSketchKeys,
-	},
-	Work: unionWork,
-	Run:  runPFMerge,
+	Name: "pfmerge", Arity: -2, Flags: command.Write | command.DenyOOM, Level: level.HyperLogLog,
+	Usage:      "destkey:key [sourcekey:key...]",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RW access insert; RO access"},
+	Categories: []string{"write", "hyperloglog", "slow"},
+	Since:      "2.8.9", Group: "hyperloglog",
+	Summary:    "Adds to one HyperLogLog all that some others have seen.",
+	Complexity: "O(N) for N keys.",
+	Check:      checkSketchKeys,
+	Work:       unionWork,
+	Run:        runPFMerge,
 }
 
 var (

@@ -9,16 +9,14 @@ import (
 // LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]: answers the longest common
 // subsequence of two strings; with LEN its length, with IDX the places of its runs.
 var lcs = keyspace.Command{
-	Command: command.Command{
-		Name: "lcs", Arity: -3, Flags: command.ReadOnly,
-		Usage:      "key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:int] [WITHMATCHLEN]",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "string", "slow"},
-		Since:      "7.0.0", Group: "string",
-		Summary:    "Finds the longest sequence of bytes that two strings have in common, gaps allowed.",
-		Complexity: "O(N*M) for strings of N and M bytes.",
-	},
-	Run: runLCS,
+	Name: "lcs", Arity: -3, Flags: command.ReadOnly,
+	Usage:      "key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:int] [WITHMATCHLEN]",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "string", "slow"},
+	Since:      "7.0.0", Group: "string",
+	Summary:    "Finds the longest sequence of bytes that two strings have in common, gaps allowed.",
+	Complexity: "O(N*M) for strings of N and M bytes.",
+	Run:        runLCS,
 }
 
 // maxLCSCells bounds the table of one LCS, a cell for each pair of bytes. It takes four bytes

@@ -14,25 +14,23 @@ import (
 // held, and answers OK, or null when the condition does not hold. With GET it answers the
 // old string in both cases.
 var set = keyspace.Command{
-	Command: command.Command{
-		Name: "set", Arity: -3, Flags: command.Write | command.DenyOOM,
-		Usage: "key value condition:[NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest:int | IFDNE ifdne-digest:int] [GET] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | KEEPTTL]",
-		History: []string{
-			"2.6.12 `EX` and `PX` are new, and the conditions `NX` and `XX`.",
-			"6.0.0 `KEEPTTL` is new.",
-			"6.2.0 `GET` is new, as are `EXAT` and `PXAT`.",
-			"7.0.0 `NX` can go with `GET`.",
-			"8.4.0 Four conditions on the old value are new: `IFEQ`, `IFNE`, `IFDEQ`, `IFDNE`.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
-		Categories: []string{"write", "string", "slow"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Makes a key a string, whatever it was before.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseSet(argv, 3, "set")
-			return refusal
-		},
+	Name: "set", Arity: -3, Flags: command.Write | command.DenyOOM,
+	Usage: "key value condition:[NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest:int | IFDNE ifdne-digest:int] [GET] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | KEEPTTL]",
+	History: []string{
+		"2.6.12 `EX` and `PX` are new, and the conditions `NX` and `XX`.",
+		"6.0.0 `KEEPTTL` is new.",
+		"6.2.0 `GET` is new, as are `EXAT` and `PXAT`.",
+		"7.0.0 `NX` can go with `GET`.",
+		"8.4.0 Four conditions on the old value are new: `IFEQ`, `IFNE`, `IFDEQ`, `IFDNE`.",
+	},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update variable_flags"},
+	Categories: []string{"write", "string", "slow"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Makes a key a string, whatever it was before.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseSet(argv, 3, "set")
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Destroys: func(argv [][]byte, _ int) bool {
@@ -161,17 +159,15 @@ func parseSet(argv [][]byte, from int, name string) (a setArgs, refusal *resp.Va
 // SETNX key value: does the same as SET with NX. It answers 1 when it set the string,
 // otherwise 0.
 var setnx = keyspace.Command{
-	Command: command.Command{
-		Name: "setnx", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key value",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "OW insert"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Creates a string, unless the key exists.",
-		Complexity: "O(1)",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runSetNX,
+	Name: "setnx", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key value",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "OW insert"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Creates a string, unless the key exists.",
+	Complexity: "O(1)",
+	Work:       keyspace.ValueWork,
+	Run:        runSetNX,
 }
 
 func runSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -187,18 +183,16 @@ func runSetNX(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 
 // GETSET key value: does the same as SET with GET.
 var getset = keyspace.Command{
-	Command: command.Command{
-		Name: "getset", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
-		Deprecated: "6.2.0 `SET` with the `!GET` argument",
-		Usage:      "key value",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "string", "fast"},
-		Since:      "1.0.0", Group: "string",
-		Summary:    "Replaces a string and answers the old one.",
-		Complexity: "O(1)",
-	},
-	Work: keyspace.ValueWork,
-	Run:  runGetSet,
+	Name: "getset", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast,
+	Deprecated: "6.2.0 `SET` with the `!GET` argument",
+	Usage:      "key value",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "string", "fast"},
+	Since:      "1.0.0", Group: "string",
+	Summary:    "Replaces a string and answers the old one.",
+	Complexity: "O(1)",
+	Work:       keyspace.ValueWork,
+	Run:        runGetSet,
 }
 
 func runGetSet(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
@@ -248,18 +242,16 @@ func setExpiring(seconds bool, c command.Command) keyspace.Command {
 // MSET key value [key value …]: makes each key a string, whatever it held. All keys are of
 // one slot, as in a Redis Cluster, so that it is done as a whole.
 var mset = keyspace.Command{
-	Command: command.Command{
-		Name: "mset", Arity: -3, Flags: command.Write | command.DenyOOM,
-		Usage:      "key_value:(key value)...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 2, Access: "OW update"},
-		Categories: []string{"write", "string", "slow"},
-		Since:      "1.0.1", Group: "string",
-		Summary:    "Makes several keys strings, in one step.",
-		Complexity: "O(K) for K keys.",
-		Check:      func(argv [][]byte) *resp.Value { return checkMSet(argv, "mset") },
-	},
-	Work:     keyspace.KeysWork,
-	Destroys: keyspace.Always,
+	Name: "mset", Arity: -3, Flags: command.Write | command.DenyOOM,
+	Usage:      "key_value:(key value)...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 2, Access: "OW update"},
+	Categories: []string{"write", "string", "slow"},
+	Since:      "1.0.1", Group: "string",
+	Summary:    "Makes several keys strings, in one step.",
+	Complexity: "O(K) for K keys.",
+	Check:      func(argv [][]byte) *resp.Value { return checkMSet(argv, "mset") },
+	Work:       keyspace.KeysWork,
+	Destroys:   keyspace.Always,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if refusal := checkMSet(argv, "mset"); refusal != nil {
 			return *refusal, nil
@@ -272,17 +264,15 @@ var mset = keyspace.Command{
 // MSETNX key value [key value …]: the same and answers 1, but only if none of the keys is
 // there. Otherwise it answers 0.
 var msetnx = keyspace.Command{
-	Command: command.Command{
-		Name: "msetnx", Arity: -3, Flags: command.Write | command.DenyOOM,
-		Usage:      "key_value:(key value)...",
-		Keys:       command.Keys{First: 1, Last: -1, Step: 2, Access: "OW insert"},
-		Categories: []string{"write", "string", "slow"},
-		Since:      "1.0.1", Group: "string",
-		Summary:    "Makes several keys strings, if none of them is there.",
-		Complexity: "O(K) for K keys.",
-		Check:      func(argv [][]byte) *resp.Value { return checkMSet(argv, "msetnx") },
-	},
-	Work: keyspace.KeysWork,
+	Name: "msetnx", Arity: -3, Flags: command.Write | command.DenyOOM,
+	Usage:      "key_value:(key value)...",
+	Keys:       command.Keys{First: 1, Last: -1, Step: 2, Access: "OW insert"},
+	Categories: []string{"write", "string", "slow"},
+	Since:      "1.0.1", Group: "string",
+	Summary:    "Makes several keys strings, if none of them is there.",
+	Complexity: "O(K) for K keys.",
+	Check:      func(argv [][]byte) *resp.Value { return checkMSet(argv, "msetnx") },
+	Work:       keyspace.KeysWork,
 	Run: func(tx *keyspace.Tx, argv [][]byte) (resp.Value, error) {
 		if refusal := checkMSet(argv, "msetnx"); refusal != nil {
 			return *refusal, nil
@@ -321,18 +311,16 @@ func checkValues(pairs [][]byte) *resp.Value {
 // With NX it does so only if none of the keys is there, with XX only if all are; otherwise it
 // answers 0. All keys are of one slot, as those of MSET.
 var msetex = keyspace.Command{
-	Command: command.Command{
-		Name: "msetex", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys,
-		Usage:      "numkeys:int data:(key value)... condition:[NX | XX] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | KEEPTTL]",
-		Keys:       command.Keys{Count: 1, Every: 2, Access: "OW update"},
-		Categories: []string{"write", "string", "slow"},
-		Since:      "8.4.0", Group: "string",
-		Summary:    "Makes several keys strings in one step, on a condition and with one time to live.",
-		Complexity: "O(K) for K keys.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := parseMSetEx(argv)
-			return refusal
-		},
+	Name: "msetex", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys,
+	Usage:      "numkeys:int data:(key value)... condition:[NX | XX] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time | KEEPTTL]",
+	Keys:       command.Keys{Count: 1, Every: 2, Access: "OW update"},
+	Categories: []string{"write", "string", "slow"},
+	Since:      "8.4.0", Group: "string",
+	Summary:    "Makes several keys strings in one step, on a condition and with one time to live.",
+	Complexity: "O(K) for K keys.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, _, refusal := parseMSetEx(argv)
+		return refusal
 	},
 	Work: keyspace.KeysWork,
 	Destroys: func(argv [][]byte, _ int) bool {

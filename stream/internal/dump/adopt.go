@@ -24,13 +24,11 @@ var Commands = []*keyspace.Command{
 
 // _XADOPT draft key pieces expireAtMS options [REPLACE]: turns a draft with so many pieces into the ordinary stream key.
 var xadopt = keyspace.Command{
-	Command: command.Command{
-		Name: "_xadopt", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.StreamsLoadInPieces,
-		Keys:    command.Keys{First: 1, Last: 2, Step: 1, Access: "RW update"},
-		Summary: "Turns a draft into an ordinary stream.",
-	},
-	Work: keyspace.Work{Fixed: 2*keyspace.ValueWork.Fixed + 8*keyspace.FewAdded},
-	Run:  store.WithTx(runXAdopt),
+	Name: "_xadopt", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.StreamsLoadInPieces,
+	Keys:    command.Keys{First: 1, Last: 2, Step: 1, Access: "RW update"},
+	Summary: "Turns a draft into an ordinary stream.",
+	Work:    keyspace.Work{Fixed: 2*keyspace.ValueWork.Fixed + 8*keyspace.FewAdded},
+	Run:     store.WithTx(runXAdopt),
 }
 
 // Refusals of _XADOPT.

@@ -36,9 +36,8 @@ func (d *Dumper) group(g *store.Group) error {
 
 // GroupHead dumps all of g but its consumers and the entries that it holds.
 func (d *Dumper) GroupHead(g *store.Group) *GroupDump {
-	out := &GroupDump{From: g, index: map[uint64]int{}, Group: rdb.Group{
-		Name: g.Name, Delivered: g.Delivered, EntriesRead: g.EntriesRead, Counts: groupCountsOf(d.Tx, d.H, g),
-	}}
+	out := &GroupDump{From: g, index: map[uint64]int{},
+		Name: g.Name, Delivered: g.Delivered, EntriesRead: g.EntriesRead, Counts: groupCountsOf(d.Tx, d.H, g)}
 	if g.Ordered() {
 		out.Order = &rdb.Order{Field: g.OrderedBy()}
 	}

@@ -145,7 +145,7 @@ func inShardOf(tx *store.Tx, slot uint16) (*store.Tx, error) {
 			break
 		}
 	}
-	return &store.Tx{Tx: keyspace.Tx{NowMS: tx.NowMS, Level: tx.Level, FirstSlot: first, LastSlot: slot, KV: tx.KV, Types: tx.Types, Budget: math.MaxInt}}, nil
+	return &store.Tx{NowMS: tx.NowMS, Level: tx.Level, FirstSlot: first, LastSlot: slot, KV: tx.KV, Types: tx.Types, Budget: math.MaxInt}, nil
 }
 
 // addUpLimits gives s the sum of the limits that each of so many partitions has, so that an import trims and refuses nothing for them.

@@ -91,7 +91,7 @@ func readToken(tx *store.Tx, h *store.Head, pid, iid store.IDMPKey) (Token, erro
 	if err != nil {
 		return Token{}, err
 	}
-	t := Token{PID: []byte(pid), IID: rdb.IID{Text: []byte(iid), Entry: rec.ID, Number: rec.Seq, RecordedMS: rec.RecordedMS}}
+	t := Token{PID: []byte(pid), Text: []byte(iid), Entry: rec.ID, Number: rec.Seq, RecordedMS: rec.RecordedMS}
 	if len(rec.LongPID) > 0 {
 		t.PID = bytes.Clone(rec.LongPID)
 	}

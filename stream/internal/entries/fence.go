@@ -42,18 +42,16 @@ func CheckCondition(c *protocol.AppendIf, fence uint64, last streamid.ID) *resp.
 // needs the option FENCE with this number or a greater one. XFENCE creates a missing stream. OFF removes
 // the fence with its number, and answers zero.
 var xfence = keyspace.Command{
-	Command: command.Command{
-		Name: "xfence", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key fence:[number:int|OFF]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      command.OwnSince, Group: "stream",
-		Summary:    "Keeps writers that do not know the newest fence from adding entries to a stream.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseFence(argv)
-			return refusal
-		},
+	Name: "xfence", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key fence:[number:int|OFF]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW access update"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      command.OwnSince, Group: "stream",
+	Summary:    "Keeps writers that do not know the newest fence from adding entries to a stream.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseFence(argv)
+		return refusal
 	},
 	Work: keyspace.ValueWork,
 	Run:  store.WithTx(runXFence),

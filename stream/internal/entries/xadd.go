@@ -21,27 +21,25 @@ import (
 // and FENCE (fence.go), so that a writer may repeat an XADD whose outcome it does not know. With DELAY or AT it answers a ticket, and the
 // entry is added later (scheduled.go).
 var XAdd = keyspace.Command{
-	Command: command.Command{
-		Name: "xadd", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast,
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key [NOMKSTREAM] condition:[KEEPREF|DELREF|ACKED] idmp:[IDMPAUTO pid | IDMP idmp-ids:(pid iid)] trim:[strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]] [IFLAST last-id] [FENCE fence:int] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time] later:[DELAY delay | AT due:time] id_or_auto:(auto_id=*|id) field_value:(field value)...",
-		History: []string{
-			"6.2.0 `NOMKSTREAM`, `MINID` and `LIMIT` are new.",
-			"7.0.0 An ID can have its time only: `<ms>-*`.",
-			"8.2.0 `KEEPREF`, `DELREF`, `ACKED` are new.",
-			"8.6.0 `IDMP` and `IDMPAUTO` are new.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Adds an entry to the end of a stream, which need not exist before.",
-		Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
-		Check:      func(argv [][]byte) *resp.Value { return checkAddAt(level.WrongUnitsAreRefused, argv) },
-		Resolve:    protocol.Resolver(resolveXAdd).Resolve,
+	Name: "xadd", Arity: -5, Flags: command.Write | command.DenyOOM | command.Fast,
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key [NOMKSTREAM] condition:[KEEPREF|DELREF|ACKED] idmp:[IDMPAUTO pid | IDMP idmp-ids:(pid iid)] trim:[strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]] [IFLAST last-id] [FENCE fence:int] expiration:[EX seconds:int | PX milliseconds:int | EXAT unix-time-seconds:time | PXAT unix-time-milliseconds:time] later:[DELAY delay | AT due:time] id_or_auto:(auto_id=*|id) field_value:(field value)...",
+	History: []string{
+		"6.2.0 `NOMKSTREAM`, `MINID` and `LIMIT` are new.",
+		"7.0.0 An ID can have its time only: `<ms>-*`.",
+		"8.2.0 `KEEPREF`, `DELREF`, `ACKED` are new.",
+		"8.6.0 `IDMP` and `IDMPAUTO` are new.",
 	},
-	CheckAt: checkAddAt,
-	Work:    retention.TrimWork,
-	Run:     store.WithTx(runXAdd),
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Adds an entry to the end of a stream, which need not exist before.",
+	Complexity: "O(N) for an entry of N bytes, plus the trim, which costs as much as XTRIM.",
+	Check:      func(argv [][]byte) *resp.Value { return checkAddAt(level.WrongUnitsAreRefused, argv) },
+	Resolve:    protocol.Resolver(resolveXAdd).Resolve,
+	CheckAt:    checkAddAt,
+	Work:       retention.TrimWork,
+	Run:        store.WithTx(runXAdd),
 }
 
 // Refusals of XADD.

@@ -16,19 +16,17 @@ import (
 // say which entries the stream deletes by itself; see protocol/xcfgset.go and retention/compaction.go. OFF takes one back.
 // DELETE-EMPTY deletes the stream itself; see retention/empty.go. The last two say which entries move to the bucket; see retention/local.go.
 var XCfgSet = keyspace.Command{
-	Command: command.Command{
-		Name: "xcfgset", Arity: -2, Flags: command.Write | command.Fast,
-		Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field] [DELETE-EMPTY emptyage] [LOCAL-MAXBYTES localbytes] [LOCAL-MAXAGE localage]",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "8.6.0", Group: "stream",
-		Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, which entries it deletes by itself or moves to the bucket, and how long it may stay empty.",
-		Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
-		Check:      protocol.Resolver(resolveCfgSet).Check,
-		Resolve:    protocol.Resolver(resolveCfgSet).Resolve,
-	},
-	Work: keyspace.Work{Fixed: 50 + retention.ScheduledLooks},
-	Run:  store.WithTx(runXCfgSet),
+	Name: "xcfgset", Arity: -2, Flags: command.Write | command.Fast,
+	Usage:      "key [IDMP-DURATION duration:int] [IDMP-MAXSIZE maxsize:int] [TRIM-MAXLEN maxlen] [TRIM-MAXBYTES maxbytes] [TRIM-MAXAGE maxage] [TRIM-REFS refs] [FULL-BYTES fullbytes] [COMPACT field] [DELETE-EMPTY emptyage] [LOCAL-MAXBYTES localbytes] [LOCAL-MAXAGE localage]",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "8.6.0", Group: "stream",
+	Summary:    "Sets for how long a stream remembers idempotent IDs and how many of each producer, which entries it deletes by itself or moves to the bucket, and how long it may stay empty.",
+	Complexity: "O(1), however many idempotent IDs a change makes the stream forget.",
+	Check:      protocol.Resolver(resolveCfgSet).Check,
+	Resolve:    protocol.Resolver(resolveCfgSet).Resolve,
+	Work:       keyspace.Work{Fixed: 50 + retention.ScheduledLooks},
+	Run:        store.WithTx(runXCfgSet),
 }
 
 func resolveCfgSet(argv [][]byte) ([][]byte, *resp.Value) {

@@ -12,18 +12,16 @@ import (
 
 // XDEL key ID [ID …]: deletes entries and answers the number of those that existed.
 var xdel = keyspace.Command{
-	Command: command.Command{
-		Name: "xdel", Arity: -3, Flags: command.Write | command.Fast,
-		Usage:      "key id...",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Removes entries from a stream and counts them.",
-		Complexity: "O(K) for K IDs, however long the stream is.",
-		IDs:        protocol.IDsFrom(2, false),
-	},
-	Work: keyspace.Work{Fixed: 100, Word: 10},
-	Run:  store.WithTx(runXDel),
+	Name: "xdel", Arity: -3, Flags: command.Write | command.Fast,
+	Usage:      "key id...",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Removes entries from a stream and counts them.",
+	Complexity: "O(K) for K IDs, however long the stream is.",
+	IDs:        protocol.IDsFrom(2, false),
+	Work:       keyspace.Work{Fixed: 100, Word: 10},
+	Run:        store.WithTx(runXDel),
 }
 
 // runXDel runs XDEL. The command has no Check, because Redis does not look at the IDs when the key is missing.
@@ -61,18 +59,16 @@ func runXDel(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 //	1   the entry was deleted
 //	2   the entry stays, because a group has not read and acknowledged it
 var xdelex = keyspace.Command{
-	Command: command.Command{
-		Name: "xdelex", Arity: -5, Flags: command.Write | command.Fast,
-		Usage:      "key condition:[KEEPREF|DELREF|ACKED] IDS ids:(numids:int id...)",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "8.2.0", Group: "stream",
-		Summary:    "Removes entries from a stream, and says what happens to groups that still need them.",
-		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
-		IDs:        protocol.IDsCounted,
-	},
-	Work: keyspace.Work{Fixed: 100, Word: 10, WordGroup: 24},
-	Run:  store.WithTx(runXDelEx), // without a Check, because Redis looks at the key before the options
+	Name: "xdelex", Arity: -5, Flags: command.Write | command.Fast,
+	Usage:      "key condition:[KEEPREF|DELREF|ACKED] IDS ids:(numids:int id...)",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "8.2.0", Group: "stream",
+	Summary:    "Removes entries from a stream, and says what happens to groups that still need them.",
+	Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
+	IDs:        protocol.IDsCounted,
+	Work:       keyspace.Work{Fixed: 100, Word: 10, WordGroup: 24},
+	Run:        store.WithTx(runXDelEx), // without a Check, because Redis looks at the key before the options
 }
 
 // The answers of XDELEX and XACKDEL for one ID.

@@ -12,18 +12,16 @@ import (
 // XIDMPRECORD key pid iid id: records the idempotent ID of an existing entry, as if XADD had
 // added the entry with it.
 var xidmprecord = keyspace.Command{
-	Command: command.Command{
-		Name: "xidmprecord", Arity: 5, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage:      "key pid iid stream-id",
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "8.6.2", Group: "stream",
-		Summary:    "Ties an idempotent ID to an entry that exists.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseRecord(argv)
-			return refusal
-		},
+	Name: "xidmprecord", Arity: 5, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage:      "key pid iid stream-id",
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "8.6.2", Group: "stream",
+	Summary:    "Ties an idempotent ID to an entry that exists.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseRecord(argv)
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 200},
 	Run:  store.WithTx(runXIDMPRecord),

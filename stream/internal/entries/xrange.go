@@ -14,38 +14,34 @@ import (
 
 // XRANGE key start end [COUNT count]: answers the entries from start to end.
 var xrange = keyspace.Command{
-	Command: command.Command{
-		Name: "xrange", Arity: -4, Flags: command.ReadOnly,
-		Usage: "key start end [COUNT count:int]",
-		History: []string{
-			"6.2.0 A `(` before an ID leaves that ID out.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Lists entries of a stream between two IDs, oldest first.",
-		Complexity: "O(N) for N entries in the answer.",
-		Check:      func(argv [][]byte) *resp.Value { return checkRange(argv, false) },
+	Name: "xrange", Arity: -4, Flags: command.ReadOnly,
+	Usage: "key start end [COUNT count:int]",
+	History: []string{
+		"6.2.0 A `(` before an ID leaves that ID out.",
 	},
-	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) { return runRange(tx, argv, false) }),
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Lists entries of a stream between two IDs, oldest first.",
+	Complexity: "O(N) for N entries in the answer.",
+	Check:      func(argv [][]byte) *resp.Value { return checkRange(argv, false) },
+	Run:        store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) { return runRange(tx, argv, false) }),
 }
 
 // XREVRANGE key end start [COUNT count]: answers the entries from end down to start.
 var xrevrange = keyspace.Command{
-	Command: command.Command{
-		Name: "xrevrange", Arity: -4, Flags: command.ReadOnly,
-		Usage: "key end start [COUNT count:int]",
-		History: []string{
-			"6.2.0 A `(` before an ID leaves that ID out.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Lists entries of a stream between two IDs, newest first.",
-		Complexity: "O(N) for N entries in the answer.",
-		Check:      func(argv [][]byte) *resp.Value { return checkRange(argv, true) },
+	Name: "xrevrange", Arity: -4, Flags: command.ReadOnly,
+	Usage: "key end start [COUNT count:int]",
+	History: []string{
+		"6.2.0 A `(` before an ID leaves that ID out.",
 	},
-	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) { return runRange(tx, argv, true) }),
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Lists entries of a stream between two IDs, newest first.",
+	Complexity: "O(N) for N entries in the answer.",
+	Check:      func(argv [][]byte) *resp.Value { return checkRange(argv, true) },
+	Run:        store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) { return runRange(tx, argv, true) }),
 }
 
 func checkRange(argv [][]byte, reverse bool) *resp.Value {

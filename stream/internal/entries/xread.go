@@ -18,27 +18,25 @@ import (
 // greatest ID that the stream ever had. "+" asks for the last entry. The command itself
 // answers at once; the shard waits when there is a BLOCK (see stream.Blocked).
 var XRead = keyspace.Command{
-	Command: command.Command{
-		Name: "xread", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys,
-		Usage: "[COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [FILTER expression] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
-		History: []string{
-			"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
-		},
-		Keys:       command.Keys{Find: func(argv [][]byte) []int { return command.ReadKeys(argv, false) }, Keyword: "STREAMS", KeywordFrom: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow", "blocking"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Reads the entries after an ID, from one or several streams. With BLOCK it can wait for the first one.",
-		Complexity: "O(K+N) for K streams and N entries in the answer. After an XADD, each call that waits on the stream reads for itself.",
-		Check: func(argv [][]byte) *resp.Value {
-			a, refusal := command.ParseRead(argv, false)
-			if a.Room > 0 { // not for clients
-				return &command.ErrSyntax
-			}
-			if refusal == nil && a.Filter != nil {
-				_, refusal = protocol.CompileFilter(string(a.Filter))
-			}
-			return refusal
-		},
+	Name: "xread", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys,
+	Usage: "[COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [FILTER expression] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
+	History: []string{
+		"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
+	},
+	Keys:       command.Keys{Find: func(argv [][]byte) []int { return command.ReadKeys(argv, false) }, Keyword: "STREAMS", KeywordFrom: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow", "blocking"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Reads the entries after an ID, from one or several streams. With BLOCK it can wait for the first one.",
+	Complexity: "O(K+N) for K streams and N entries in the answer. After an XADD, each call that waits on the stream reads for itself.",
+	Check: func(argv [][]byte) *resp.Value {
+		a, refusal := command.ParseRead(argv, false)
+		if a.Room > 0 { // not for clients
+			return &command.ErrSyntax
+		}
+		if refusal == nil && a.Filter != nil {
+			_, refusal = protocol.CompileFilter(string(a.Filter))
+		}
+		return refusal
 	},
 	Run: store.WithTx(runXRead),
 }
@@ -231,11 +229,9 @@ func ReadyXRead(tx *store.Tx, a *command.Read) (bool, error) {
 // over several shards, once there is something to read. Unlike XREAD it skips keys that hold
 // another type by now.
 var xreadOn = keyspace.Command{
-	Command: command.Command{
-		Name: "_xreadon", Arity: -4, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
-		Keys:    XRead.Keys,
-		Summary: "Does the same as XREAD, without the keys that are no streams.", Group: "stream",
-	},
+	Name: "_xreadon", Arity: -4, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
+	Keys:    XRead.Keys,
+	Summary: "Does the same as XREAD, without the keys that are no streams.", Group: "stream",
 	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		tx.Waited = true
 		return runXRead(tx, argv)
@@ -246,11 +242,9 @@ var xreadOn = keyspace.Command{
 // stream. The router replaces the ID "$" of a blocking XREAD by it, so that the meaning of
 // "$" does not change while the call waits.
 var lastID = keyspace.Command{
-	Command: command.Command{
-		Name: "_xlastid", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Returns the last-generated-id of streams.",
-	},
+	Name: "_xlastid", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Summary: "Returns the last-generated-id of streams.",
 	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		out := make([]resp.Value, len(argv)-1)
 		for i, name := range argv[1:] {

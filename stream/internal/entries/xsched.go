@@ -15,23 +15,19 @@ import (
 
 // XSCHED sets, lists and cancels entries that are added to a stream later; see scheduled.go.
 var xsched = keyspace.Command{
-	Command: command.Command{
-		Name: "xsched", Arity: -2, Since: command.OwnSince, Group: "stream",
-		Summary:    "Sets, lists and cancels entries that are added to a stream later.",
-		Complexity: "As each subcommand says.",
-		Categories: []string{"slow"},
-	},
-	Subs: []*keyspace.Command{&xschedCancel, &xschedHelp, &xschedList, &XSchedSet},
+	Name: "xsched", Arity: -2, Since: command.OwnSince, Group: "stream",
+	Summary:    "Sets, lists and cancels entries that are added to a stream later.",
+	Complexity: "As each subcommand says.",
+	Categories: []string{"slow"},
+	Subs:       []*keyspace.Command{&xschedCancel, &xschedHelp, &xschedList, &XSchedSet},
 }
 
 // XSCHED HELP: lists the subcommands.
 var xschedHelp = keyspace.Command{
-	Command: command.Command{
-		Name: "xsched|help", Arity: 2, Flags: command.Loading | command.Stale, Since: command.OwnSince, Group: "stream",
-		Categories: []string{"stream", "slow"},
-		Summary:    "Lists the subcommands, with a sentence on each.",
-		Complexity: "O(1)",
-	},
+	Name: "xsched|help", Arity: 2, Flags: command.Loading | command.Stale, Since: command.OwnSince, Group: "stream",
+	Categories: []string{"stream", "slow"},
+	Summary:    "Lists the subcommands, with a sentence on each.",
+	Complexity: "O(1)",
 	Run: store.WithTx(func(*store.Tx, [][]byte) (resp.Value, error) {
 		return keyspace.HelpText(
 			"XSCHED <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -50,14 +46,12 @@ var xschedHelp = keyspace.Command{
 // XSCHED LIST key [COUNT n] [AFTER ticket] [ONLY ticket | name] [FULL]: answers [[ticket, due-ms, name or null, [field, value, …]], …] in the
 // order of promotion. FULL adds a map to each row, which says when the entry repeats and ends.
 var xschedList = keyspace.Command{
-	Command: command.Command{
-		Name: "xsched|list", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Usage:      "key [COUNT count:int] [AFTER ticket] [ONLY ticket-or-name] [FULL]",
-		Categories: []string{"read", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Lists the delayed and the repeating entries of a stream, the next one first.",
-		Complexity: "O(N) for N entries in the answer.",
-	},
-	Run: store.WithTx(runXSchedList),
+	Name: "xsched|list", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
+	Usage:      "key [COUNT count:int] [AFTER ticket] [ONLY ticket-or-name] [FULL]",
+	Categories: []string{"read", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+	Summary:    "Lists the delayed and the repeating entries of a stream, the next one first.",
+	Complexity: "O(N) for N entries in the answer.",
+	Run:        store.WithTx(runXSchedList),
 }
 
 func runXSchedList(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -130,15 +124,13 @@ func ScheduledRow(tx *store.Tx, ticket streamid.ID, s *protocol.Scheduled, full 
 // XSCHED CANCEL key ticket | name …: deletes scheduled entries, and answers how many there were. One that was promoted already does
 // not count.
 var xschedCancel = keyspace.Command{
-	Command: command.Command{
-		Name: "xsched|cancel", Arity: -4, Flags: command.Write | command.Large, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
-		Usage:      "key ticket-or-name...",
-		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Deletes delayed or repeating entries before they are added.",
-		Complexity: "O(K) for K entries.",
-	},
-	Work: keyspace.ElementsWork,
-	Run:  store.WithTx(runXSchedCancel),
+	Name: "xsched|cancel", Arity: -4, Flags: command.Write | command.Large, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
+	Usage:      "key ticket-or-name...",
+	Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+	Summary:    "Deletes delayed or repeating entries before they are added.",
+	Complexity: "O(K) for K entries.",
+	Work:       keyspace.ElementsWork,
+	Run:        store.WithTx(runXSchedCancel),
 }
 
 var errSchedMany = resp.Err(fmt.Sprintf("ERR XSCHED CANCEL takes at most %d tickets and names", protocol.MaxSchedCount))

@@ -21,18 +21,16 @@ import (
 // again and again, and answers the first time in ms since the Unix epoch. It replaces the entry with this name. If that has the same
 // times, its next one stays, so that a program may send the command at each start.
 var XSchedSet = keyspace.Command{
-	Command: command.Command{
-		Name: "xsched|set", Arity: -9, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
-		Usage:      "key name when:(EVERY period | CRON expression) [TZ zone] expiration:[EX seconds:int | PX milliseconds:int] [UNTIL until:time] auto_id=* field_value:(field value)...",
-		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Adds an entry to a stream again and again, with a period or at the times of a cron expression.",
-		Complexity: "O(N) for an entry of N bytes.",
-		Check:      checkSchedSet,
-		Resolve:    protocol.Resolver(resolveSchedSet).Resolve,
-		ResolveAt: func(featureLevel uint8, argv [][]byte) [][]byte {
-			argv, _ = resolveSchedSetAt(featureLevel, argv)
-			return argv
-		},
+	Name: "xsched|set", Arity: -9, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
+	Usage:      "key name when:(EVERY period | CRON expression) [TZ zone] expiration:[EX seconds:int | PX milliseconds:int] [UNTIL until:time] auto_id=* field_value:(field value)...",
+	Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+	Summary:    "Adds an entry to a stream again and again, with a period or at the times of a cron expression.",
+	Complexity: "O(N) for an entry of N bytes.",
+	Check:      checkSchedSet,
+	Resolve:    protocol.Resolver(resolveSchedSet).Resolve,
+	ResolveAt: func(featureLevel uint8, argv [][]byte) [][]byte {
+		argv, _ = resolveSchedSetAt(featureLevel, argv)
+		return argv
 	},
 	Work: retention.TrimWork,
 	Run:  store.WithTx(runXSchedSet),

@@ -15,21 +15,19 @@ import (
 // number of entries ever added, and the greatest deleted ID. A stream with a fence refuses it, because it
 // changes the ID that writers expect.
 var xsetid = keyspace.Command{
-	Command: command.Command{
-		Name: "xsetid", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast,
-		Usage: "key last-id [ENTRIESADDED entries_added:int] [MAXDELETEDID max_deleted_entry_id]",
-		History: []string{
-			"7.0.0 `ENTRIESADDED` and `MAXDELETEDID` are new.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Categories: []string{"write", "stream", "fast"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Sets the ID after which a stream goes on, and its memory of entries that are gone.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseSetID(argv)
-			return refusal
-		},
+	Name: "xsetid", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast,
+	Usage: "key last-id [ENTRIESADDED entries_added:int] [MAXDELETEDID max_deleted_entry_id]",
+	History: []string{
+		"7.0.0 `ENTRIESADDED` and `MAXDELETEDID` are new.",
+	},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Categories: []string{"write", "stream", "fast"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Sets the ID after which a stream goes on, and its memory of entries that are gone.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseSetID(argv)
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 50, WordGroup: 2},
 	Run:  store.WithTx(runXSetID),

@@ -28,13 +28,11 @@ import (
 // _REZONE key name times: gives a schedule the offsets of a cron.Times, if they are of its zone and from newer rules. It answers
 // 1 if it did, and otherwise 0.
 var rezoneCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_rezone", Arity: 4, Flags: command.Write | command.Internal, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Group: "stream", Level: level.SchedulesNameZones,
-		Summary: "Corrects a schedule by newer rules of its time zone.",
-	},
-	Work: retention.TrimWork,
-	Run:  store.WithTx(runRezone),
+	Name: "_rezone", Arity: 4, Flags: command.Write | command.Internal, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Group: "stream", Level: level.SchedulesNameZones,
+	Summary: "Corrects a schedule by newer rules of its time zone.",
+	Work:    retention.TrimWork,
+	Run:     store.WithTx(runRezone),
 }
 
 func runRezone(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -92,11 +90,9 @@ const (
 // Each stream with a schedule is on the agenda, so no other key is read. A stream that moves on the agenda between two pages
 // may be missed, so the caller repeats the search from time to time.
 var outdatedCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_outdated", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.SchedulesNameZones,
-		Summary: "Finds schedules with outdated rules of their time zone.",
-	},
-	Run: store.WithTx(runOutdated),
+	Name: "_outdated", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.SchedulesNameZones,
+	Summary: "Finds schedules with outdated rules of their time zone.",
+	Run:     store.WithTx(runOutdated),
 }
 
 // outdatedSearch collects one page of _OUTDATED.

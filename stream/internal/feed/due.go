@@ -21,13 +21,11 @@ import (
 
 // _MIRRORDUE key from waiting: removes the tickets of the entries from an ID on. The source has no ticket before waiting.
 var mirrorDueCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrordue", Arity: 4, Flags: command.Write | command.Internal, Group: "server", Level: level.MirrorsCarryState,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Removes the delayed entries that a mirror has just copied as entries.",
-	},
-	Work: keyspace.Work{Fixed: 50 + maxDueTickets + (entries.RepeatUnits+8)*feedEntries},
-	Run:  store.WithTx(runMirrorDue),
+	Name: "_mirrordue", Arity: 4, Flags: command.Write | command.Internal, Group: "server", Level: level.MirrorsCarryState,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Removes the delayed entries that a mirror has just copied as entries.",
+	Work:    keyspace.Work{Fixed: 50 + maxDueTickets + (entries.RepeatUnits+8)*feedEntries},
+	Run:     store.WithTx(runMirrorDue),
 }
 
 // maxDueTickets and maxDueBytes bound the tickets that are compared with one page of entries. The next StatePage removes any others.

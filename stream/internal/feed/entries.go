@@ -23,12 +23,10 @@ const firstPageBytes = 4 << 10
 // _ENTRIES key from to [PACKED]: answers [protocol.FeedEntries] between two IDs, both included, as JSON or as a packed page. They are
 // in reverse order if from is the greater one.
 var entriesCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_entries", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns some entries of a stream for a mirror.",
-	},
-	Run: store.WithTx(runEntries),
+	Name: "_entries", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Returns some entries of a stream for a mirror.",
+	Run:     store.WithTx(runEntries),
 }
 
 func runEntries(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -108,12 +106,10 @@ const feedCuts = 32
 // _CUTS key after to chunks: the ends of ranges of so many chunks, as JSON. The first range begins behind an ID. The last one ends
 // at to, unless that takes more than feedCuts ranges.
 var cutsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_cuts", Arity: 5, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Divides a stream into ranges for a mirror.",
-	},
-	Run: store.WithTx(runCuts),
+	Name: "_cuts", Arity: 5, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Divides a stream into ranges for a mirror.",
+	Run:     store.WithTx(runCuts),
 }
 
 func runCuts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -145,12 +141,10 @@ func runCuts(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _COUNTS key after end [end …]: answers [protocol.FeedCounts]. Each range begins behind the ID before its end.
 var countsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_counts", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Counts the entries in ranges of a stream for a mirror.",
-	},
-	Run: store.WithTx(runCounts),
+	Name: "_counts", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Counts the entries in ranges of a stream for a mirror.",
+	Run:     store.WithTx(runCounts),
 }
 
 func runCounts(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -91,13 +91,11 @@ func RefuseFlush(tx *store.Tx, names [][]byte, all bool) *resp.Value {
 // It answers null, and they are not run, unless the mirror follows and the stream has this last ID. A number above 0 becomes the
 // stream's origin.
 var mirroredCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Decides whether a write of a mirror is run.",
-	},
-	Work: keyspace.ValueWork,
-	Run:  store.WithTx(runMirrored),
+	Name: "_mirrored", Arity: 5, Flags: command.Write | command.Internal | command.Guard, Group: "server",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Decides whether a write of a mirror is run.",
+	Work:    keyspace.ValueWork,
+	Run:     store.WithTx(runMirrored),
 }
 
 func runMirrored(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -30,11 +30,9 @@ func jsonValue(v any, err error) (resp.Value, error) {
 
 // _HEADS cursor prefix [STATE]: answers [protocol.FeedHeads].
 var headsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_heads", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Describes some streams of one shard for a mirror.",
-	},
-	Run: store.WithTx(runHeads),
+	Name: "_heads", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Describes some streams of one shard for a mirror.",
+	Run:     store.WithTx(runHeads),
 }
 
 func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -83,12 +81,10 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _HEAD key [STATE]: the [protocol.FeedHead] of one stream, without its cursor. Its Number is 0 if there is none.
 var headCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryPartitions,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Describes one stream for a mirror.",
-	},
-	Run: store.WithTx(runHead),
+	Name: "_head", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryPartitions,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Describes one stream for a mirror.",
+	Run:     store.WithTx(runHead),
 }
 
 func runHead(tx *store.Tx, argv [][]byte) (resp.Value, error) {

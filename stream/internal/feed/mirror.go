@@ -22,12 +22,10 @@ import (
 //
 // _MIRROR name BEHIND ms: sets protocol.Mirror.BehindMS.
 var mirrorCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Creates or changes a mirror in one shard.",
-	},
-	Work: keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 4*maxWokenAtPromotion},
-	Run:  store.WithTx(runMirror),
+	Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Creates or changes a mirror in one shard.",
+	Work:    keyspace.Work{Fixed: keyspace.ValueWork.Fixed + 4*maxWokenAtPromotion},
+	Run:     store.WithTx(runMirror),
 }
 
 func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -123,10 +121,8 @@ func setMirrors(tx *store.Tx, all []protocol.Mirror) error {
 
 // _MIRRORS: the mirrors of the shard, as JSON.
 var mirrorsCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrors", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Returns the mirrors of one shard.",
-	},
+	Name: "_mirrors", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Returns the mirrors of one shard.",
 	Run: store.WithTx(func(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 		return jsonValue(store.LoadMirrors(tx.KV, tx.FirstSlot))
 	}),

@@ -19,13 +19,11 @@ import (
 // _MIRRORPART key epoch last origin number [watermark]: _MIRRORED for the partition with a value number, which it never creates. It
 // also sets the watermark, which may lower it.
 var mirrorPartCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Decides whether a write of a mirror to a partition is run.",
-	},
-	Work: keyspace.ValueWork,
-	Run:  store.WithTx(runMirrorPart),
+	Name: "_mirrorpart", Arity: -6, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Decides whether a write of a mirror to a partition is run.",
+	Work:    keyspace.ValueWork,
+	Run:     store.WithTx(runMirrorPart),
 }
 
 func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -50,13 +48,11 @@ func runMirrorPart(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // follows and the root has this value number; 0 means that the name is free. Only CONVERT takes an ordinary stream.
 // An origin above 0 becomes that of the root.
 var mirrorChangeCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Begins a change of a partitioned stream for a mirror.",
-	},
-	Work: partitions.ChangeWork,
-	Run:  store.WithTx(runMirrorChange),
+	Name: "_mirrorchange", Arity: -5, Flags: command.Write | command.Internal | command.Guard, Group: "server", Level: level.MirrorsCarryPartitions,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Begins a change of a partitioned stream for a mirror.",
+	Work:    partitions.ChangeWork,
+	Run:     store.WithTx(runMirrorChange),
 }
 
 func runMirrorChange(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -36,13 +36,11 @@ const maxDropped = 2 * protocol.PageItems
 // _SETSTATE key [page [record …]]: installs a page in the copy of a mirror, and answers a [protocol.StateReceipt].
 // Without a page it only sets Head.Carried.
 var setStateCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_setstate", Arity: -2, Flags: command.Write | command.DenyOOM | command.Internal, Group: "server", Level: level.MirrorsCarryState,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Installs a page of the state of a stream for a mirror.",
-	},
-	Work: keyspace.Work{Fixed: 50 + 4*keyspace.MaxRestoreRecords},
-	Run:  store.WithTx(runSetState),
+	Name: "_setstate", Arity: -2, Flags: command.Write | command.DenyOOM | command.Internal, Group: "server", Level: level.MirrorsCarryState,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Installs a page of the state of a stream for a mirror.",
+	Work:    keyspace.Work{Fixed: 50 + 4*keyspace.MaxRestoreRecords},
+	Run:     store.WithTx(runSetState),
 }
 
 var (

@@ -31,12 +31,10 @@ import (
 
 // _STATE key query: the [protocol.StatePage] for a [protocol.StateQuery], both as JSON.
 var stateCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_state", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryState,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns a page of the state of a stream for a mirror.",
-	},
-	Run: store.WithTx(runState),
+	Name: "_state", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.MirrorsCarryState,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Returns a page of the state of a stream for a mirror.",
+	Run:     store.WithTx(runState),
 }
 
 func runState(tx *store.Tx, argv [][]byte) (resp.Value, error) {

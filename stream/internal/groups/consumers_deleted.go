@@ -51,12 +51,10 @@ func MoveCleanups(tx *store.Tx, from, to []byte) error {
 
 // _CLEANUP: removes up to cleanupStep leftovers of one group.
 var cleanupCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_cleanup", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
-		Summary: "Removes pending entries of deleted consumers.",
-	},
-	Work: CleanupWork,
-	Run:  store.WithTx(Cleanup),
+	Name: "_cleanup", Arity: 1, Flags: command.Write | command.Internal, Group: "generic",
+	Summary: "Removes pending entries of deleted consumers.",
+	Work:    CleanupWork,
+	Run:     store.WithTx(Cleanup),
 }
 
 // CleanupWork bounds the work of Cleanup.

@@ -52,7 +52,7 @@ func keepUnfiltered(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID,
 	}
 	g.Released = max(g.Released, 1) // all such entries count as released first, so that they can share runs
 	tx.ChangedGroup(h, g)
-	p := store.PendingEntry{Turn: protocol.Turn{State: protocol.TurnUnfiltered, At: uint64(max(tx.NowMS, protocol.LongAgoMS))}}
+	p := store.PendingEntry{State: protocol.TurnUnfiltered, At: uint64(max(tx.NowMS, protocol.LongAgoMS))}
 	if err := tx.AddPending(h, g, id, nil, p); err != nil || !g.Ordered() {
 		return err
 	}

@@ -30,13 +30,11 @@ import (
 // entries that the consumer has lost since. It answers null if nothing is left, and an error if it cannot tell. It needs
 // no envelope for partitions, because no change of a layout moves a consumer's record to another slot.
 var xrecall = keyspace.Command{
-	Command: command.Command{
-		Name: "_xrecall", Arity: -9, Flags: command.Write | command.MovableKeys | command.Internal, Level: level.RecalledReads,
-		Keys: XReadGroup.Keys, Group: "stream",
-		Summary: "Answers the entries of an XREADGROUP whose reply was lost.",
-	},
-	Work: XReadGroup.Work,
-	Run:  store.WithTx(runXRecall),
+	Name: "_xrecall", Arity: -9, Flags: command.Write | command.MovableKeys | command.Internal, Level: level.RecalledReads,
+	Keys: XReadGroup.Keys, Group: "stream",
+	Summary: "Answers the entries of an XREADGROUP whose reply was lost.",
+	Work:    XReadGroup.Work,
+	Run:     store.WithTx(runXRecall),
 }
 
 var (

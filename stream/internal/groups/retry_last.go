@@ -121,12 +121,10 @@ func lastOutlook(tx *store.Tx, h *store.Head, g *store.Group) (resp.Value, error
 
 // _XALONE key group id: answers 1 if the latest delivery of a pending entry must be alone in its reply, and otherwise 0.
 var xalone = keyspace.Command{
-	Command: command.Command{
-		Name: "_xalone", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.LastDeliveryAlone,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Tells whether an entry is in its last delivery.",
-	},
-	Run: store.WithTx(runXAlone),
+	Name: "_xalone", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.LastDeliveryAlone,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Tells whether an entry is in its last delivery.",
+	Run:     store.WithTx(runXAlone),
 }
 
 func runXAlone(tx *store.Tx, argv [][]byte) (resp.Value, error) {

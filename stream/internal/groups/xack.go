@@ -14,16 +14,14 @@ import (
 // XACK key group ID [ID ...]: acknowledges entries, so that they are no longer pending, and
 // answers the number of those that were.
 var xack = keyspace.Command{
-	Command: command.Command{
-		Name: "xack", Arity: -4, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Usage:      "key group id...",
-		Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Takes entries off the pending list of a group and counts them.",
-		Complexity: "O(K) for K IDs.",
-		IDs:        protocol.IDsFrom(3, false),
-	},
-	Work: keyspace.Work{Fixed: 100 + store.TablePages, Word: 20},
-	Run:  store.WithTx(runXAck),
+	Name: "xack", Arity: -4, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Usage:      "key group id...",
+	Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Takes entries off the pending list of a group and counts them.",
+	Complexity: "O(K) for K IDs.",
+	IDs:        protocol.IDsFrom(3, false),
+	Work:       keyspace.Work{Fixed: 100 + store.TablePages, Word: 20},
+	Run:        store.WithTx(runXAck),
 }
 
 func runXAck(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -68,16 +66,14 @@ func acknowledge(tx *store.Tx, h *store.Head, g *store.Group, id streamid.ID) er
 //	1   the entry was acknowledged and deleted
 //	2   the entry was acknowledged, but another group has not read and acknowledged it
 var xackdel = keyspace.Command{
-	Command: command.Command{
-		Name: "xackdel", Arity: -6, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update delete"},
-		Usage:      "key group condition:[KEEPREF|DELREF|ACKED] IDS ids:(numids:int id...)",
-		Categories: []string{"write", "stream", "fast"}, Since: "8.2.0", Group: "stream",
-		Summary:    "Takes entries off the pending list of a group and removes them from the stream.",
-		Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
-		IDs:        protocol.IDsCounted,
-	},
-	Work: keyspace.Work{Fixed: 100, Word: 18, WordGroup: 24},
-	Run:  store.WithTx(runXAckDel), // without a Check, because Redis looks at the key before the options
+	Name: "xackdel", Arity: -6, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update delete"},
+	Usage:      "key group condition:[KEEPREF|DELREF|ACKED] IDS ids:(numids:int id...)",
+	Categories: []string{"write", "stream", "fast"}, Since: "8.2.0", Group: "stream",
+	Summary:    "Takes entries off the pending list of a group and removes them from the stream.",
+	Complexity: "O(K) for K IDs; with DELREF or ACKED, O(K*G) for G groups.",
+	IDs:        protocol.IDsCounted,
+	Work:       keyspace.Work{Fixed: 100, Word: 18, WordGroup: 24},
+	Run:        store.WithTx(runXAckDel), // without a Check, because Redis looks at the key before the options
 }
 
 func runXAckDel(tx *store.Tx, argv [][]byte) (resp.Value, error) {

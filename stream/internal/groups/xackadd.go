@@ -21,21 +21,19 @@ import (
 // this consumer and all others can be added. So a consumer that has lost an entry to another one
 // adds nothing for it.
 var xackadd = keyspace.Command{
-	Command: command.Command{
-		Name: "xackadd", Arity: -14, Flags: command.Write | command.DenyOOM | command.MovableKeys,
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key group consumer IDS ids:(numids:int id...) output:(ADD out:key [IFLAST last-id] [FENCE fence:int] id_or_auto:(auto_id=*|id) FIELDS fields:(numfields:int data:(field value)...))...",
-		Keys: command.Keys{
-			First: 1, Last: 1, Step: 1, Find: ackAddKeys, Keyword: "ADD", KeywordFrom: 7, Access: "RW update; RW insert incomplete",
-		},
-		Categories: []string{"write", "stream", "slow"},
-		Since:      command.OwnSince, Group: "stream",
-		Summary:    "Takes entries off the pending list of a consumer and adds the results to other streams, all or nothing.",
-		Complexity: "O(K+N) for K IDs and N bytes in the added entries.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseAckAdd(argv)
-			return refusal
-		},
+	Name: "xackadd", Arity: -14, Flags: command.Write | command.DenyOOM | command.MovableKeys,
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key group consumer IDS ids:(numids:int id...) output:(ADD out:key [IFLAST last-id] [FENCE fence:int] id_or_auto:(auto_id=*|id) FIELDS fields:(numfields:int data:(field value)...))...",
+	Keys: command.Keys{
+		First: 1, Last: 1, Step: 1, Find: ackAddKeys, Keyword: "ADD", KeywordFrom: 7, Access: "RW update; RW insert incomplete",
+	},
+	Categories: []string{"write", "stream", "slow"},
+	Since:      command.OwnSince, Group: "stream",
+	Summary:    "Takes entries off the pending list of a consumer and adds the results to other streams, all or nothing.",
+	Complexity: "O(K+N) for K IDs and N bytes in the added entries.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseAckAdd(argv)
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 50 + 2*(keyspace.PointDeletesOfCall+keyspace.PointDeleteMax) + 3*retention.RoomEntries, Word: 25},
 	Run:  store.WithTx(runXAckAdd),

@@ -16,22 +16,20 @@ import (
 // were deleted from the stream are dropped. It answers the ID at which the next call
 // continues, the claimed entries, and the IDs of the dropped ones.
 var xautoclaim = keyspace.Command{
-	Command: command.Command{
-		Name: "xautoclaim", Arity: -6, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key group consumer min-idle-time start [COUNT count:int] [JUSTID]",
-		History: []string{
-			"7.0.0 The reply has a third element: IDs of pending entries that no longer exist in the stream, and are dropped.",
-		},
-		Categories: []string{"write", "stream", "fast"}, Since: "6.2.0", Group: "stream",
-		Summary:    "Gives a consumer pending entries that have been idle for too long, found by a walk over the pending list.",
-		Complexity: "O(COUNT): at most ten pending entries are looked at for each one that may be claimed.",
-		Check: func(argv [][]byte) *resp.Value {
-			if _, refusal := protocol.ParseAutoClaimArgs(argv); refusal != nil {
-				return refusal
-			}
-			return command.CheckGroupNames(argv[2:4]...)
-		},
+	Name: "xautoclaim", Arity: -6, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key group consumer min-idle-time start [COUNT count:int] [JUSTID]",
+	History: []string{
+		"7.0.0 The reply has a third element: IDs of pending entries that no longer exist in the stream, and are dropped.",
+	},
+	Categories: []string{"write", "stream", "fast"}, Since: "6.2.0", Group: "stream",
+	Summary:    "Gives a consumer pending entries that have been idle for too long, found by a walk over the pending list.",
+	Complexity: "O(COUNT): at most ten pending entries are looked at for each one that may be claimed.",
+	Check: func(argv [][]byte) *resp.Value {
+		if _, refusal := protocol.ParseAutoClaimArgs(argv); refusal != nil {
+			return refusal
+		}
+		return command.CheckGroupNames(argv[2:4]...)
 	},
 	Work: keyspace.Work{Fixed: 13*protocol.MaxAutoClaim + 2*protocol.AutoClaimLooks*protocol.MaxAutoClaim + 2*MaxAutoHidden},
 	Run:  store.WithTx(runXAutoClaim),

@@ -15,18 +15,16 @@ import (
 // been idle for long enough, and answers them. Pending entries that were deleted from the
 // stream are dropped. In a group with a policy, the rule in retry_ruling.go decides as well.
 var xclaim = keyspace.Command{
-	Command: command.Command{
-		Name: "xclaim", Arity: -6, Flags: command.Write | command.Large | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Tips:       []string{"nondeterministic_output"},
-		Usage:      "key group consumer min-idle-time id... [IDLE ms:int] [TIME unix-time-milliseconds:time] [RETRYCOUNT count:int] [FORCE] [JUSTID] [LASTID id]",
-		Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Gives a consumer the named pending entries, if they have been idle for long enough.",
-		Complexity: "O(K) for K IDs.",
-		IDs:        protocol.IDsFrom(5, true),
-		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[2:4]...) },
-	},
-	Work: keyspace.Work{Fixed: 100 + store.TablePages, Word: 24},
-	Run:  store.WithTx(runXClaim),
+	Name: "xclaim", Arity: -6, Flags: command.Write | command.Large | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Tips:       []string{"nondeterministic_output"},
+	Usage:      "key group consumer min-idle-time id... [IDLE ms:int] [TIME unix-time-milliseconds:time] [RETRYCOUNT count:int] [FORCE] [JUSTID] [LASTID id]",
+	Categories: []string{"write", "stream", "fast"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Gives a consumer the named pending entries, if they have been idle for long enough.",
+	Complexity: "O(K) for K IDs.",
+	IDs:        protocol.IDsFrom(5, true),
+	Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[2:4]...) },
+	Work:       keyspace.Work{Fixed: 100 + store.TablePages, Word: 24},
+	Run:        store.WithTx(runXClaim),
 }
 
 var (

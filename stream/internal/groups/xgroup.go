@@ -12,12 +12,10 @@ import (
 
 // XGroup is XGROUP, which creates, moves and destroys consumer groups and their consumers.
 var XGroup = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup", Arity: -2, Since: "5.0.0", Group: "stream",
-		Summary:    "Creates, moves and destroys consumer groups.",
-		Complexity: "As each subcommand says.",
-		Categories: []string{"slow"},
-	},
+	Name: "xgroup", Arity: -2, Since: "5.0.0", Group: "stream",
+	Summary:    "Creates, moves and destroys consumer groups.",
+	Complexity: "As each subcommand says.",
+	Categories: []string{"slow"},
 	Subs: []*keyspace.Command{
 		&XGroupCfgSet, &XGroupCreate, &XGroupCreateConsumer, &XGroupDelConsumer, &XGroupDestroy, &XGroupHelp, &XGroupSetID,
 	},
@@ -66,15 +64,13 @@ func Existing(tx *store.Tx, key, name []byte) (*store.Head, *store.Group, *resp.
 // answers 1, or 0 when there is no such group. Calls blocked on the group are answered
 // NOGROUP.
 var XGroupDestroy = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|destroy", Arity: 4, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
-		Usage:      "key groupname",
-		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Deletes a group with its consumers and pending entries.",
-		Complexity: "O(1), however many entries are pending: many records go with one range tombstone.",
-	},
-	Work: keyspace.Work{Fixed: 8 * keyspace.FewAdded},
-	Run:  store.WithTx(runXGroupDestroy),
+	Name: "xgroup|destroy", Arity: 4, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
+	Usage:      "key groupname",
+	Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Deletes a group with its consumers and pending entries.",
+	Complexity: "O(1), however many entries are pending: many records go with one range tombstone.",
+	Work:       keyspace.Work{Fixed: 8 * keyspace.FewAdded},
+	Run:        store.WithTx(runXGroupDestroy),
 }
 
 func runXGroupDestroy(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -97,16 +93,14 @@ func runXGroupDestroy(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // XGroupCreateConsumer is XGROUP CREATECONSUMER key group consumer. It creates a consumer and answers 1, or 0 when it
 // exists already.
 var XGroupCreateConsumer = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|createconsumer", Arity: 5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
-		Usage:      "key groupname consumername",
-		Categories: []string{"write", "stream", "slow"}, Since: "6.2.0", Group: "stream",
-		Summary:    "Adds a consumer before its first read.",
-		Complexity: "O(1)",
-		Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[3:]...) },
-	},
-	Work: keyspace.Work{Fixed: 50},
-	Run:  store.WithTx(runXGroupCreateConsumer),
+	Name: "xgroup|createconsumer", Arity: 5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
+	Usage:      "key groupname consumername",
+	Categories: []string{"write", "stream", "slow"}, Since: "6.2.0", Group: "stream",
+	Summary:    "Adds a consumer before its first read.",
+	Complexity: "O(1)",
+	Check:      func(argv [][]byte) *resp.Value { return command.CheckGroupNames(argv[3:]...) },
+	Work:       keyspace.Work{Fixed: 50},
+	Run:        store.WithTx(runXGroupCreateConsumer),
 }
 
 func runXGroupCreateConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -131,15 +125,13 @@ func runXGroupCreateConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // It answers their number. They are not delivered again, unless the group has a retry policy: then they are ready for the
 // next consumer.
 var XGroupDelConsumer = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|delconsumer", Arity: 5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
-		Usage:      "key groupname consumername",
-		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Deletes a consumer; its pending entries are lost to the group, unless it has retries.",
-		Complexity: "O(N) for a consumer with N pending entries, up to 4,096; more are removed later.",
-	},
-	Work: keyspace.Work{Fixed: 10 * MakeRoomStep},
-	Run:  store.WithTx(RunXGroupDelConsumer),
+	Name: "xgroup|delconsumer", Arity: 5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW delete"},
+	Usage:      "key groupname consumername",
+	Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Deletes a consumer; its pending entries are lost to the group, unless it has retries.",
+	Complexity: "O(N) for a consumer with N pending entries, up to 4,096; more are removed later.",
+	Work:       keyspace.Work{Fixed: 10 * MakeRoomStep},
+	Run:        store.WithTx(RunXGroupDelConsumer),
 }
 
 // RunXGroupDelConsumer runs [XGroupDelConsumer] with the words argv.
@@ -171,12 +163,10 @@ func RunXGroupDelConsumer(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // XGroupHelp is XGROUP HELP. It lists the subcommands.
 var XGroupHelp = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|help", Arity: 2, Flags: command.Loading | command.Stale, Since: "5.0.0", Group: "stream",
-		Categories: []string{"stream", "slow"},
-		Summary:    "Lists the subcommands, with a sentence on each.",
-		Complexity: "O(1)",
-	},
+	Name: "xgroup|help", Arity: 2, Flags: command.Loading | command.Stale, Since: "5.0.0", Group: "stream",
+	Categories: []string{"stream", "slow"},
+	Summary:    "Lists the subcommands, with a sentence on each.",
+	Complexity: "O(1)",
 	Run: store.WithTx(func(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 		fromLevel4 := func(lines ...string) []string {
 			if tx.InScript && tx.Level < level.GroupLimits { // the script may store the reply

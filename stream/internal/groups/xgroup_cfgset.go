@@ -18,22 +18,20 @@ import (
 // (limits.go), when the group delivers pending entries again (store/retry.go), when it gives them up (deadletter.go), and which entries
 // it passes over (filter.go). OFF takes an option back.
 var XGroupCfgSet = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|cfgset", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys,
-		Keys: command.Keys{ // dead letters are copies, so the user must have the right to read the stream
-			First: 2, Last: 2, Step: 1, Find: protocol.CfgSetKeys, Keyword: "DEAD-LETTER", KeywordFrom: 4, Access: "RW access update; RW insert incomplete",
-		},
-		Usage:      "key groupname [ACK-TIMEOUT timeout] [BACKOFF pauses] [MAX-DELIVERIES deliveries] [DEAD-LETTER dead:key] [DEAD-PAUSE letters] [PAUSED paused:(YES|NO)] [FILTER expression] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
-		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Sets the limits of a group, when it delivers entries again that were not acknowledged, and when it gives them up.",
-		Complexity: "O(1); pending entries get their new times later.",
-		Resolve:    protocol.Resolver(resolveGroupCfgSet).Resolve,
-		Check:      func(argv [][]byte) *resp.Value { return checkGroupCfgSetAt(level.WrongUnitsAreRefused, argv) },
+	Name: "xgroup|cfgset", Arity: -4, Flags: command.Write | command.DenyOOM | command.MovableKeys,
+	Keys: command.Keys{ // dead letters are copies, so the user must have the right to read the stream
+		First: 2, Last: 2, Step: 1, Find: protocol.CfgSetKeys, Keyword: "DEAD-LETTER", KeywordFrom: 4, Access: "RW access update; RW insert incomplete",
 	},
-	CheckAt:  checkGroupCfgSetAt,
-	Work:     keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*store.TablePages*store.PageSlots},
-	Run:      store.WithTx(runXGroupCfgSet),
-	AtLevel3: func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2, createOptions...) },
+	Usage:      "key groupname [ACK-TIMEOUT timeout] [BACKOFF pauses] [MAX-DELIVERIES deliveries] [DEAD-LETTER dead:key] [DEAD-PAUSE letters] [PAUSED paused:(YES|NO)] [FILTER expression] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
+	Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+	Summary:    "Sets the limits of a group, when it delivers entries again that were not acknowledged, and when it gives them up.",
+	Complexity: "O(1); pending entries get their new times later.",
+	Resolve:    protocol.Resolver(resolveGroupCfgSet).Resolve,
+	Check:      func(argv [][]byte) *resp.Value { return checkGroupCfgSetAt(level.WrongUnitsAreRefused, argv) },
+	CheckAt:    checkGroupCfgSetAt,
+	Work:       keyspace.Work{Fixed: 50 + 2*maxCountedConsumers + 2*store.TablePages*store.PageSlots},
+	Run:        store.WithTx(runXGroupCfgSet),
+	AtLevel3:   func(argv [][]byte) [][]byte { return withoutLevel4Options(argv, 4, 2, createOptions...) },
 }
 
 func resolveGroupCfgSet(argv [][]byte) ([][]byte, *resp.Value) {

@@ -18,26 +18,24 @@ import (
 // [RATE n/duration] [KEY-PENDING n]. It creates a group that reads the entries after id. "$" is the greatest ID of the stream. For the
 // options that Redis lacks, see store/ordered.go, store/ordered_fair.go and limits.go.
 var XGroupCreate = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
-		Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field] [FAIR fair-field] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
-		History: []string{
-			"7.0.0 `ENTRIESREAD` is new.",
-		},
-		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Adds a group, which reads the entries after an ID.",
-		Complexity: "O(1)",
-		Resolve:    protocol.Resolver(resolveGroupCreate).Resolve,
-		Check: func(argv [][]byte) *resp.Value {
-			argv, refusal := resolveGroupCreate(argv)
-			if refusal != nil {
-				return refusal
-			}
-			if _, refusal := parseXGroupOptions(argv, true); refusal != nil {
-				return refusal
-			}
-			return command.CheckGroupNames(argv[3])
-		},
+	Name: "xgroup|create", Arity: -5, Flags: command.Write | command.DenyOOM, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW insert"},
+	Usage: "key groupname id:(id|new_id=$) [MKSTREAM] [ENTRIESREAD entries_read:int] [ORDERED field] [FAIR fair-field] [MAX-PENDING pending] [RATE rate] [KEY-PENDING key-pending]",
+	History: []string{
+		"7.0.0 `ENTRIESREAD` is new.",
+	},
+	Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Adds a group, which reads the entries after an ID.",
+	Complexity: "O(1)",
+	Resolve:    protocol.Resolver(resolveGroupCreate).Resolve,
+	Check: func(argv [][]byte) *resp.Value {
+		argv, refusal := resolveGroupCreate(argv)
+		if refusal != nil {
+			return refusal
+		}
+		if _, refusal := parseXGroupOptions(argv, true); refusal != nil {
+			return refusal
+		}
+		return command.CheckGroupNames(argv[3])
 	},
 	Work:     keyspace.Work{Fixed: 50 + LagRecords},
 	Run:      store.WithTx(RunXGroupCreate),
@@ -140,19 +138,17 @@ func withoutLevel4Options(argv [][]byte, from, step int, more ...string) [][]byt
 // with options of XGROUP CFGSET it wakes them, and so it does in an ordered group. That forgets its parked entries if the move
 // is forwards or to "$"; for other moves, see ordered_rewind.go.
 var XGroupSetID = keyspace.Command{
-	Command: command.Command{
-		Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
-		Usage: "key groupname id:(id|new_id=$) [ENTRIESREAD entries_read:int]",
-		History: []string{
-			"7.0.0 `ENTRIESREAD` is new.",
-		},
-		Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Lets a group go on reading after another ID.",
-		Complexity: "O(1)",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := parseXGroupOptions(argv, false)
-			return refusal
-		},
+	Name: "xgroup|setid", Arity: -5, Flags: command.Write, Keys: command.Keys{First: 2, Last: 2, Step: 1, Access: "RW update"},
+	Usage: "key groupname id:(id|new_id=$) [ENTRIESREAD entries_read:int]",
+	History: []string{
+		"7.0.0 `ENTRIESREAD` is new.",
+	},
+	Categories: []string{"write", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Lets a group go on reading after another ID.",
+	Complexity: "O(1)",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := parseXGroupOptions(argv, false)
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 50 + 2*store.TablePages + LagRecords + 12*rewindStep},
 	Run:  store.WithTx(RunXGroupSetID),

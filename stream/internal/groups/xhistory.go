@@ -31,37 +31,33 @@ import (
 // _XHISTORY, with the words of an XREADGROUP of one stream and an ID other than ">": answers
 // [most, seal, reply]. reply is the answer of that XREADGROUP. _XREVIEWED wants the other two.
 var xhistory = keyspace.Command{
-	Command: command.Command{
-		Name: "_xhistory", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
-		Keys: XReadGroup.Keys, Group: "stream",
-		Summary:    "Answers the pending entries of a consumer, and changes nothing.",
-		Complexity: "O(N) for N entries.",
-	},
-	Run: store.WithTx(runXHistory),
+	Name: "_xhistory", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
+	Keys: XReadGroup.Keys, Group: "stream",
+	Summary:    "Answers the pending entries of a consumer, and changes nothing.",
+	Complexity: "O(N) for N entries.",
+	Run:        store.WithTx(runXHistory),
 }
 
 // _XREVIEWED most seal, and the words of the XREADGROUP after its name: counts one more delivery of the entries that are
 // pending for the consumer after the ID, but of no more than most. It answers null, and changes nothing, if they do
 // not have the seal.
 var xreviewed = keyspace.Command{
-	Command: command.Command{
-		Name: "_xreviewed", Arity: -9, Flags: command.Write | command.MovableKeys | command.Internal,
-		Keys: command.Keys{
-			Access: "RW update",
-			Find: func(argv [][]byte) []int {
-				keys := command.ReadKeys(argv[reviewedWords:], true)
-				for i := range keys {
-					keys[i] += reviewedWords
-				}
-				return keys
-			},
+	Name: "_xreviewed", Arity: -9, Flags: command.Write | command.MovableKeys | command.Internal,
+	Keys: command.Keys{
+		Access: "RW update",
+		Find: func(argv [][]byte) []int {
+			keys := command.ReadKeys(argv[reviewedWords:], true)
+			for i := range keys {
+				keys[i] += reviewedWords
+			}
+			return keys
 		},
-		Group:      "stream",
-		Summary:    "Counts deliveries of the pending entries of a consumer.",
-		Complexity: "O(N) for N entries.",
 	},
-	Work: keyspace.Work{Fixed: 12 * MaxReadGroupEntries},
-	Run:  store.WithTx(runXReviewed),
+	Group:      "stream",
+	Summary:    "Counts deliveries of the pending entries of a consumer.",
+	Complexity: "O(N) for N entries.",
+	Work:       keyspace.Work{Fixed: 12 * MaxReadGroupEntries},
+	Run:        store.WithTx(runXReviewed),
 }
 
 // reviewedWords is the number of words of _XREVIEWED before its last one that XREADGROUP does not have. The last one takes

@@ -10,13 +10,11 @@ import (
 
 // XINFO describes streams, groups and consumers.
 var xinfo = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo", Arity: -2,
-		Categories: []string{"slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Describes streams, groups and consumers.",
-		Complexity: "As each subcommand says.",
-	},
+	Name: "xinfo", Arity: -2,
+	Categories: []string{"slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Describes streams, groups and consumers.",
+	Complexity: "As each subcommand says.",
 	Subs: []*keyspace.Command{
 		&xinfoConsumers,
 		&xinfoGroups,
@@ -27,13 +25,11 @@ var xinfo = keyspace.Command{
 
 // XINFO HELP: lists the subcommands.
 var xinfoHelp = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo|help", Arity: 2, Flags: command.Loading | command.Stale,
-		Categories: []string{"stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Lists the subcommands, with a sentence on each.",
-		Complexity: "O(1)",
-	},
+	Name: "xinfo|help", Arity: 2, Flags: command.Loading | command.Stale,
+	Categories: []string{"stream", "slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Lists the subcommands, with a sentence on each.",
+	Complexity: "O(1)",
 	Run: store.WithTx(func(*store.Tx, [][]byte) (resp.Value, error) {
 		return keyspace.HelpText(
 			"XINFO <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -52,19 +48,17 @@ var xinfoHelp = keyspace.Command{
 // XINFO CONSUMERS key group: answers a map for each consumer of the group, in the order of
 // their names.
 var xinfoConsumers = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo|consumers", Arity: 4, Flags: command.ReadOnly,
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key groupname",
-		History: []string{
-			"7.2.0 `inactive` is new, and `idle` counts from the last attempt to read.",
-		},
-		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Describes each consumer of a group.",
-		Complexity: "O(N) for N consumers.",
+	Name: "xinfo|consumers", Arity: 4, Flags: command.ReadOnly,
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key groupname",
+	History: []string{
+		"7.2.0 `inactive` is new, and `idle` counts from the last attempt to read.",
 	},
-	Run: store.WithTx(runXInfoConsumers),
+	Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Describes each consumer of a group.",
+	Complexity: "O(N) for N consumers.",
+	Run:        store.WithTx(runXInfoConsumers),
 }
 
 func runXInfoConsumers(tx *store.Tx, argv [][]byte) (resp.Value, error) {

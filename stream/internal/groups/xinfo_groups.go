@@ -13,19 +13,17 @@ import (
 // XINFO GROUPS key [POLICY]: answers a map for each group of the stream, in the order of their names. POLICY answers
 // other maps, about what XGROUP CFGSET has set.
 var xinfoGroups = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo|groups", Arity: -3, Flags: command.ReadOnly,
-		Usage: "key [POLICY]",
-		History: []string{
-			"7.0.0 Two fields are new, `entries-read` and `lag`.",
-		},
-		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary:    "Describes each group of a stream.",
-		Complexity: "O(N) for N groups.",
-		Check:      checkXInfoGroups,
+	Name: "xinfo|groups", Arity: -3, Flags: command.ReadOnly,
+	Usage: "key [POLICY]",
+	History: []string{
+		"7.0.0 Two fields are new, `entries-read` and `lag`.",
 	},
-	Run: store.WithTx(RunXInfoGroups),
+	Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary:    "Describes each group of a stream.",
+	Complexity: "O(N) for N groups.",
+	Check:      checkXInfoGroups,
+	Run:        store.WithTx(RunXInfoGroups),
 }
 
 func checkXInfoGroups(argv [][]byte) *resp.Value {

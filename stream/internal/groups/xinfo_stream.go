@@ -16,22 +16,20 @@ import (
 // itself. It is Millrace's own, because some clients refuse fields that they do not know. COUNTS leaves out the first
 // and the last entry, and so never needs the bucket of tiered storage.
 var xinfoStream = keyspace.Command{
-	Command: command.Command{
-		Name: "xinfo|stream", Arity: -3, Flags: command.ReadOnly,
-		Usage: "key variant:[FULL full:([COUNT count:int]) | POLICY | COUNTS]",
-		History: []string{
-			"6.0.0 `FULL` is new.",
-			"7.0.0 Five fields are new: of a stream, `entries-added`, `max-deleted-entry-id`, `recorded-first-entry-id`; of a group, `entries-read` and `lag`.",
-			"7.2.0 `active-time` is new, and `seen-time` is that of the last attempt to read.",
-			"8.6.0 Six fields on idempotent producers are new: `idmp-maxsize` and `idmp-duration`, `iids-duplicates` and `iids-added`, `pids-tracked` and `iids-tracked`.",
-		},
-		Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
-		Categories: []string{"read", "stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Describes a stream, and on request each of its entries, groups and consumers, or its policy.",
-		Complexity: "O(C) for C chunks, of which at most 10,000 are read; with FULL, O(C+N) for N entries, groups and consumers in the answer.",
+	Name: "xinfo|stream", Arity: -3, Flags: command.ReadOnly,
+	Usage: "key variant:[FULL full:([COUNT count:int]) | POLICY | COUNTS]",
+	History: []string{
+		"6.0.0 `FULL` is new.",
+		"7.0.0 Five fields are new: of a stream, `entries-added`, `max-deleted-entry-id`, `recorded-first-entry-id`; of a group, `entries-read` and `lag`.",
+		"7.2.0 `active-time` is new, and `seen-time` is that of the last attempt to read.",
+		"8.6.0 Six fields on idempotent producers are new: `idmp-maxsize` and `idmp-duration`, `iids-duplicates` and `iids-added`, `pids-tracked` and `iids-tracked`.",
 	},
-	Run: store.WithTx(runXInfoStream),
+	Keys:       command.Keys{First: 2, Last: 2, Step: 1, Access: "RO access"},
+	Categories: []string{"read", "stream", "slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Describes a stream, and on request each of its entries, groups and consumers, or its policy.",
+	Complexity: "O(C) for C chunks, of which at most 10,000 are read; with FULL, O(C+N) for N entries, groups and consumers in the answer.",
+	Run:        store.WithTx(runXInfoStream),
 }
 
 func runXInfoStream(tx *store.Tx, argv [][]byte) (resp.Value, error) {

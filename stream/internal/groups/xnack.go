@@ -19,18 +19,16 @@ import (
 // have been idle. SILENT subtracts one from the delivery count, FAIL leaves it, and FATAL
 // sets it to the greatest number. In a group with a retry policy, DELAY replaces the pause before the next delivery.
 var XNack = keyspace.Command{
-	Command: command.Command{
-		Name: "xnack", Arity: -7, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Usage:      "key group mode:(SILENT|FAIL|FATAL) IDS ids:(numids:int id...) [RETRYCOUNT count:int] [FORCE] [DELAY delay]",
-		Categories: []string{"write", "stream", "fast"}, Since: "8.8.0", Group: "stream",
-		Summary:    "Gives pending entries back to their group, which delivers them to the next consumer that claims.",
-		Complexity: "O(K) for K IDs.",
-		IDs:        protocol.IDsCounted,
-		Check:      protocol.Resolver(resolveNack).Check,
-		Resolve:    protocol.Resolver(resolveNack).Resolve,
-	},
-	Work: keyspace.Work{Fixed: 100, Word: 18},
-	Run:  store.WithTx(runXNack),
+	Name: "xnack", Arity: -7, Flags: command.Write | command.Fast, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Usage:      "key group mode:(SILENT|FAIL|FATAL) IDS ids:(numids:int id...) [RETRYCOUNT count:int] [FORCE] [DELAY delay]",
+	Categories: []string{"write", "stream", "fast"}, Since: "8.8.0", Group: "stream",
+	Summary:    "Gives pending entries back to their group, which delivers them to the next consumer that claims.",
+	Complexity: "O(K) for K IDs.",
+	IDs:        protocol.IDsCounted,
+	Check:      protocol.Resolver(resolveNack).Check,
+	Resolve:    protocol.Resolver(resolveNack).Resolve,
+	Work:       keyspace.Work{Fixed: 100, Word: 18},
+	Run:        store.WithTx(runXNack),
 }
 
 // The refusals of XNACK. Redis adds the code ERR to texts that begin with "ERR " already, so

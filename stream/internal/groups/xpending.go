@@ -21,21 +21,19 @@ import (
 // entries of the group. With the key and the group alone it answers a summary, and otherwise
 // the entries from start to end. RETRY adds to each how it stands under the retry policy.
 var xpending = keyspace.Command{
-	Command: command.Command{
-		Name: "xpending", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key group filters:[[IDLE min-idle-time:int] [RETRY] start end count:int [consumer]]",
-		History: []string{
-			"6.2.0 `IDLE` is new, and a `(` before an ID leaves that ID out.",
-		},
-		Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
-		Summary: "Counts or lists the entries that a group has not acknowledged.",
-		Complexity: "O(N) for N consumers in a summary, or N entries in a list. With IDLE, N also counts " +
-			"the entries that are looked at and left out.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := protocol.ParsePendingArgs(argv)
-			return refusal
-		},
+	Name: "xpending", Arity: -3, Flags: command.ReadOnly, Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RO access"},
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key group filters:[[IDLE min-idle-time:int] [RETRY] start end count:int [consumer]]",
+	History: []string{
+		"6.2.0 `IDLE` is new, and a `(` before an ID leaves that ID out.",
+	},
+	Categories: []string{"read", "stream", "slow"}, Since: "5.0.0", Group: "stream",
+	Summary: "Counts or lists the entries that a group has not acknowledged.",
+	Complexity: "O(N) for N consumers in a summary, or N entries in a list. With IDLE, N also counts " +
+		"the entries that are looked at and left out.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := protocol.ParsePendingArgs(argv)
+		return refusal
 	},
 	Run: store.WithTx(runXPending),
 }

@@ -27,29 +27,27 @@ import (
 // The command itself answers at once, with a null array when there is no entry; the shard
 // waits when there is a BLOCK (see stream.Blocked).
 var XReadGroup = keyspace.Command{
-	Command: command.Command{
-		Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys,
-		Usage: "GROUP group_consumer:(group consumer) [COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [CLAIM min-idle-time:int] [NOACK] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
-		History: []string{
-			"8.4.0 `CLAIM` is new.",
-			"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
-		},
-		Keys: command.Keys{
-			Access:  "RO access",
-			Find:    func(argv [][]byte) []int { return command.ReadKeys(argv, true) },
-			Keyword: "STREAMS", KeywordFrom: 4,
-		},
-		Categories: []string{"write", "stream", "slow", "blocking"}, Since: "5.0.0", Group: "stream",
-		Summary: "Reads entries for one consumer of a group: new ones, those of others that have been pending for too long, " +
-			"or its own history. With BLOCK it can wait for the first one.",
-		Complexity: "O(K+N) for K streams and N entries in the answer.",
-		Check: func(argv [][]byte) *resp.Value {
-			a, refusal := command.ParseRead(argv, true)
-			if a.Joined || a.Share != command.ShareWhole || !a.Attempt.IsZero() { // not for clients
-				return &command.ErrSyntax
-			}
-			return refusal
-		},
+	Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys,
+	Usage: "GROUP group_consumer:(group consumer) [COUNT count:int] [MAXCOUNT maxcount:int] [MAXSIZE maxsize:int] [BLOCK milliseconds:int] [CLAIM min-idle-time:int] [NOACK] [FIELDS fields:(numfields:int field...)] STREAMS streams:(key... id...)",
+	History: []string{
+		"8.4.0 `CLAIM` is new.",
+		"8.10.0 `MAXCOUNT` and `MAXSIZE` are new.",
+	},
+	Keys: command.Keys{
+		Access:  "RO access",
+		Find:    func(argv [][]byte) []int { return command.ReadKeys(argv, true) },
+		Keyword: "STREAMS", KeywordFrom: 4,
+	},
+	Categories: []string{"write", "stream", "slow", "blocking"}, Since: "5.0.0", Group: "stream",
+	Summary: "Reads entries for one consumer of a group: new ones, those of others that have been pending for too long, " +
+		"or its own history. With BLOCK it can wait for the first one.",
+	Complexity: "O(K+N) for K streams and N entries in the answer.",
+	Check: func(argv [][]byte) *resp.Value {
+		a, refusal := command.ParseRead(argv, true)
+		if a.Joined || a.Share != command.ShareWhole || !a.Attempt.IsZero() { // not for clients
+			return &command.ErrSyntax
+		}
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 12*MaxReadGroupEntries + 6*protocol.MaxClaimSkips, Word: 20},
 	Run:  store.WithTx(runXReadGroup),
@@ -247,14 +245,12 @@ func readGroup(tx *store.Tx, r *StreamRead, a command.Read, limit *protocol.Read
 // asks all of them before it reads from any, so that an error leaves nothing delivered.
 // If the last deliveries of a group come alone, lastOutlook has other words for OK.
 var xgroupCheck = keyspace.Command{
-	Command: command.Command{
-		Name: "_xgroupcheck", Arity: -3, Flags: command.ReadOnly | command.Internal,
-		Keys:       command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
-		Categories: []string{"read", "stream", "slow"}, Group: "stream",
-		Summary:    "Checks that streams have a consumer group.",
-		Complexity: "O(K) for K keys.",
-	},
-	Run: store.WithTx(runXGroupCheck),
+	Name: "_xgroupcheck", Arity: -3, Flags: command.ReadOnly | command.Internal,
+	Keys:       command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
+	Categories: []string{"read", "stream", "slow"}, Group: "stream",
+	Summary:    "Checks that streams have a consumer group.",
+	Complexity: "O(K) for K keys.",
+	Run:        store.WithTx(runXGroupCheck),
 }
 
 func runXGroupCheck(tx *store.Tx, argv [][]byte) (resp.Value, error) {

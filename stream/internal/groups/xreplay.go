@@ -21,17 +21,15 @@ import (
 // The stream is a word of the command although each letter names it. Otherwise a forged letter could reach a stream to
 // which the user has no right.
 var xreplay = keyspace.Command{
-	Command: command.Command{
-		Name: "xreplay", Arity: -6, Flags: command.Write | command.DenyOOM | command.Large,
-		Usage:      "dead:key key [READD] IDS ids:(numids:int id...)",
-		Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW update"},
-		Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
-		Summary:    "Gives dead letters back to their groups, which deliver the entries again.",
-		Complexity: "O(N) for letters of N bytes.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, _, refusal := protocol.ParseReplay(argv)
-			return refusal
-		},
+	Name: "xreplay", Arity: -6, Flags: command.Write | command.DenyOOM | command.Large,
+	Usage:      "dead:key key [READD] IDS ids:(numids:int id...)",
+	Keys:       command.Keys{First: 1, Last: 2, Step: 1, Access: "RW access delete; RW update"},
+	Categories: []string{"write", "stream", "slow"}, Since: command.OwnSince, Group: "stream",
+	Summary:    "Gives dead letters back to their groups, which deliver the entries again.",
+	Complexity: "O(N) for letters of N bytes.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, _, refusal := protocol.ParseReplay(argv)
+		return refusal
 	},
 	Work: keyspace.Work{Fixed: 100 + 4*keyspace.PointDeleteMax + 2*twinUnits, Word: 40, WordGroup: 8},
 	Run:  store.WithTx(runXReplay),

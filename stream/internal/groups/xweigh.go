@@ -17,12 +17,10 @@ import (
 // that depends on entries which it does not find cheaply. A delivery cannot be taken back, so the router asks
 // this before it reads from many shards at once.
 var xweigh = keyspace.Command{
-	Command: command.Command{
-		Name: "_xweigh", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal, Level: level.RepliesFit,
-		Keys: XReadGroup.Keys, Group: "stream",
-		Summary: "Estimates the size of the reply to an XREADGROUP.",
-	},
-	Run: store.WithTx(runXWeigh),
+	Name: "_xweigh", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal, Level: level.RepliesFit,
+	Keys: XReadGroup.Keys, Group: "stream",
+	Summary: "Estimates the size of the reply to an XREADGROUP.",
+	Run:     store.WithTx(runXWeigh),
 }
 
 // maxWeighedChunks bounds the records that one _XWEIGH reads.

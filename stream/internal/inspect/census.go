@@ -45,11 +45,9 @@ const (
 // _CENSUSSTREAMS key [key …]: the rows of the first of these streams. A row may lack some of its groups. A
 // partition has the number of its pending entries in place of its groups. A key that is no stream has null.
 var censusStreams = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusstreams", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
-		Summary: "Describes some streams with their groups.",
-	},
-	Run: store.WithTx(runCensusStreams),
+	Name: "_censusstreams", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.KeyCensus,
+	Summary: "Describes some streams with their groups.",
+	Run:     store.WithTx(runCensusStreams),
 }
 
 func runCensusStreams(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -67,11 +65,9 @@ func runCensusStreams(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _CENSUSGROUPS key from: some groups of a stream whose names are not below from.
 var censusGroups = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusgroups", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Describes some groups of a stream.",
-	},
+	Name: "_censusgroups", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Describes some groups of a stream.",
 	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		c := store.Walk{Tx: tx}
 		h, err := c.Stream(argv[1])
@@ -86,12 +82,10 @@ var censusGroups = keyspace.Command{
 // partition has a null row. If there is one row more than finished keys, its last groups are missing, and the next call
 // begins with that key. from is the least name of a group in the first row.
 var censusParts = keyspace.Command{
-	Command: command.Command{
-		Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.PartitionedStreams,
-		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Describes some partitions of a stream.",
-	},
-	Run: store.WithTx(runCensusParts),
+	Name: "_censusparts", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.PartitionedStreams,
+	Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO"},
+	Summary: "Describes some partitions of a stream.",
+	Run:     store.WithTx(runCensusParts),
 }
 
 func runCensusParts(tx *store.Tx, argv [][]byte) (resp.Value, error) {

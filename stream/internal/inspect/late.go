@@ -27,11 +27,9 @@ const (
 
 // _LATE: answers the JSON of a timereset.Late.
 var lateCmd = keyspace.Command{
-	Command: command.Command{
-		Name: "_late", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.TimeResets,
-		Summary: "Tells which deadlines a reset of the shard's time keeps.",
-	},
-	Run: store.WithTx(runLate),
+	Name: "_late", Arity: 1, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.TimeResets,
+	Summary: "Tells which deadlines a reset of the shard's time keeps.",
+	Run:     store.WithTx(runLate),
 }
 
 // lateSurvey collects the answer of _LATE.
@@ -46,7 +44,7 @@ func runLate(tx *store.Tx, _ [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
-	s := lateSurvey{Late: timereset.Late{Keys: sys.Deadlines.Count, First: []timereset.Deadline{}}, tx: tx}
+	s := lateSurvey{Keys: sys.Deadlines.Count, First: []timereset.Deadline{}, tx: tx}
 	for slot := int(tx.FirstSlot); slot <= int(tx.LastSlot); slot = kv.NextSection(slot) {
 		if err := keyspace.FirstError(s.keys(uint16(slot), &sys.Deadlines), s.agenda(uint16(slot), &sys.Agenda)); err != nil {
 			return resp.Value{}, err

@@ -100,7 +100,7 @@ func sampleGroups(tx *store.Tx, h *store.Head, n int64) (uint64, error) {
 		return groups.Records < uint64(n), keyspace.FirstError(err, tx.Step(1))
 	})
 	if pending.Records == 0 { // none of the sampled groups had pending entries, so take an XREADGROUP COUNT 10
-		tallyRun(&pending, &store.Run{PendingEntry: store.PendingEntry{CID: 1, Time: uint64(tx.NowMS), Deliveries: 1}, IDs: make([]streamid.ID, 10)})
+		tallyRun(&pending, &store.Run{CID: 1, Time: uint64(tx.NowMS), Deliveries: 1, IDs: make([]streamid.ID, 10)})
 	}
 	return groups.Of(h.GroupCount) + pending.Of(h.Pending), err
 }

@@ -19,13 +19,11 @@ import (
 
 // _XCAPPED origin number refs: has an origin remove its entries up to the cut, with the protocol.RefPolicy of this number.
 var xcapped = keyspace.Command{
-	Command: command.Command{
-		Name: "_xcapped", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.CapsReachTheOrigin,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Tells an origin that a cap has removed newer entries than its own.",
-	},
-	Work: keyspace.Work{Fixed: 100},
-	Run:  store.WithTx(runXCapped),
+	Name: "_xcapped", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.CapsReachTheOrigin,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Tells an origin that a cap has removed newer entries than its own.",
+	Work:    keyspace.Work{Fixed: 100},
+	Run:     store.WithTx(runXCapped),
 }
 
 func runXCapped(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -35,13 +35,11 @@ import (
 //	_XCHANGE name RESTORE definition [REPLACE]
 //	_XCHANGE name DEL | UNLINK | XGROUP … | XCFGSET …
 var XChange = keyspace.Command{
-	Command: command.Command{
-		Name: "_xchange", Arity: -3, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Begins a change of a partitioned stream.",
-	},
-	Work: ChangeWork,
-	Run:  store.WithTx(RunXChange),
+	Name: "_xchange", Arity: -3, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Begins a change of a partitioned stream.",
+	Work:    ChangeWork,
+	Run:     store.WithTx(RunXChange),
 }
 
 // ChangeWork is the bound of a step: it may copy the groups of a whole family, or delete a consumer.
@@ -138,13 +136,11 @@ func stepParts(l *partition.Layout, step changeStep, own func(p int) ([]byte, bo
 
 // _XAPPLY partition step word plan: does a step of a change in one partition of each of its members. word is for this partition only.
 var xapply = keyspace.Command{
-	Command: command.Command{
-		Name: "_xapply", Arity: 5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Does a step of a change in one partition.",
-	},
-	Work: ChangeWork,
-	Run:  store.WithTx(runXApply),
+	Name: "_xapply", Arity: 5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Does a step of a change in one partition.",
+	Work:    ChangeWork,
+	Run:     store.WithTx(runXApply),
 }
 
 func runXApply(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -221,13 +217,11 @@ func changeRedirect(l *partition.Layout, busy bool) resp.Value {
 
 // _XSTEP name step plan reply…: goes on with a change after all partitions have done a step.
 var xstep = keyspace.Command{
-	Command: command.Command{
-		Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Goes on with a change of a partitioned stream, or ends it.",
-	},
-	Work: ChangeWork,
-	Run:  store.WithTx(runXStep),
+	Name: "_xstep", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.PartitionedStreams,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Goes on with a change of a partitioned stream, or ends it.",
+	Work:    ChangeWork,
+	Run:     store.WithTx(runXStep),
 }
 
 func runXStep(tx *store.Tx, argv [][]byte) (resp.Value, error) {

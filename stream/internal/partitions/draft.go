@@ -31,13 +31,11 @@ import (
 // _XLOAD draft number payload: adds a piece to a draft. It does nothing if that is the last piece that the draft has; for a missing
 // draft, that is piece 0.
 var xload = keyspace.Command{
-	Command: command.Command{
-		Name: "_xload", Arity: 4, Flags: command.Write | command.DenyOOM | command.Internal, Group: "stream", Level: level.PartitionedImports,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Adds a piece to the draft of a partition.",
-	},
-	Work: keyspace.Work{Fixed: 50 + 4*keyspace.MaxRestoreRecords},
-	Run:  store.WithTx(runXLoad),
+	Name: "_xload", Arity: 4, Flags: command.Write | command.DenyOOM | command.Internal, Group: "stream", Level: level.PartitionedImports,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Adds a piece to the draft of a partition.",
+	Work:    keyspace.Work{Fixed: 50 + 4*keyspace.MaxRestoreRecords},
+	Run:     store.WithTx(runXLoad),
 }
 
 var (

@@ -27,13 +27,11 @@ import (
 // _XTAKE partition number records: adds the first of some scheduled entries, as far as the partition takes them now, and answers how many.
 // It answers -1 if it has added only earlier entries of its own.
 var xtake = keyspace.Command{
-	Command: command.Command{
-		Name: "_xtake", Arity: protocol.XTakeArity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Adds delayed entries that have fallen due in another partition.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runXTake),
+	Name: "_xtake", Arity: protocol.XTakeArity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Adds delayed entries that have fallen due in another partition.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runXTake),
 }
 
 func runXTake(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -88,13 +86,11 @@ func takeHanded(tx *store.Tx, h *store.Head, record []byte, atMS uint64, merges 
 
 // _XHANDED partition number tickets… reply…: ends a handover. It has the tickets and the reply of each part.
 var xhanded = keyspace.Command{
-	Command: command.Command{
-		Name: "_xhanded", Arity: -5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Deletes the delayed entries that other partitions have added.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runXHanded),
+	Name: "_xhanded", Arity: -5, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Deletes the delayed entries that other partitions have added.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runXHanded),
 }
 
 func runXHanded(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -41,13 +41,11 @@ func mergesHandovers(tx *store.Tx, h *store.Head) (bool, error) {
 // _XEARLIEST partition number from: looks for the first ticket from a short ID on whose entry the partition will hand over. It answers one word:
 // that ticket or streamid.Max as a short ID, and a byte. If the byte is 1, the search has stopped early, and the ticket is where it can go on.
 var xearliest = keyspace.Command{
-	Command: command.Command{
-		Name: "_xearliest", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Finds the first delayed entry that a partition will hand over.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runXEarliest),
+	Name: "_xearliest", Arity: 4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Finds the first delayed entry that a partition will hand over.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runXEarliest),
 }
 
 func runXEarliest(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -69,13 +67,11 @@ func runXEarliest(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _XCLEARED partition number reply…: ends a question with the replies of the ancestors.
 var xcleared = keyspace.Command{
-	Command: command.Command{
-		Name: "_xcleared", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Notes up to which time a partition may add its delayed entries.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runXCleared),
+	Name: "_xcleared", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.Handovers,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Notes up to which time a partition may add its delayed entries.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runXCleared),
 }
 
 func runXCleared(tx *store.Tx, argv [][]byte) (resp.Value, error) {

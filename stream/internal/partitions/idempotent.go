@@ -18,11 +18,9 @@ import (
 // Otherwise it answers null, or 0 if IDMP-DURATION has passed since the last SCALE or an origin knows no ID any more,
 // so that the router need not ask again.
 var xknown = keyspace.Command{
-	Command: command.Command{
-		Name: "_xknown", Arity: -5, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Looks up an idempotent ID in an ancestor of a partition.", Level: level.PartitionedStreams,
-	},
+	Name: "_xknown", Arity: -5, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Looks up an idempotent ID in an ancestor of a partition.", Level: level.PartitionedStreams,
 	Run: store.WithTx(runXKnown),
 }
 

@@ -20,11 +20,9 @@ import (
 // _XSUMMARY count bytes key [key …]: answers a map for each of the partitions, with the fields of XINFO STREAM but no entries. With
 // a count of -1, "groups" is their number. Otherwise it is the list of FULL with that COUNT, and lists of more than so many bytes are refused.
 var xsummary = keyspace.Command{
-	Command: command.Command{
-		Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Describes partitions, without their entries.", Level: level.PartitionedStreams,
-	},
+	Name: "_xsummary", Arity: -4, Flags: command.ReadOnly | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 3, Last: -1, Step: 1, Access: "RO access"},
+	Summary: "Describes partitions, without their entries.", Level: level.PartitionedStreams,
 	Run: store.WithTx(runXSummary),
 }
 
@@ -64,11 +62,9 @@ var errMergedTooLarge = resp.Err("ERR the reply would take too much memory; ask 
 
 // _XSTATUS key [key …]: answers two numbers for each of the partitions: its length, and how many of its groups wait for its parent.
 var xstatus = keyspace.Command{
-	Command: command.Command{
-		Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary: "Counts the entries and the waiting groups of partitions.", Level: level.PartitionedStreams,
-	},
+	Name: "_xstatus", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Summary: "Counts the entries and the waiting groups of partitions.", Level: level.PartitionedStreams,
 	Run: store.WithTx(runXStatus),
 }
 
@@ -102,13 +98,11 @@ func runXStatus(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 // From level.OldNamesCostLittle on, it is one string with the [protocol.ConsumerHash] of each, which is empty if they are too many.
 // "added" is the number of entries that the stream ever had.
 var xgroups = keyspace.Command{
-	Command: command.Command{
-		Name: "_xgroups", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary:    "Describes the groups of a partition.",
-		Complexity: "O(N) for N groups and consumers.",
-	},
-	Run: store.WithTx(runXGroups),
+	Name: "_xgroups", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary:    "Describes the groups of a partition.",
+	Complexity: "O(N) for N groups and consumers.",
+	Run:        store.WithTx(runXGroups),
 }
 
 func runXGroups(tx *store.Tx, argv [][]byte) (resp.Value, error) {

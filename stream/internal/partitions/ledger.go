@@ -73,10 +73,8 @@ func noteLedger(tx *store.Tx, root *store.Head, g *store.Group) error {
 // ledgerCommand describes a step between a root and its partitions. Its words begin with a key, the value number of the root, and a group.
 func ledgerCommand(name string, arity int, summary string, run func(*store.Tx, [][]byte) (resp.Value, error)) keyspace.Command {
 	return keyspace.Command{
-		Command: command.Command{
-			Name: name, Arity: arity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.GroupLedger,
-			Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"}, Summary: summary,
-		},
+		Name: name, Arity: arity, Flags: command.Write | command.Internal, Group: "transactions", Level: level.GroupLedger,
+		Keys: command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"}, Summary: summary,
 		Work: store.DueWork,
 		Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			if tx.Level < level.GroupLedger { // the sender has heard of the upgrade first
@@ -148,12 +146,10 @@ func runXAllowed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _XSETTLED root group: answers 0 while the root is about to change an allowance of the group, and otherwise 1.
 var xsettled = keyspace.Command{
-	Command: command.Command{
-		Name: "_xsettled", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.GroupLedger,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Tells whether a group's limits are at rest among the partitions.",
-	},
-	Run: store.WithTx(runXSettled),
+	Name: "_xsettled", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.GroupLedger,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Tells whether a group's limits are at rest among the partitions.",
+	Run:     store.WithTx(runXSettled),
 }
 
 func runXSettled(tx *store.Tx, argv [][]byte) (resp.Value, error) {

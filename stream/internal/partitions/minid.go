@@ -30,13 +30,11 @@ const sparedDeliveries = 10
 
 // _XPOSITIONS key [key …]: answers a string for each partition, for [protocol.Positions.Add].
 var xpositions = keyspace.Command{
-	Command: command.Command{
-		Name: "_xpositions", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.MinIDsSpareHeldBack,
-		Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
-		Summary:    "Tells how far the groups of partitions have come.",
-		Complexity: "O(N) for N groups in all partitions.",
-	},
-	Run: store.WithTx(runXPositions),
+	Name: "_xpositions", Arity: -2, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.MinIDsSpareHeldBack,
+	Keys:       command.Keys{First: 1, Last: -1, Step: 1, Access: "RO"},
+	Summary:    "Tells how far the groups of partitions have come.",
+	Complexity: "O(N) for N groups in all partitions.",
+	Run:        store.WithTx(runXPositions),
 }
 
 func runXPositions(tx *store.Tx, argv [][]byte) (resp.Value, error) {

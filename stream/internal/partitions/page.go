@@ -17,11 +17,9 @@ import (
 
 // _XPAGE query key [key …]: answers a [protocol.Page] for each of the partitions, as a [protocol.PageQuery] describes it.
 var xpage = keyspace.Command{
-	Command: command.Command{
-		Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO access"},
-		Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.PartitionedStreams,
-	},
+	Name: "_xpage", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RO access"},
+	Summary: "Returns some entries of partitions, with their last IDs and watermarks.", Level: level.PartitionedStreams,
 	Run: store.WithTx(runXPage),
 }
 
@@ -217,11 +215,9 @@ func entryReplyLen(id streamid.ID, raw []byte) int {
 // _XCLOSE id key [key …]: raises the watermarks of partitions to id, so that all their future IDs are above it. It needs
 // no room, because merged reads depend on it.
 var xclose = keyspace.Command{
-	Command: command.Command{
-		Name: "_xclose", Arity: -3, Flags: command.Write | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RW update"},
-		Summary: "Raises the watermarks of partitions.", Level: level.PartitionedStreams,
-	},
+	Name: "_xclose", Arity: -3, Flags: command.Write | command.Fast | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 2, Last: -1, Step: 1, Access: "RW update"},
+	Summary: "Raises the watermarks of partitions.", Level: level.PartitionedStreams,
 	Work: keyspace.Work{Fixed: 10, Word: 4},
 	Run:  store.WithTx(runXClose),
 }

@@ -109,11 +109,9 @@ func claimPartition(tx *store.Tx, l *partition.Layout, p int, phase store.PartPh
 // _XLAYOUT name: the layout of a partitioned stream, and 1 if a change is under way, otherwise 0. It answers null if
 // name is no root, and a busy redirect while commands must wait.
 var xlayout = keyspace.Command{
-	Command: command.Command{
-		Name: "_xlayout", Arity: 2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary: "Returns the layout of a partitioned stream.", Level: level.PartitionedStreams,
-	},
+	Name: "_xlayout", Arity: 2, Flags: command.ReadOnly | command.Fast | command.Internal, Group: "stream",
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary: "Returns the layout of a partitioned stream.", Level: level.PartitionedStreams,
 	Run: store.WithTx(runXLayout),
 }
 

@@ -15,13 +15,11 @@ import (
 // stands for 0. From level.LastDeliveryAlone on, [protocol.ReadyWithOwedLast] may stand for 1. With command.ShareSurvey,
 // each answer is a [protocol.Standing].
 var xready = keyspace.Command{
-	Command: command.Command{
-		Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
-		Keys: groups.XReadGroup.Keys, Group: "stream", Level: level.PartitionedStreams,
-		Summary:    "Tells which streams have entries for a group.",
-		Complexity: "O(K) for K streams.",
-	},
-	Run: store.WithTx(runXReady),
+	Name: "_xready", Arity: -7, Flags: command.ReadOnly | command.MovableKeys | command.Internal,
+	Keys: groups.XReadGroup.Keys, Group: "stream", Level: level.PartitionedStreams,
+	Summary:    "Tells which streams have entries for a group.",
+	Complexity: "O(K) for K streams.",
+	Run:        store.WithTx(runXReady),
 }
 
 func runXReady(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -293,13 +293,11 @@ func freeSome(tx *store.Tx, h *store.Head, g *store.Group) (units int, err error
 
 // _XTOLD partition number reply…: notes that the children of a partition have done a step that it has begun.
 var xtold = keyspace.Command{
-	Command: command.Command{
-		Name: "_xtold", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.HeldKeysInPages,
-		Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary: "Notes that the children of a partition have its news.",
-	},
-	Work: store.DueWork,
-	Run:  store.WithTx(runXTold),
+	Name: "_xtold", Arity: -4, Flags: command.Write | command.Internal, Group: "transactions", Level: level.HeldKeysInPages,
+	Keys:    command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary: "Notes that the children of a partition have its news.",
+	Work:    store.DueWork,
+	Run:     store.WithTx(runXTold),
 }
 
 func runXTold(tx *store.Tx, argv [][]byte) (resp.Value, error) {

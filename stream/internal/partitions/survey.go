@@ -55,13 +55,11 @@ const coldPerByte = groups.MaxColdPassed / protocol.RetakeBytes
 // next is the ID at which to go on, or null at the end of the list. If a claim must isolate last deliveries, the consumer's
 // [protocol.Standing] is a third element.
 var xsurvey = keyspace.Command{
-	Command: command.Command{
-		Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
-		Summary:    "Lists the pending entries that a claim or a history would meet.",
-		Complexity: "O(N) for N entries.",
-	},
-	Run: store.WithTx(runXSurvey),
+	Name: "_xsurvey", Arity: 8, Flags: command.ReadOnly | command.Internal, Group: "stream", Level: level.PartitionedStreams,
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RO"},
+	Summary:    "Lists the pending entries that a claim or a history would meet.",
+	Complexity: "O(N) for N entries.",
+	Run:        store.WithTx(runXSurvey),
 }
 
 func runXSurvey(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -149,14 +147,12 @@ func goneEntry(id streamid.ID) resp.Value { return resp.Array(entries.IDReply(id
 // _XRETAKE key group consumer purpose min-idle-ms [id …]: claims pending entries, or delivers them to their owner again. The IDs
 // must rise. It answers [entries, IDs of dropped entries]. Without IDs it only notes that the consumer was there.
 var xretake = keyspace.Command{
-	Command: command.Command{
-		Name: "_xretake", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
-		Summary:    "Claims the given pending entries, or reads them as a history.",
-		Complexity: "O(N) for N entries.",
-	},
-	Work: keyspace.Work{Fixed: 100, Word: 40},
-	Run:  store.WithTx(runXRetake),
+	Name: "_xretake", Arity: -6, Flags: command.Write | command.Internal, Group: "stream", Level: level.PartitionedStreams,
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW update"},
+	Summary:    "Claims the given pending entries, or reads them as a history.",
+	Complexity: "O(N) for N entries.",
+	Work:       keyspace.Work{Fixed: 100, Word: 40},
+	Run:        store.WithTx(runXRetake),
 }
 
 func runXRetake(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -27,8 +27,8 @@ type sparingTrim struct {
 // trimSparing is the second way of trimStretch.
 func trimSparing(tx *store.Tx, h *store.Head, t *protocol.TrimArgs) (n uint64, again bool, err error) {
 	w := sparingTrim{
-		refTrim: refTrim{f: NewFinder(tx, h, minFinderIDs), t: t, limit: effectiveLimit(t, tx.Settings().ChunkMaxEntries), pending: h.Pending},
-		end:     streamid.Lesser(cmp.Or(t.Until, streamid.Max), cmp.Or(t.End, streamid.Max)),
+		f: NewFinder(tx, h, minFinderIDs), t: t, limit: effectiveLimit(t, tx.Settings().ChunkMaxEntries), pending: h.Pending,
+		end: streamid.Lesser(cmp.Or(t.Until, streamid.Max), cmp.Or(t.End, streamid.Max)),
 	}
 	if t.By == protocol.TrimMinID {
 		w.end = streamid.Lesser(w.end, t.MinID)

@@ -12,23 +12,21 @@ import (
 // XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]: deletes entries from the start of a stream and
 // answers their number. trim.go decides how.
 var xtrim = keyspace.Command{
-	Command: command.Command{
-		Name: "xtrim", Arity: -4, Flags: command.Write,
-		Tips:  []string{"nondeterministic_output"},
-		Usage: "key trim:(strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]) condition:[KEEPREF|DELREF|ACKED]",
-		History: []string{
-			"6.2.0 `MINID` and `LIMIT` are new.",
-			"8.2.0 `KEEPREF`, `DELREF`, `ACKED` are new.",
-		},
-		Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
-		Categories: []string{"write", "stream", "slow"},
-		Since:      "5.0.0", Group: "stream",
-		Summary:    "Removes the oldest entries of a stream.",
-		Complexity: "O(C) for C chunks that go, plus the entries of one chunk; with DELREF or ACKED, O(N*G) for N entries and G groups.",
-		Check: func(argv [][]byte) *resp.Value {
-			_, refusal := protocol.ParseTrim(argv)
-			return refusal
-		},
+	Name: "xtrim", Arity: -4, Flags: command.Write,
+	Tips:  []string{"nondeterministic_output"},
+	Usage: "key trim:(strategy:(MAXLEN|MINID) operator:[equal==|approximately=~] threshold [LIMIT count:int]) condition:[KEEPREF|DELREF|ACKED]",
+	History: []string{
+		"6.2.0 `MINID` and `LIMIT` are new.",
+		"8.2.0 `KEEPREF`, `DELREF`, `ACKED` are new.",
+	},
+	Keys:       command.Keys{First: 1, Last: 1, Step: 1, Access: "RW delete"},
+	Categories: []string{"write", "stream", "slow"},
+	Since:      "5.0.0", Group: "stream",
+	Summary:    "Removes the oldest entries of a stream.",
+	Complexity: "O(C) for C chunks that go, plus the entries of one chunk; with DELREF or ACKED, O(N*G) for N entries and G groups.",
+	Check: func(argv [][]byte) *resp.Value {
+		_, refusal := protocol.ParseTrim(argv)
+		return refusal
 	},
 	Work: TrimWork,
 	Run:  store.WithTx(runXTrim),

@@ -18,12 +18,10 @@ import (
 // _TIERCOMMIT name segment: ends an upload; see cold.CommitCommand. It reads the entries of a block again only if some
 // of them may have gone since the upload began.
 var tierCommit = keyspace.Command{
-	Command: command.Command{
-		Name: "_tiercommit", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Replaces local entries of a stream by a segment in the bucket.",
-	},
-	Work: keyspace.Work{Fixed: tierBegin.Work.Fixed + store.RangeDeleteMin + (cold.SegmentBlocks+1)*(cold.BlockEntries+10)},
-	Run:  store.WithTx(runTierCommit),
+	Name: "_tiercommit", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Replaces local entries of a stream by a segment in the bucket.",
+	Work:    keyspace.Work{Fixed: tierBegin.Work.Fixed + store.RangeDeleteMin + (cold.SegmentBlocks+1)*(cold.BlockEntries+10)},
+	Run:     store.WithTx(runTierCommit),
 }
 
 var errUploadDiffers = resp.Err("ERR the segment does not hold the entries of its upload")

@@ -70,12 +70,10 @@ func OrphanAll(tx *store.Tx) error {
 
 // _TIERSWEEP: moves some orphans to the garbage list, and drops old loaded blocks.
 var tierSweep = keyspace.Command{
-	Command: command.Command{
-		Name: "_tiersweep", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Puts the segments of deleted streams on the garbage list.",
-	},
-	Work: keyspace.Work{Fixed: 10 + keyspace.MaxSections + 6*sweepStep + store.MaxLoadedBlocks},
-	Run:  store.WithTx(runTierSweep),
+	Name: "_tiersweep", Arity: 1, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Puts the segments of deleted streams on the garbage list.",
+	Work:    keyspace.Work{Fixed: 10 + keyspace.MaxSections + 6*sweepStep + store.MaxLoadedBlocks},
+	Run:     store.WithTx(runTierSweep),
 }
 
 func runTierSweep(tx *store.Tx, _ [][]byte) (resp.Value, error) {
@@ -123,11 +121,9 @@ func sweep(tx *store.Tx, o *store.Orphans, most int) (left int, err error) {
 
 // _TIERGARBAGE graceMS cursor: see cold.GarbageCommand.
 var tierGarbage = keyspace.Command{
-	Command: command.Command{
-		Name: "_tiergarbage", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Lists the objects that no stream uses any more.",
-	},
-	Run: store.WithTx(runTierGarbage),
+	Name: "_tiergarbage", Arity: 3, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Lists the objects that no stream uses any more.",
+	Run:     store.WithTx(runTierGarbage),
 }
 
 func runTierGarbage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -154,11 +150,9 @@ func runTierGarbage(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 
 // _TIERFORGET key …: takes objects off the garbage list. It ignores keys of other shards, which a split may have caused.
 var tierForget = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierforget", Arity: -2, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Takes deleted objects off the garbage list.",
-	},
-	Work: keyspace.Work{Fixed: 10, Word: 1},
+	Name: "_tierforget", Arity: -2, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Takes deleted objects off the garbage list.",
+	Work:    keyspace.Work{Fixed: 10, Word: 1},
 	Run: store.WithTx(func(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		for _, key := range argv[1:] {
 			if len(key) <= SystemKeyLen {

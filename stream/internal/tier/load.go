@@ -14,12 +14,10 @@ import (
 
 // _TIERLOAD ref block: stores a cold block for the writes that follow.
 var tierLoad = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierload", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Stores a block of cold entries for the writes that need it.",
-	},
-	Work: keyspace.Work{Fixed: 10 + store.MaxLoadedBlocks},
-	Run:  store.WithTx(runTierLoad),
+	Name: "_tierload", Arity: 3, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Stores a block of cold entries for the writes that need it.",
+	Work:    keyspace.Work{Fixed: 10 + store.MaxLoadedBlocks},
+	Run:     store.WithTx(runTierLoad),
 }
 
 func runTierLoad(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -22,11 +22,9 @@ const usedStep = 250
 
 // _TIERUSED cursor: see cold.UsedCommand.
 var tierUsed = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierused", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.LostSegments,
-		Summary: "Lists the segments with live entries of a shard, and their streams.",
-	},
-	Run: store.WithTx(runTierUsed),
+	Name: "_tierused", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server", Level: level.LostSegments,
+	Summary: "Lists the segments with live entries of a shard, and their streams.",
+	Run:     store.WithTx(runTierUsed),
 }
 
 func runTierUsed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -41,7 +39,7 @@ func runTierUsed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		start, _, _ = keyspace.ParseIndexKey(keyspace.IndexKey(startKey))
 		startID = ids[0]
 	}
-	w := usedWalk{Walk: store.Walk{Tx: tx}}
+	w := usedWalk{Tx: tx}
 	if sys, err := tx.System(); err != nil || !sys.Tiered {
 		return w.page.Reply(), err
 	}
@@ -107,12 +105,10 @@ func (w *usedWalk) addStream(name []byte, from streamid.ID) (more bool, err erro
 
 // _TIERDROP name object id …: see cold.DropCommand. Each ID is the last one of a block.
 var tierDrop = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierdrop", Arity: -4, Flags: command.Write | command.Internal, Group: "server", Level: level.LostSegments,
-		Summary: "Deletes the entries of cold blocks that are lost.",
-	},
-	Work: keyspace.Work{Fixed: tierBegin.Work.Fixed, Word: retention.TrimBlockWork},
-	Run:  store.WithTx(runTierDrop),
+	Name: "_tierdrop", Arity: -4, Flags: command.Write | command.Internal, Group: "server", Level: level.LostSegments,
+	Summary: "Deletes the entries of cold blocks that are lost.",
+	Work:    keyspace.Work{Fixed: tierBegin.Work.Fixed, Word: retention.TrimBlockWork},
+	Run:     store.WithTx(runTierDrop),
 }
 
 func runTierDrop(tx *store.Tx, argv [][]byte) (resp.Value, error) {

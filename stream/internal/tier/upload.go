@@ -25,12 +25,10 @@ const (
 
 // _TIERBEGIN name object graceMS: begins the next upload of a stream; see cold.BeginCommand.
 var tierBegin = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierbegin", Arity: 4, Flags: command.Write | command.Internal, Group: "server",
-		Summary: "Begins to move entries of a stream to the bucket.",
-	},
-	Work: keyspace.Work{Fixed: keyspace.ValueWork.Fixed + maxUploadChunks + store.MaxPassedSegments*(10+2*cold.SegmentBlocks)},
-	Run:  store.WithTx(runTierBegin),
+	Name: "_tierbegin", Arity: 4, Flags: command.Write | command.Internal, Group: "server",
+	Summary: "Begins to move entries of a stream to the bucket.",
+	Work:    keyspace.Work{Fixed: keyspace.ValueWork.Fixed + maxUploadChunks + store.MaxPassedSegments*(10+2*cold.SegmentBlocks)},
+	Run:     store.WithTx(runTierBegin),
 }
 
 func runTierBegin(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -155,11 +153,9 @@ func eachHotChunk(tx *store.Tx, h *store.Head, f func(c *store.Chunk) bool) erro
 
 // _TIERREAD name object from: a page of an upload; see cold.ReadCommand.
 var tierRead = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierread", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Reads the next blocks of an upload.",
-	},
-	Run: store.WithTx(runTierRead),
+	Name: "_tierread", Arity: 4, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Reads the next blocks of an upload.",
+	Run:     store.WithTx(runTierRead),
 }
 
 func runTierRead(tx *store.Tx, argv [][]byte) (resp.Value, error) {

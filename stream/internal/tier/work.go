@@ -18,11 +18,9 @@ const maxPageKeys = 16 * cold.PageItems
 
 // _TIERWORK graceMS cursor [LAG]: see cold.WorkCommand and cold.LagCommand.
 var tierWork = keyspace.Command{
-	Command: command.Command{
-		Name: "_tierwork", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Lists the streams that have entries to move to the bucket.",
-	},
-	Run: store.WithTx(runTierWork),
+	Name: "_tierwork", Arity: -3, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Lists the streams that have entries to move to the bucket.",
+	Run:     store.WithTx(runTierWork),
 }
 
 func runTierWork(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -30,7 +28,7 @@ func runTierWork(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if !ok {
 		return command.ErrSyntax, nil
 	}
-	page := workPage{Work: cold.Work{NowMS: tx.NowMS}, graceMS: graceMS}
+	page := workPage{NowMS: tx.NowMS, graceMS: graceMS}
 	err := eachBounds(tx, argv[2], func(home uint16) (lo, hi []byte) {
 		return keyspace.TagBounds(home, kv.SystemGarbage, kv.SystemTierHint)
 	},
@@ -86,11 +84,9 @@ func (p *workPage) addSection(tx *store.Tx, lo, hi []byte) (more bool, err error
 
 // _TIERSEGMENTS cursor: see cold.SegmentsCommand.
 var tierSegments = keyspace.Command{
-	Command: command.Command{
-		Name: "_tiersegments", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
-		Summary: "Lists the segments of all streams of a shard.",
-	},
-	Run: store.WithTx(runTierSegments),
+	Name: "_tiersegments", Arity: 2, Flags: command.ReadOnly | command.Internal, Group: "server",
+	Summary: "Lists the segments of all streams of a shard.",
+	Run:     store.WithTx(runTierSegments),
 }
 
 func runTierSegments(tx *store.Tx, argv [][]byte) (resp.Value, error) {

@@ -146,7 +146,7 @@ func (s *story) op(n int) *Op { return &s.Ops[n] }
 
 // tell returns a story without any problem.
 func tell(t *testing.T) *story {
-	s := &story{Shard: Shard{ClockMS: 1000, Finals: map[string]map[string]resp.Value{}}}
+	s := &story{ClockMS: 1000, Finals: map[string]map[string]resp.Value{}}
 	m := NewModel()
 	index := uint64(1)
 	logged := func(commands [][]string) resp.Value {

@@ -186,7 +186,7 @@ func ambiguous(all []reading) error {
 // withoutHeader returns the dialect in which the first row has as many cells as there are columns.
 func (s *search) withoutHeader(all []reading) (reading, error) {
 	all = prefer(all, func(r reading) bool { return len(r.cells) == len(s.opts.Columns) })
-	return reading{dialect: dialect{separator: all[0].separator}}, ambiguous(all)
+	return reading{separator: all[0].separator}, ambiguous(all)
 }
 
 // guess returns the first line with several cells as the header, unless there is a reason to doubt that it is one.

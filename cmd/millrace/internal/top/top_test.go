@@ -31,12 +31,11 @@ func TestFrames(t *testing.T) {
 		Streams: []admin.Stream{{Name: "注文", Entries: 1200, Rate: 3.5}, {Name: admin.Text("\033[2J" + strings.Repeat("x", 99)), RateUnknown: true}},
 		Groups:  []admin.Group{{Stream: "orders", Name: "billing", State: "held", HeldBy: "rate", Lag: 4711, LagMS: new(int64(300_000)), OldestPendingMS: 90_000}},
 		Clients: []admin.Client{
-			{ID: 1, Name: "queue", User: "ann", Traffic: admin.Traffic{CommandRate: 4100, InRate: 1 << 20, OutRate: 900}},
+			{ID: 1, Name: "queue", User: "ann", CommandRate: 4100, InRate: 1 << 20, OutRate: 900},
 			admin.ParseClient("id=2 name=web user=bob node=bbbbbbbb"),
 		},
-		Users: []admin.UserTraffic{{User: "ann", Clients: 1, Partial: true, Traffic: admin.Traffic{
-			Commands: 90_000, BytesIn: 20 << 20, BytesOut: 18_000, CommandRate: 4100, InRate: 1 << 20, OutRate: 900,
-		}}},
+		Users: []admin.UserTraffic{{User: "ann", Clients: 1, Partial: true,
+			Commands: 90_000, BytesIn: 20 << 20, BytesOut: 18_000, CommandRate: 4100, InRate: 1 << 20, OutRate: 900}},
 	}
 	datadriven.RunTest(t, "testdata/frames", func(t *testing.T, d *datadriven.TestData) string {
 		var size tea.WindowSizeMsg
