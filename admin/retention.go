@@ -116,9 +116,8 @@ func retentionOf(v resp.Value) Retention {
 		Bytes: n("bytes"), Trimmed: n("trimmed"), TrimmedPending: n("trimmed-pending"), Expiring: n("expiring"),
 		Scheduled: n("scheduled"), ScheduledBytes: n("scheduled-bytes"), Fence: n("fence"),
 		Walking: Plain(Field(v, "walk")) == "YES", NextStepMS: n("next-step-ms"),
-
-		DeleteEmptyMS: n("delete-empty")}
-	r.LocalMaxAgeMS, r.LocalMaxBytes = n("local-maxage"), n("local-maxbytes")
+		DeleteEmptyMS: n("delete-empty"), LocalMaxAgeMS: n("local-maxage"), LocalMaxBytes: n("local-maxbytes"),
+	}
 	if r.ColdEntries = n("cold-entries"); r.tiers() || r.ColdEntries > 0 {
 		r.LocalBytes, r.ColdBytes, r.ColdSegments = n("local-bytes"), n("cold-bytes"), n("cold-segments")
 	}

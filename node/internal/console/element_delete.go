@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"millrace/admin"
-	"millrace/resp"
 )
 
 const (
@@ -127,7 +126,7 @@ func proposeDeleteAt(k *key, e *element, a args) (proposal, error) {
 		admin.Counted(int64(equals), "element"), index)
 	run := func() (string, error) {
 		mark := "deleted-" + rand.Text()
-		replies, err := k.transact([]string{"LSET", k.name, index, mark}, []string{"LREM", k.name, e.place.direction(), mark})
+		replies, err := k.v.conn.Transact([]string{"LSET", k.name, index, mark}, []string{"LREM", k.name, e.place.direction(), mark})
 		if err != nil || len(replies) == 0 {
 			return "", cmp.Or(err, errMoved)
 		}
@@ -193,25 +192,11 @@ func (k *key) deleteUnchanged(outline string) error {
 	if now, err := k.outline(length.Int); err != nil || now != outline {
 		return cmp.Or(err, errChanged)
 	}
-	replies, err := k.transact([]string{"DEL", k.name})
+	replies, err := k.v.conn.Transact([]string{"DEL", k.name})
 	if err == nil && len(replies) == 0 {
 		return errChanged
 	}
 	return err
-}
-
-// transact runs commands in a transaction, and returns their replies or the first refusal. There are no replies if a watched key has changed.
-func (k *key) transact(commands ...[]string) ([]resp.Value, error) {
-	for _, words := range slices.Concat([][]string{{"MULTI"}}, commands) {
-		if _, err := k.v.conn.Do(words...); err != nil {
-			return nil, err
-		}
-	}
-	replies, err := k.v.conn.Change("EXEC")
-	if i := slices.IndexFunc(replies.Elems, resp.Value.IsErr); i >= 0 {
-		return nil, admin.Refusal(replies.Elems[i].Str)
-	}
-	return replies.Elems, err
 }
 
 // emptyOutcome returns the outcome of proposeEmpty, whose answer is the length of the queue just before its deletion.
