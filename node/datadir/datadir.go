@@ -165,7 +165,7 @@ func prepare(dir string) error {
 		case IdentityFile:
 			return RefuseLevelOne(dir)
 		case RestoreFile:
-			return fmt.Errorf("%s: %w: a restore has not ended: run millrace backup restore again", dir, ErrIdentity)
+			return fmt.Errorf("%s: %w: a restore has not ended: run millrace backup restore again, or empty the directory to start without the backup", dir, ErrIdentity)
 		case RaftlogDir, StateDir:
 			// The identity was written and synced before the databases were created.
 			return fmt.Errorf("%s: %w: it holds %s, and no %s", dir, ErrIdentity, f.Name(), IdentityFile)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -22,26 +23,31 @@ import (
 	"millrace/state"
 )
 
+// BeginRestore marks dir as the target of a restore, so that no node starts in it until [Restore] has succeeded. Call it before the
+// backup is opened. Otherwise a wrong address of the backup would leave an empty directory, in which a node founds an empty cluster.
+func BeginRestore(dir string) error {
+	lock, err := lockRestorable(dir)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	return durable.WriteFile(filepath.Join(dir, datadir.RestoreFile), nil)
+}
+
 // Restore makes dir the data directory of the first node of a new cluster. old is the map of the cluster that was backed up, which
 // gives the shards, the users and the settings. fill writes the state of all shards.
 //
-// dir must be empty or hold an interrupted restore, and is empty again after an error. The identity gets its name last, so
-// that no node starts on half a restore. A disk that fails or is full may end the process.
+// dir must be empty or hold an unfinished restore. After an error it has only the mark of [BeginRestore]. That mark becomes the
+// identity at the very end, so that no node starts on half a restore. A disk that fails or is full may end the process.
 func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*pebble.DB) error) (err error) {
 	if err := level.Check("the backup", old.Level, old.Release); err != nil {
 		return err
 	}
-	if err := cmp.Or(os.MkdirAll(dir, 0o700), checkRestorable(dir)); err != nil { // before the lock, which is a new file
-		return err
-	}
 	o := &stoppedNode{dir: dir, id: datadir.Identity{Format: old.Level, Release: old.Release, NodeID: datadir.RandomID(), ClusterID: datadir.RandomID()}}
-	if o.lock, err = datadir.Lock(dir); err != nil {
+	if o.lock, err = lockRestorable(dir); err != nil {
 		return err
 	}
 	defer o.lock.Close()
-	if err := checkRestorable(dir); err != nil { // another process may have had the lock meanwhile
-		return err
-	}
 	if err := clearRestore(dir); err != nil {
 		return err
 	}
@@ -58,7 +64,25 @@ func Restore(dir string, old *placement.Map, logger *slog.Logger, fill func(*peb
 	return durable.SyncDir(dir)
 }
 
-// checkRestorable returns an error unless dir is empty, or holds only an interrupted restore.
+// lockRestorable creates and locks dir, which must pass checkRestorable.
+func lockRestorable(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := checkRestorable(dir); err != nil { // before the lock, which is a new file
+		return nil, err
+	}
+	lock, err := datadir.Lock(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRestorable(dir); err != nil { // another process may have had the lock meanwhile
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}
+
+// checkRestorable returns an error unless dir is empty, or holds only an unfinished restore.
 func checkRestorable(dir string) error {
 	files, err := os.ReadDir(dir)
 	allowed := []string{datadir.LockFile, "lost+found", datadir.RestoreFile + ".new"}
@@ -71,9 +95,9 @@ func checkRestorable(dir string) error {
 	return err
 }
 
-// clearRestore removes the files of a restore. datadir.RestoreFile goes last, so that an interrupted removal can be repeated.
+// clearRestore removes the files of a restore, except for its mark.
 func clearRestore(dir string) error {
-	for _, name := range []string{datadir.StateDir, datadir.RaftlogDir, datadir.StagingDir, datadir.RestoreFile + ".new", datadir.RestoreFile} {
+	for _, name := range []string{datadir.StateDir, datadir.RaftlogDir, datadir.StagingDir, datadir.RestoreFile + ".new"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
 		}

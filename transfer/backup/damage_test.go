@@ -59,11 +59,11 @@ func restore(t *testing.T, r *Repository, p *Point, dir string) error {
 	return offline.Restore(dir, m, slog.New(slog.DiscardHandler), func(db *pebble.DB) error { return r.Rebuild(t.Context(), p, db) })
 }
 
-// filesIn returns the names in a data directory, without its lock.
+// filesIn returns the names in a data directory, without its lock and the mark of a restore.
 func filesIn(dir string) (names []string) {
 	files, _ := os.ReadDir(dir)
 	for _, f := range files {
-		if f.Name() != "LOCK" {
+		if f.Name() != "LOCK" && f.Name() != "node.json.restore" {
 			names = append(names, f.Name())
 		}
 	}
@@ -84,7 +84,7 @@ func damages(good []byte) map[string][]byte {
 	return bad
 }
 
-// Each file of a backup and its archive is flipped, cut or gone. A deep check names it, and a restore does too and leaves nothing.
+// Each file of a backup and its archive is flipped, cut or gone. A deep check names it, and a restore does too and leaves no data.
 func TestDamage(t *testing.T) {
 	t.Parallel()
 	key := must(age.GenerateX25519Identity())

@@ -46,7 +46,7 @@ type Restored struct {
 func (r *Repository) Restore(ctx context.Context, p *Point, o RestoreOptions) (done Restored, err error) {
 	m, err := r.Map(ctx, p)
 	if err == nil {
-		err = r.hasFiles(ctx, p, p.needs()) // so that a missing file is found before the directory is made
+		err = r.hasFiles(ctx, p, p.needs()) // so that a missing file is found before the long work
 	}
 	var objects *coldRestore
 	if err == nil {

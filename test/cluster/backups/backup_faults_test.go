@@ -209,10 +209,10 @@ func TestBackupOnFullDisk(t *testing.T) {
 		cluster.MustExec(t, 0, "doctor", "--data", dir)
 	}
 
-	// A restore finds a missing piece before it makes its directory. The largest file is a piece of the state.
+	// A restore finds a missing piece before it writes any state. The largest file is a piece of the state.
 	os.Remove(cluster.LargestFile(t, filepath.Join(repo, "pieces", "*", "*")))
 	cluster.MustExec(t, 12, "backup", "restore", repo, filepath.Join(disk, "other"))
-	if _, err := os.Stat(filepath.Join(disk, "other")); err == nil {
-		t.Error("a restore that lacks a piece has made its directory")
+	if _, err := os.Stat(filepath.Join(disk, "other", "state")); err == nil {
+		t.Error("a restore that lacks a piece has begun to write")
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"millrace/cmd/millrace/internal/cli"
 	"millrace/cmd/millrace/internal/columns"
 	"millrace/cmd/millrace/internal/settings"
+	"millrace/node/offline"
 	"millrace/node/tier"
 	"millrace/transfer/backup"
 )
@@ -315,7 +316,6 @@ func backupRestoreCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		syscall.Umask(0o077)
 		log, _, _ := cli.NewLogger("warn", "auto") // fails only for other words
 		restored, err := r.Restore(in.Ctx, p, backup.RestoreOptions{Dir: in.Args[1], WithoutTier: withoutTier, Log: log})
 		if errors.Is(err, backup.ErrNoTier) {
@@ -330,6 +330,14 @@ func backupRestoreCommand() *cobra.Command {
 		defer in.Cmd.PrintErrf("Start millrace server --data %s with your usual settings. Then start empty nodes with --join: until they have their copies, this is the only one.\n", in.Args[1])
 		return cmp.Or(printBackups(&o, in.Out, rowOf(p.Backup, p.Time)), adviseOnCold(in.Cmd, restored))
 	})
+	openAndRestore := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		syscall.Umask(0o077)
+		if err := offline.BeginRestore(args[1]); err != nil {
+			return err
+		}
+		return openAndRestore(cmd, args)
+	}
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no bucket gets its cold entries and no hold protects them")
 	return settings.TierFlags(cmd)
