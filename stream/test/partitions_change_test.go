@@ -127,7 +127,7 @@ func TestDelConsumerOfManyEnds(t *testing.T) {
 func TestTakenNameCancelsChange(t *testing.T) {
 	r := newChangeRig(t)
 	salts := partition.Place([]byte("s"), nil, 4, r.Slots())
-	r.Run("XADD " + string(partition.Name([]byte("s"), 3, salts[3])) + " * a b")
+	r.Run("XADD " + string(partition.Name([]byte("s"), 3, salts[3])) + " 1-1 a b")
 	r.change("XPART CREATE s 4 BY k -> BUSYKEY the name of partition 3 is taken")
 	r.wantNames(1)
 	r.change("XPART CREATE s 2 BY k", "XPART SCALE s 4 -> BUSYKEY")

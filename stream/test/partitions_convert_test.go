@@ -54,17 +54,17 @@ func TestConvertRefusals(t *testing.T) {
 	last := partition.Name([]byte("s"), 2, partition.Place([]byte("s"), nil, 3, newChangeRig(t).Slots())[2])
 	const letters = "XGROUP CFGSET s g DEAD-LETTER {s}:dead;"
 	for before, want := range map[string]string{
-		"DEL s":                           "ERR no such key",
-		"SET s v":                         "WRONGTYPE",
-		"XFENCE s 7":                      because + "'s' has a fence",
-		"EXPIRE s 100":                    because + "'s' has a time to live",
-		"XCFGSET s COMPACT k":             because + "'s' has COMPACT",
-		"XSCHED SET s n EVERY 1h * k a":   because + "'s' has a repeating entry",
-		"XGROUP CREATE s o 0 ORDERED x":   because + "'s' has the group 'o', which is ordered by another field",
-		"XSETID s 9223372036854775807-0":  because + "'s' has IDs too great",
-		letters + "SET {s}:dead v":        because + "'{s}:dead' is no ordinary stream",
-		"SET " + string(origin) + " v":    "BUSYKEY the name of the origin is taken",
-		"XADD " + string(last) + " * a b": "BUSYKEY the name of partition 2 is taken",
+		"DEL s":                             "ERR no such key",
+		"SET s v":                           "WRONGTYPE",
+		"XFENCE s 7":                        because + "'s' has a fence",
+		"EXPIRE s 100":                      because + "'s' has a time to live",
+		"XCFGSET s COMPACT k":               because + "'s' has COMPACT",
+		"XSCHED SET s n EVERY 1h * k a":     because + "'s' has a repeating entry",
+		"XGROUP CREATE s o 0 ORDERED x":     because + "'s' has the group 'o', which is ordered by another field",
+		"XSETID s 9223372036854775807-0":    because + "'s' has IDs too great",
+		letters + "SET {s}:dead v":          because + "'{s}:dead' is no ordinary stream",
+		"SET " + string(origin) + " v":      "BUSYKEY the name of the origin is taken",
+		"XADD " + string(last) + " 1-1 a b": "BUSYKEY the name of partition 2 is taken",
 
 		"XGROUP CREATE s " + strings.Repeat("g", 513) + " 0":                                   because + "'s' has a group whose name is longer",
 		letters + "XADD {s}:dead * a b;XFENCE {s}:dead 7":                                      because + "'{s}:dead' has a fence",

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/internal/base/level"
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
 	"millrace/resp"
@@ -294,5 +295,60 @@ func TestKeyCheckIsFreeForOrdinaryStreams(t *testing.T) {
 	}
 	if without, with := allocations(false), allocations(true); with != without {
 		t.Errorf("%v allocations beside partitions, %v without", with, without)
+	}
+}
+
+// A program with direct access goes on after a DEL. No reader of the stream would see an ordinary one under its name.
+func TestNoStreamIsCreatedUnderAPartitionsName(t *testing.T) {
+	const name = "{p0.0}s"
+	for _, line := range []string{
+		"XADD {p0.0}s * k d",
+		"XADD {p0.0}s IDMP p 1 DELAY 10 * k d",
+		"XGROUP CREATE {p0.0}s g $ MKSTREAM",
+		"XFENCE {p0.0}s",
+		"XSCHED SET {p0.0}s n EVERY 1s * k d",
+		"XACKADD {p0.0}:in g c IDS 1 1-1 ADD {p0.0}s * FIELDS 1 k d",
+	} {
+		for _, at := range []uint8{level.PartitionNamesAreKept - 1, level.PartitionNamesAreKept} {
+			r := statetest.NewRig(t)
+			r.State.SetLevel(at)
+			partitioned(r, "s", 2)
+			expectLines(r, `
+				@1.1 DEL {p0.0}s => :1
+				XADD {p0.0}:in 1-1 f v => "1-1"
+				XGROUP CREATE {p0.0}:in g 0 => +OK
+				XREADGROUP GROUP g c STREAMS {p0.0}:in > => [`)
+			before := r.Records()
+			got := r.Show(line)
+			refused := strings.HasPrefix(got, "-WRONGPART ") && r.Records() == before
+			created := r.Do("EXISTS "+name).Int == 1
+			if wantRefusal := at >= level.PartitionNamesAreKept; refused != wantRefusal || created == wantRefusal {
+				t.Errorf("%s at level %d: %s", line, at, got)
+			}
+		}
+	}
+}
+
+func TestOrdinaryStreamsWithNamesLikePartitions(t *testing.T) {
+	r := statetest.NewRig(t)
+	for _, name := range []string{"{p1}s", "{p1.2}", "{p1.2}:s", "{p1.02}s", "{p1.2.3}s", "{p257.2}s", "{product.2}s", "s{p1.2}s"} {
+		expectLines(r, "XADD "+name+` * k d => "1000000-0"`)
+	}
+	expectLines(r, `
+		XADD {p1.2}a NOMKSTREAM * k d => $-1
+		XADD {p1.2}a 1-1 k d => "1-1"
+		XADD {p1.2}a * k d => "1000000-0"
+		XGROUP CREATE {p1.2}a g 0 MKSTREAM => +OK
+		XGROUP CREATE {p1.2}b g 0 MKSTREAM ENTRIESREAD -1 => +OK
+		COPY {p1.2}a {p1.2}c => :1
+		RENAME {p1.2}c {p1.2}d => +OK
+		SET {p1.2}e v => +OK`)
+	if v := r.Run(statetest.Argv("RESTORE", "{p1.2}f", "0", string(r.Do("DUMP {p1.2}a").Str))); v.IsErr() {
+		t.Errorf("RESTORE: %s", v.Str)
+	}
+	expectLines(r, "_MIRROR m following p from cluster TAGGED => +OK")
+	got := r.Apply(stampedWords(fmt.Sprintf("_MIRRORED {p1.2}g %d 0-0 7", r.NowMS)), stampedWords("XADD {p1.2}g 1-1 k d"))
+	if string(got[1].Str) != "1-1" {
+		t.Errorf("a mirror: %v", got)
 	}
 }

@@ -116,7 +116,7 @@ func TestRefusedRestoreKeepsOldValue(t *testing.T) {
 		r.loadAll()
 		r.want("ERR the draft of a partition is missing", r.restore(4, "REPLACE"))
 		if taken := string(r.Layout.NameOf(1)); i != 1 {
-			r.Run("XADD " + taken + " * k a")
+			r.Run("XADD " + taken + " 1-1 k a")
 			r.want("BUSYKEY the name of partition 1 is taken", r.restore(3, "REPLACE"))
 			r.Run("DEL " + taken)
 		}

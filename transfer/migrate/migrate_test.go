@@ -262,3 +262,17 @@ func TestSpool(t *testing.T) {
 		t.Errorf("%q, %v; up to %d; %v", b, err, s.received, files)
 	}
 }
+
+func TestStepsUnderAPartitionsName(t *testing.T) {
+	for line, added := range map[string]string{
+		"XGROUP CREATE {p1.2}s g $ mkstream":               " ENTRIESREAD -1",
+		"XGROUP CREATE {p1.2}s g $ MKSTREAM ENTRIESREAD 3": "",
+		"XGROUP CREATE {p1.2}s MKSTREAM $":                 "",
+		"XGROUP CREATE s g $ MKSTREAM":                     "",
+		"XGROUP DESTROY {p1.2}s g":                         "",
+	} {
+		if got, err := stepsOf(&Import{Match: "*"}, line); got != line+added || err != nil {
+			t.Errorf("%s: got %s, %v", line, got, err)
+		}
+	}
+}

@@ -168,7 +168,8 @@ func (im *Import) holdPolicy(key string) error {
 		off = append(off, option, "OFF")
 	}
 	const group = positionPrefix // only a group can create a stream and leave no trace
-	if _, err := im.target.do("XGROUP", "CREATE", key, group, "0", "MKSTREAM"); err != nil && !admin.Refused(err, "BUSYGROUP") {
+	create := forOrdinaryStream([]string{"XGROUP", "CREATE", key, group, "0", "MKSTREAM"})
+	if _, err := im.target.do(create...); err != nil && !admin.Refused(err, "BUSYGROUP") {
 		return err
 	}
 	knows, err := im.knowsDeleteEmpty(key)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"millrace/admin"
+	"millrace/internal/format/partition"
 	"millrace/internal/format/timeunit"
 	"millrace/resp"
 	"millrace/stream/protocol"
@@ -50,6 +51,10 @@ func (streamType) translate(r *round, name string, args []string, _ []int) error
 		r.addStep(args[1], args, true)
 		return nil
 	}
+	if name == "XGROUP" {
+		r.step(args[2], forOrdinaryStream(args)...)
+		return nil
+	}
 	plain, idmp := plainAppend(args)
 	// With these options XTRIM works in steps, and a transaction would end it after the first.
 	r.addStep(args[1], plain, name == "XTRIM" && (hasOption(plain, "DELREF") || hasOption(plain, "ACKED")))
@@ -57,6 +62,20 @@ func (streamType) translate(r *round, name string, args []string, _ []int) error
 		r.step(args[1], idmp...)
 	}
 	return nil
+}
+
+// forOrdinaryStream returns an XGROUP whose MKSTREAM also works under a name that is kept for partitions. That takes ENTRIESREAD,
+// and -1 is its default.
+func forOrdinaryStream(words []string) []string {
+	options := words[min(5, len(words)):]
+	has := func(option string) bool {
+		return slices.ContainsFunc(options, func(word string) bool { return strings.EqualFold(word, option) })
+	}
+	isRefused := partition.IsReserved([]byte(words[2])) && has("MKSTREAM") && !has("ENTRIESREAD")
+	if !isRefused {
+		return words
+	}
+	return slices.Concat(words, []string{"ENTRIESREAD", "-1"})
 }
 
 // plainAppend returns an XADD or XTRIM without two options that Redis sends to replicas, but no client may use: LIMIT after

@@ -9,7 +9,7 @@ import (
 
 // dataTypes has an entry for each type that Millrace has. Strings come last, because they take each key that no other type holds.
 var dataTypes = []dataType{
-	{name: "stream", handler: streamType{}, hasSettings: true, translates: []string{"XADD", "XTRIM", "XSETID"}, lines: []string{
+	{name: "stream", handler: streamType{}, hasSettings: true, translates: []string{"XADD", "XTRIM", "XSETID", "XGROUP"}, lines: []string{
 		"stream", "partition", "entry", "group", "consumer", "pending", "parked", "retry", "retention", "scheduled", "idempotency", "idempotent",
 	}},
 	{name: "list", handler: listType{}, lines: []string{"element"}, translates: []string{"LPUSH", "RPUSH", "LPUSHX", "RPUSHX", "LMOVE", "RPOPLPUSH"}},

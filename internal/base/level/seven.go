@@ -92,6 +92,9 @@ const ConditionsGuardTransactions = Seven
 // ConditionalIntents lets a transaction with conditions span shards.
 const ConditionalIntents = Seven
 
+// PartitionNamesAreKept refuses a command that would create an ordinary stream under the name of a partition by accident.
+const PartitionNamesAreKept = Seven
+
 // EmptyStreamsGo brings the option DELETE-EMPTY.
 const EmptyStreamsGo = Seven
 

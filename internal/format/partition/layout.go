@@ -119,6 +119,13 @@ func ParseName(name []byte) (root []byte, p int, ok bool) {
 	return root, int(n), true
 }
 
+// IsReserved reports whether a name is kept for partitions. A bare tag is not, and neither is one before a colon, because that is how
+// programs name their own keys: {p1.2}:jobs.
+func IsReserved(name []byte) bool {
+	root, _, ok := ParseName(name)
+	return ok && len(root) > 0 && root[0] != ':'
+}
+
 const layoutFormat, convertedFormat = 1, 2
 
 // Append appends the encoding of l.

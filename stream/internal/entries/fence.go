@@ -111,6 +111,9 @@ func runXFence(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Int(n), nil
 	}
 	if h == nil {
+		if refusal := tx.RefuseNewStream(argv[1]); refusal != nil {
+			return *refusal, nil
+		}
 		if h, err = tx.CreateStream(argv[1]); err != nil {
 			return resp.Value{}, err
 		}

@@ -92,6 +92,11 @@ func runXAdd(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if h == nil && a.NoMkStream {
 		return resp.Null(), nil
 	}
+	if h == nil && a.Auto { // a partition takes no other ID, so an import that names one means an ordinary stream
+		if refusal := tx.RefuseNewStream(argv[1]); refusal != nil {
+			return *refusal, nil
+		}
+	}
 	var into *store.Head
 	if h.IsPartition() && !tx.Mirroring {
 		if refusal := a.UnfitForPartitions(); refusal != nil {

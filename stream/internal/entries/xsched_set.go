@@ -161,6 +161,8 @@ func runXSchedSet(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	h, refusal, err := tx.NamedStream(argv[2])
 	if h != nil {
 		refusal, err = admitsSchedule(tx, h, &a.Scheduled)
+	} else if refusal == nil {
+		refusal = tx.RefuseNewStream(argv[2])
 	}
 	if err != nil || refusal != nil {
 		return keyspace.Refused(refusal, err)

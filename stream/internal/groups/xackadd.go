@@ -236,7 +236,11 @@ func findOutputs(tx *store.Tx, argv [][]byte, outputs []output) (refusal *resp.V
 		if s.h, refusal, err = tx.NamedStream(argv[o.key]); err != nil || refusal != nil {
 			return refusal, err
 		}
-		if s.h != nil {
+		if s.h == nil {
+			if refusal := tx.RefuseNewStream(argv[o.key]); refusal != nil {
+				return refusal, nil
+			}
+		} else {
 			s.last, s.fence = s.h.Last, s.h.Fence
 			if s.h.Policy != nil {
 				if s.full, err = retention.RefuseFull(tx, s.h); err != nil {

@@ -79,6 +79,11 @@ func RunXGroupCreate(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		delivered = id
 	}
+	if h == nil && !o.hasEntriesRead { // a partitioned stream refuses that option, so an import that gives it means an ordinary stream
+		if refusal := tx.RefuseNewStream(argv[2]); refusal != nil {
+			return *refusal, nil
+		}
+	}
 	if h == nil {
 		if h, err = tx.CreateStream(argv[2]); err != nil {
 			return resp.Value{}, err
@@ -199,6 +204,8 @@ type xgroupOptions struct {
 	ordered     []byte   // the field of ORDERED; nil: none
 	fair        []byte   // the field of FAIR; nil: none
 	limits      [][]byte // options of XGROUP CFGSET with their values
+
+	hasEntriesRead bool // also if it is -1
 }
 
 // ownWords returns the number of words of the options that Redis does not know.
@@ -249,6 +256,7 @@ func parseXGroupOptions(argv [][]byte, create bool) (o xgroupOptions, refusal *r
 				return o, &errEntriesRead
 			}
 			o.entriesRead = n
+			o.hasEntriesRead = true
 		default:
 			return o, protocol.BadSubcommand(argv)
 		}

@@ -3,8 +3,10 @@ package store
 import (
 	"fmt"
 
+	"millrace/internal/base/level"
 	"millrace/internal/format/cold"
 	"millrace/internal/format/detail"
+	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/resp"
 	"millrace/stream/protocol"
@@ -168,6 +170,17 @@ func (tx *Tx) NamedStream(name []byte) (*Head, *resp.Value, error) {
 // NamingKey attaches a key to a refusal, as the client has written it.
 func (tx *Tx) NamingKey(refusal *resp.Value, key []byte) *resp.Value {
 	return detail.Attach(*refusal, "key "+detail.Quote(tx.DB.Name(key)))
+}
+
+var errReservedName = resp.Err("WRONGPART The name is that of a partition which does not exist; ask XPART INFO again")
+
+// RefuseNewStream returns the refusal of a client's command that would create a stream at name, or nil. A program with direct access
+// may still use the name of a deleted partition, and no reader would see its entries. The shard cannot ask the root, so it goes by the name.
+func (tx *Tx) RefuseNewStream(name []byte) *resp.Value {
+	if tx.Level < level.PartitionNamesAreKept || !partition.IsReserved(name) {
+		return nil
+	}
+	return &errReservedName
 }
 
 // CreateStream creates an empty stream at name, which must be missing.

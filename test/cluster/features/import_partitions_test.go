@@ -211,7 +211,7 @@ func TestImportKeepsDeadLetters(t *testing.T) {
 	refuses(1, "takes those of another stream", "--match=s")
 
 	name := admin.Plain(admin.Field(admin.Field(cluster.MustValue(t, c, "XPART", "INFO", "s"), "partitions").Elems[1], "name"))
-	cluster.MustPlay(t, n, "s", "DEL KEY {s}:other\nXADD KEY * k a\nXGROUP CREATE "+name+" g 0 MKSTREAM")
+	cluster.MustPlay(t, n, "s", "DEL KEY {s}:other\nXADD KEY * k a\nXADD "+name+" 1-1 k a")
 	refuses(1, "the name of partition 1 is taken", "--match=s")
 }
 

@@ -233,3 +233,23 @@ func peakMemory(cmd *exec.Cmd) (most int64) {
 		}
 	}
 }
+
+// Ordinary streams may have the names of partitions. A large one is built with commands, and a small one is restored.
+func TestImportUnderPartitionsNames(t *testing.T) {
+	r := newRigWithoutRedis(t)
+	cluster.MustSend(t, r.target, "XADD", "{p1.2}small", "1-1", "f", "v")
+	for i := range 3 {
+		cluster.MustSend(t, r.target, "XADD", "{p1.2}large", fmt.Sprint("1-", i+1), "f", cluster.Noise(300<<10))
+	}
+	cluster.MustSend(t, r.target, "XGROUP", "CREATE", "{p1.2}large", "g", "0")
+	want := r.contents()
+	for _, name := range []string{"dump.rdb", "all.jsonl"} {
+		file := filepath.Join(t.TempDir(), name)
+		cluster.MustExec(t, 0, "export", file, r.addr)
+		cluster.MustSend(t, r.target, "FLUSHALL")
+		r.run(0, `keys +2 `, "--from="+file)
+		if got := r.contents(); !slices.Equal(got, want) {
+			t.Errorf("%s:\n got %.200q\nwant %.200q", name, got, want)
+		}
+	}
+}

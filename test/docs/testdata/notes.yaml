@@ -32,7 +32,7 @@ errors:
   "UNBLOCKED": "Another client has ended this blocking call with CLIENT UNBLOCK."
   "UNDONE": "Not done: a command of a script has met [a refusal that Redis does not have](#refusals-that-redis-does-not-have), and the whole call was undone."
   "WRONGLAST": "XADD with IFLAST: the stream has another last ID. Read the new entries, and decide again."
-  "WRONGPART": "Not done: the command names a single partition, and must be sent to the partitioned stream; or the entry's key belongs to another partition."
+  "WRONGPART": "Not done: the command needs the partitioned stream, the named partition is missing, or the entry's key belongs elsewhere."
   "WRONGPASS": "The user or the password is wrong, or the user is switched off."
   "WRONGTYPE": "The key holds a value of another type."
 
