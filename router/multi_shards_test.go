@@ -212,3 +212,40 @@ func testExecOverAScale(t *testing.T) {
 	c.wantExec(first, orderLines("IDMP p i#", 20)...)
 	c.want("XLEN orders", ":20")
 }
+
+// A CONVERT between the commit and the delivery has the effect of one before the EXEC.
+func TestExplicitIDOverAConvert(t *testing.T) {
+	for _, order := range []string{"before", "between"} {
+		runInBubble(t, order, func(t *testing.T) {
+			g := newRig(t, 2, nil)
+			c, admin, other, s := g.dial(), g.dial(), g.cl.key(0, 0), g.cl.key(1, 0)
+			admin.want("XADD "+s+" 1-1 k a", `"1-1"`)
+			var converted atomic.Bool
+			convert := func() {
+				admin.want("XPART CONVERT "+s+" 2 BY k", "+OK")
+				converted.Store(true)
+			}
+			if order == "before" {
+				convert()
+			}
+			g.cl.setFault(func(_ string, c *call.Call) fault {
+				isHeld := isCommand(c, intent.CmdDeliver) && strings.Contains(fmt.Sprintf("%s", c.Cmds), "late") && !converted.Load()
+				if isHeld {
+					return fault{err: call.ErrOverloaded}
+				}
+				return fault{}
+			})
+			c.send("MULTI", "XADD "+other+" 1-1 f v", "XADD "+s+" 2-1 k late", "EXEC")
+			if order == "between" {
+				eventually(t, "the commit", func() bool { return g.cl.intentRecords(intent.CmdBegin) == 1 })
+				convert()
+			}
+			for _, want := range []string{"+OK", "+QUEUED", "+QUEUED", `["1-1", -ERR a partitioned stream takes only * as ID]`} {
+				if got := c.recv(); got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			}
+			admin.want("XLEN "+s, ":1")
+		})
+	}
+}

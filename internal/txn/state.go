@@ -39,6 +39,9 @@ type State struct {
 
 func stateOf(tx *keyspace.Tx) *State { return tx.Machine.(Machine).Intents() }
 
+// Delivering reports whether the command that runs is one of a part. Its redirect goes into the receipt, and only couriers follow it.
+func Delivering(tx *keyspace.Tx) bool { return tx.Batch != nil && stateOf(tx).running > 0 }
+
 // BeginCall forgets the last call.
 func (s *State) BeginCall() { s.running, s.lost, s.rehearsed = 0, nil, nil }
 

@@ -95,6 +95,9 @@ const ConditionalIntents = Seven
 // PartitionNamesAreKept refuses a command that would create an ordinary stream under the name of a partition by accident.
 const PartitionNamesAreKept = Seven
 
+// ForwardsFollowEachScale forwards the XADD of a transaction through each partition that has had its key since the commit.
+const ForwardsFollowEachScale = Seven
+
 // EmptyStreamsGo brings the option DELETE-EMPTY.
 const EmptyStreamsGo = Seven
 

@@ -74,6 +74,15 @@ func (l *Layout) Parent(p int) (parent int, ok bool) {
 	return 0, false
 }
 
+// Before returns l as it was before the SCALE that has the index i in l.Earlier.
+func (l *Layout) Before(i int) *Layout {
+	old := *l
+	old.Version -= uint64(len(l.Earlier) - i)
+	old.Salts = l.Salts[:l.Earlier[i]]
+	old.Earlier = l.Earlier[:i]
+	return &old
+}
+
 // OfKey returns the partition of the entries with a key, among n partitions.
 func OfKey(key []byte, n int) int { return int(crc32.ChecksumIEEE(key) % uint32(n)) }
 

@@ -65,6 +65,9 @@ func CheckKeys(tx *store.Tx, in *keyspace.Invocation) (o Objection, err error) {
 			}
 		}
 	}
+	if o.Redirect != nil && c.Name == "xadd" {
+		o.Redirect.Layout = layoutForAdd(tx, in, o.Redirect.Layout)
+	}
 	return o, err
 }
 

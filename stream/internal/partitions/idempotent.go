@@ -1,9 +1,13 @@
 package partitions
 
 import (
+	"bytes"
+
 	"millrace/internal/base/level"
+	"millrace/internal/format/partition"
 	"millrace/internal/keyspace"
 	"millrace/internal/protocol/command"
+	"millrace/internal/txn"
 	"millrace/resp"
 	"millrace/stream/internal/entries"
 	"millrace/stream/internal/store"
@@ -70,6 +74,36 @@ func keyHasMoved(tx *store.Tx, h *store.Head, argv [][]byte) (bool, error) {
 	}
 	_, known, err := peekIID(tx, h, &a, tx.Level)
 	return !known, err
+}
+
+// layoutForAdd returns the layout with which an XADD is redirected. l is the newest one.
+//
+// The router has asked the ancestors about the XADD of a transaction before the commit. The producer may have repeated it since, in any
+// partition that has had its key meanwhile. So the courier gets the oldest layout that takes the key further, and visits each of them:
+// after two SCALEs from 2 to 8, partition 1 forwards to 3, and 3 to 7. An XADD without an idempotent ID takes the same way, because it
+// would otherwise overtake those of its key.
+func layoutForAdd(tx *store.Tx, in *keyspace.Invocation, l *partition.Layout) *partition.Layout {
+	if tx.Level < level.ForwardsFollowEachScale || !txn.Delivering(&tx.Tx) {
+		return l
+	}
+	goesToOrigin := l.HasOrigin() && bytes.Equal(in.Args[1], l.Name) // in one part with the other commands on the stream
+	if goesToOrigin || len(l.Earlier) == 0 {
+		return l
+	}
+	_, from, _ := partition.ParseName(in.Args[1])
+	isOfStream := in.Enveloped && in.Stamp.Number == l.Number
+	if !isOfStream || from == partition.OriginNumber {
+		return l.Before(0)
+	}
+	argv, _ := entries.UnmarkNoSpace(tx, in.Args)
+	entry, _ := protocol.EntryOf(argv)
+	key := partition.Key(entry, l.Field)
+	for i, n := range l.Earlier {
+		if from < n && partition.OfKey(key, n) != from {
+			return l.Before(i)
+		}
+	}
+	return l
 }
 
 // checkDirectAdd redirects a plain XADD to the partition h if an ancestor of h may know its idempotent ID. The router then learns
