@@ -89,6 +89,7 @@ type memUsage struct {
 	keptBytes int // of the commands queued by MULTI, and of the watched keys
 	gathered  int // of replies that a serial request has so far
 
+	helpedBytes     int // of the earlier transactions that an EXEC has loaded to deliver them
 	subscribedBytes int // of the subscriptions; the hub bounds them, so they are not held
 	spooledBytes    int // of input that waits in the spool
 
@@ -106,7 +107,7 @@ func (m *memUsage) held() int {
 	if m.released {
 		return 0
 	}
-	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.spooledBytes
+	return m.readBytes + m.inBytes + m.outBytes + m.keptBytes + m.gathered + m.helpedBytes + m.spooledBytes
 }
 
 // report tells the budget what the connection holds by now.

@@ -266,3 +266,37 @@ func testConditionRunsFirstOnItsShard(t *testing.T) {
 		t.Error("the copy ran before the condition")
 	}
 }
+
+// Nobody has delivered the earlier transactions of a key. The next client loads all of them before it delivers the first.
+func TestPredecessorsCountAsMemory(t *testing.T) { onFakeClock(t, testPredecessorsCountAsMemory) }
+
+func testPredecessorsCountAsMemory(t *testing.T) {
+	g := newRig(t, 2, nil)
+	c, s, far := g.dial(), g.cl.key(0, 0), g.cl.key(1, 0)
+	const n, size = 8, 100 << 10
+	lines := func(value string) []string {
+		return []string{"XADD " + s + " FENCE 1 * f v", "XADD " + far + " * n " + value}
+	}
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if isCommit(c) {
+			return fault{err: call.ErrInDoubt, done: true}
+		}
+		return fault{}
+	})
+	for range n {
+		c.wantExec("-"+textInDoubt, lines(strings.Repeat("x", size))...)
+	}
+	var used atomic.Int64 // at the first delivery
+	g.cl.setFault(func(_ string, c *call.Call) fault {
+		if isCommand(c, intent.CmdDeliver) {
+			used.CompareAndSwap(0, 1+g.r.budget.account.Used())
+		}
+		return fault{}
+	})
+	c.transact(lines("last")...)
+	c.want("XLEN "+far, fmt.Sprint(":", n+1))
+	if got := used.Load(); got < (n-1)*size || got > (n+1)*size {
+		t.Errorf("the account has %d bytes for %d intents of %d", got, n, size)
+	}
+	eventually(t, "all is given back", func() bool { return g.r.budget.account.Used() < size })
+}

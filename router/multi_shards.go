@@ -253,7 +253,10 @@ func (q *request) runIntent(p *execplan.Plan, own, delivered []execplan.Piece) e
 	for i, v := range ownReplies {
 		own[i].Result.Reply = encode(v, q.proto)
 	}
-	replies, end, err := q.c.r.couriers.Deliver(cluster, q.c.pipe.sleep, in)
+	replies, end, err := q.c.r.couriers.Deliver(cluster, q.c.pipe.sleep, q.holdPredecessor, in)
+	if len(in.After) > 0 {
+		q.c.pipe.account(func(m *memUsage) { m.helpedBytes = 0 })
+	}
 	if err != nil {
 		return fanout.Refusal(textUnfinished)
 	}
@@ -267,6 +270,21 @@ func (q *request) runIntent(p *execplan.Plan, own, delivered []execplan.Piece) e
 		}
 	}
 	return nil
+}
+
+// holdPredecessor counts the intent of another client, which q has loaded to deliver it, as the memory of q's connection. If that gets
+// the connection closed, the coordinator's leader delivers both.
+func (q *request) holdPredecessor(in *intent.Intent) {
+	bytes := 0
+	for _, part := range in.Parts {
+		for _, argv := range part.Cmds {
+			bytes += memoryOf(argv)
+		}
+	}
+	q.c.pipe.account(func(m *memUsage) {
+		m.gathered = 0 // the intent lies in these answers
+		m.helpedBytes += bytes
+	})
 }
 
 const textUnfinished = "INDOUBT The transaction is committed, but a shard did not answer. All its commands will be done; do not repeat it."

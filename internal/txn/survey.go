@@ -21,6 +21,8 @@ const (
 	keepReceipts = 32 << 10
 	// maxAbandoned bounds the IDs in an answer of _ABANDONED.
 	maxAbandoned = 64
+	// maxAbandonedBytes ends that answer sooner if its intents are large, because the courier holds all of them at once.
+	maxAbandonedBytes = 1 << 20
 )
 
 // _ROOM: see intent.CmdRoom. The node looks at the disks.
@@ -44,6 +46,8 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, args [][]byte) (res
 	}
 	all := len(args) > 0
 	var ids []intent.ID
+	bytes := 0
+	hasRoom := func() bool { return len(ids) < maxAbandoned && bytes < maxAbandonedBytes }
 	err = eachOpenLedger(tx, func(home uint16, l *ledger) (bool, error) {
 		if home < after.Home {
 			return true, nil
@@ -59,12 +63,13 @@ func runAbandoned(tx *keyspace.Tx, _ uint16, payload []byte, args [][]byte) (res
 			ageUnknown := ageMS < -abandonedMS
 			if all || intent.IsUnattended(value) || ageMS >= abandonedMS || ageUnknown {
 				ids = append(ids, intent.ID{Home: home, Seq: seq})
+				bytes += len(value)
 			}
-			return len(ids) < maxAbandoned, nil
+			return hasRoom(), nil
 		})
-		return len(ids) < maxAbandoned, err
+		return hasRoom(), err
 	})
-	if len(ids) == maxAbandoned {
+	if !hasRoom() {
 		return answer(tx, intent.More, intent.AppendIDs(nil, ids)), err
 	}
 	return answer(tx, intent.Done, intent.AppendIDs(nil, ids)), err

@@ -28,11 +28,12 @@ const (
 // A Wait pauses for d, or until wake is closed. It returns false if the caller must give up.
 type Wait func(d time.Duration, wake <-chan struct{}) bool
 
-// Deliver is [Deliver], but waits for the predecessors that another courier of b is delivering.
-func (b *Board) Deliver(c fanout.Cluster, wait Wait, in *intent.Intent) (replies [][]resp.Value, end fanout.Call, err error) {
+// Deliver is [Deliver], but waits for the predecessors that another courier of b is delivering. It calls hold with each one that it
+// loads, and keeps these in memory until it returns.
+func (b *Board) Deliver(c fanout.Cluster, wait Wait, hold func(*intent.Intent), in *intent.Intent) (replies [][]resp.Value, end fanout.Call, err error) {
 	d, t := newDriver(c, clientPatience), newTrip(in)
 	if len(in.Keys) > 0 {
-		d.board, d.wait = b, wait
+		d.board, d.wait, d.hold = b, wait, hold
 		t.held, _ = b.claim(in.ID, nil) // it needs the replies, so it does not wait for one that was faster
 	}
 	return d.deliver(t)

@@ -186,6 +186,8 @@ type driver struct {
 	board       *Board // nil: it shares nothing with other drivers
 	wait        Wait   // for the claims of the board
 	interrupted bool   // whether the caller has cut a pause short, as when its client has left
+
+	hold func(*intent.Intent) // counts the memory of an intent that it has loaded; may be nil
 }
 
 func newDriver(c fanout.Cluster, p patience) *driver {
@@ -276,7 +278,12 @@ func (d *driver) drive(trips []*trip) {
 		progress := false
 		for i, o := range d.round(steps) {
 			progress = progress || o.err != nil || o.Status != intent.NotYet
+			t := waiting[i].trip
+			loads := t.in == nil
 			waiting[i].take(o)
+			if hasLoaded := loads && t.in != nil; hasLoaded && d.hold != nil {
+				d.hold(t.in)
+			}
 		}
 		if progress {
 			paused = 0

@@ -505,3 +505,29 @@ func TestPartWaitsForAChange(t *testing.T) {
 	r.settle()
 	r.wantOrders(2)
 }
+
+// A sweep holds the intents of one list at a time.
+func TestSweepLoadsLargeIntentsFewAtATime(t *testing.T) {
+	r := newRig(t)
+	const n, size = 12, 300 << 10
+	for range n {
+		r.must(courier.Begin(r, intentOf("XADD b * f "+strings.Repeat("x", size))))
+	}
+	held, most := 0, 0
+	r.Intercept = func(c fanout.Call, run func() call.Result) call.Result {
+		res := run()
+		switch {
+		case is(c, intent.CmdAbandoned):
+			held = 0
+		case is(c, intent.CmdLoad):
+			held += len(res.Reply)
+			most = max(most, held)
+		}
+		return res
+	}
+	r.must(courier.SweepAll(r, 0))
+	r.wantLengths(n, "b")
+	if most > 1<<20+size {
+		t.Errorf("the sweep has held %d bytes", most)
+	}
+}

@@ -360,7 +360,7 @@ func TestChainCostsLinearWork(t *testing.T) {
 					clients.Go(func() {
 						time.Sleep(time.Hour + time.Duration(i)*tc.gap)
 						began := time.Now()
-						_, _, errs[i] = boards[i%tc.routers].Deliver(c, c.wait, in)
+						_, _, errs[i] = boards[i%tc.routers].Deliver(c, c.wait, nil, in)
 						took[i] = time.Since(began)
 					})
 				}
