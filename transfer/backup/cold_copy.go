@@ -41,8 +41,9 @@ func commitsIn(records []byte) (commits []cold.Segment, err error) {
 
 // coldCopier copies objects from the nodes into the repository, several files at once. One goroutine calls its methods.
 type coldCopier struct {
-	run  *run
-	have coldFiles // need no copy
+	run     *run
+	have    coldFiles   // need no copy, unless they are damaged
+	checked checkPeriod // selects those of have that are read
 	// patience is how long a read is repeated. It is short if the bucket has failed before.
 	patience time.Duration
 	progress func(bytes int64) // hears of each read
@@ -76,6 +77,7 @@ func (b *run) copyCold(ctx context.Context) error {
 	}
 	c, stateBytes := b.newColdCopier(coldFilesOf(warm), b.holdErr != nil), b.m.Bytes
 	c.progress = b.countRead
+	c.checked = b.periodSince(b.lastWithCold(), warm)
 	for _, v := range b.views {
 		if err := c.copyView(ctx, v); err != nil {
 			return err
@@ -163,6 +165,12 @@ func (c *coldCopier) copy(ctx context.Context, list func(add func(*cold.Segment)
 	copying, untilFailure := errgroup.WithContext(ctx)
 	copying.SetLimit(transfers)
 	err := list(func(s *cold.Segment) {
+		for _, f := range c.have[s.Object] {
+			if c.checked.includes(f.File) && untilFailure.Err() == nil {
+				blocks := f.blocksIn(s.Refs())
+				copying.Go(func() error { return c.mendFile(untilFailure, f, blocks) })
+			}
+		}
 		for refs := c.have.without(s.Refs()); len(refs) > 0 && c.isReading(untilFailure); {
 			began := time.Now()
 			blocks, size := firstRun(refs)
@@ -172,7 +180,26 @@ func (c *coldCopier) copy(ctx context.Context, list func(add func(*cold.Segment)
 			c.run.keepRate(untilFailure, size, began)
 		}
 	})
-	return cmp.Or(copying.Wait(), err, ctx.Err())
+	err = cmp.Or(copying.Wait(), err, ctx.Err())
+	for object := range c.lost {
+		// A restore would read the damaged file, even for a block without live entries.
+		if slices.ContainsFunc(c.have[object], func(f coldFile) bool { return c.run.damage.has(f.Piece) }) {
+			c.noteLack(object)
+		}
+	}
+	return err
+}
+
+// mendFile copies the blocks of f again if f is damaged. The new file hides f from all backups, and a prune deletes f.
+func (c *coldCopier) mendFile(ctx context.Context, f coldFile, blocks []cold.Ref) error {
+	if sound, err := c.run.isSound(ctx, f.Piece); sound || err != nil {
+		return err
+	}
+	if len(blocks) == 0 || !c.isReading(ctx) {
+		return nil
+	}
+	defer c.run.keepRate(ctx, transfers*f.Bytes, time.Now()) // so many files may be mended at once
+	return c.copyRun(ctx, blocks)
 }
 
 // isReading reports whether further reads are worth a try.

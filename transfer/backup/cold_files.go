@@ -101,7 +101,8 @@ var coldFileName = regexp.MustCompile(`^` + coldDir + `/[^/]+/(.+)\.(\d{1,10})\.
 
 // putColdFile writes the blocks that begin at first for a backup.
 func (r *Repository) putColdFile(ctx context.Context, id string, first cold.Ref, blocks []byte, encrypted bool) error {
-	file, err := r.encode(new(Piece), blocks)
+	sum := sumOf(blocks)
+	file, err := r.encode(new(pieceIn(coldDir, sum, int64(len(blocks)))), blocks)
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func (r *Repository) putColdFile(ctx context.Context, id string, first cold.Ref,
 	if encrypted {
 		kind = "e"
 	}
-	name := fmt.Sprintf("%s/%s/%s.%d.%d.%d.%s.%s", coldDir, id, first.Object, first.Offset, len(blocks), len(file), kind, sumOf(blocks))
+	name := fmt.Sprintf("%s/%s/%s.%d.%d.%d.%s.%s", coldDir, id, first.Object, first.Offset, len(blocks), len(file), kind, sum)
 	return r.store.Put(ctx, name, file)
 }
 
@@ -142,10 +143,17 @@ func (r *Repository) listCold(ctx context.Context) (coldFiles, error) {
 	return coldFilesOf(listed), err
 }
 
+// blocksIn returns those of some blocks of its object that f has.
+func (f coldFile) blocksIn(refs []cold.Ref) []cold.Ref {
+	return slices.DeleteFunc(refs, func(ref cold.Ref) bool { return !f.covers(int64(ref.Offset)) })
+}
+
+func (f coldFile) covers(offset int64) bool { return f.offset <= offset && offset < f.offset+f.Bytes }
+
 // at returns the file with a byte of an object.
 func (all coldFiles) at(object string, offset int64) (coldFile, bool) {
 	for _, f := range all[object] {
-		if f.offset <= offset && offset < f.offset+f.Bytes {
+		if f.covers(offset) {
 			return f, true
 		}
 	}

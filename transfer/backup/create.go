@@ -38,7 +38,7 @@ const (
 //
 //  1. It opens a view of each shard. The latest of their clocks is the moment of the backup.
 //  2. It copies the records that lead from each view to that moment.
-//  3. It copies the parts of the views that the repository lacks.
+//  3. It copies the parts of the views that the repository lacks, or has in damaged files (shared.go).
 //  4. It copies the objects of tiered storage that the repository lacks.
 //  5. It writes the manifest.
 type run struct {
@@ -59,6 +59,7 @@ type run struct {
 	held           atomic.Bool                // the nodes have written the hold
 	unheld         func(error)                // Source.Unheld
 	onDamage       func([]error)              // Source.Damaged
+	damage         damagedFiles               // for onDamage
 	holdErr        error                      // why the backup has begun without its hold
 	read           map[uint32]int64           // the index up to which each shard's log is read
 	archivedMS     atomic.Int64               // the end of the newest segment
@@ -116,6 +117,7 @@ var errViewsLost = fmt.Errorf("the repository took no file for more than %v", ma
 func (r *Repository) create(ctx context.Context, source Source, begun func(*run)) (*Manifest, error) {
 	b := r.newRun(source)
 	err := b.withViews(ctx, func(ctx context.Context) error {
+		defer b.damage.report(b.onDamage)
 		begun(b)
 		if err := b.copyState(ctx); err != nil {
 			return err
@@ -282,6 +284,7 @@ func (b *run) copyPieces(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	period := b.periodSince(b.lastBackup(), have)
 	uploading, ctx := errgroup.WithContext(ctx)
 	uploading.SetLimit(transfers)
 	b.m.State = make(map[uint32][]Piece)
@@ -290,6 +293,8 @@ func (b *run) copyPieces(ctx context.Context) error {
 			if _, ok := have[p.File]; !ok {
 				b.m.NewBytes += p.Bytes
 				uploading.Go(func() error { return b.copyPiece(ctx, v, p.from) })
+			} else if period.includes(p.File) {
+				uploading.Go(func() error { return b.mendPiece(ctx, v, p) })
 			}
 			b.m.State[v.shard] = append(b.m.State[v.shard], p.Piece)
 		})
@@ -337,6 +342,14 @@ func (b *run) keepRate(ctx context.Context, bytes int64, began time.Time) {
 	if b.bytesPerSecond > 0 {
 		tick.Sleep(ctx, time.Duration(bytes*int64(time.Second)/b.bytesPerSecond)-time.Since(began))
 	}
+}
+
+// mendPiece writes a piece again if its file is damaged.
+func (b *run) mendPiece(ctx context.Context, v view, p viewPiece) error {
+	if sound, err := b.isSound(ctx, p.Piece); sound || err != nil {
+		return err
+	}
+	return b.copyPiece(ctx, v, p.from)
 }
 
 // copyPiece writes a piece under the sum of the bytes that arrive. If they are not the node's, the manifest misses its piece.

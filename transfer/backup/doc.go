@@ -15,6 +15,7 @@
 //	locks/…                  a backup or a prune that is under way
 //
 // Each manifest is complete, and manifests share files. Pieces and layers are compressed with zstd, and then encrypted with age.
+// A backup checks the files that it shares (shared.go).
 //
 // A restore rebuilds the whole state (restore.go). An export fetches only the keys that it reads, from a repository or from
 // the nodes (keys*.go).

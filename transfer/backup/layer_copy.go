@@ -95,8 +95,7 @@ type layerWriter struct {
 	newBytes atomic.Int64
 
 	mu      sync.Mutex
-	written map[string]bool  // the files that this run has written or is writing; guarded by mu
-	damage  map[string]error // by file; guarded by mu
+	written map[string]bool // the files that this run has written or is writing; guarded by mu
 }
 
 // copySpans is copyState for a repository with layers.
@@ -115,12 +114,16 @@ func (b *run) copySpans(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, secrets), earlier: newEarlierSpans(last), have: have, written: make(map[string]bool), damage: make(map[string]error)}
-	defer w.reportDamage()
+	w := &layerWriter{run: b, key: hashKeyOf(last.HashKeys, secrets), earlier: newEarlierSpans(last), have: have, written: make(map[string]bool)}
+	var shared []Piece
 	for _, p := range last.pieces() {
 		if listed, ok := have[p.File]; ok {
-			w.noteDamage(p, p.checkSize(listed))
+			b.damage.note(p, p.checkSize(listed))
+			shared = append(shared, p)
 		}
+	}
+	if err := b.checkFiles(ctx, shared, b.periodSince(b.lastBackup(), have)); err != nil {
+		return err
 	}
 	writing, ctx := errgroup.WithContext(ctx)
 	writing.SetLimit(spanWriters)
@@ -144,26 +147,6 @@ func (b *run) copySpans(ctx context.Context) error {
 		}
 	}
 	return err
-}
-
-// noteDamage remembers why f is damaged, unless why is nil.
-func (w *layerWriter) noteDamage(f Piece, why error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if why != nil {
-		w.damage[f.File] = why
-	}
-}
-
-// reportDamage is called once all writers have ended.
-func (w *layerWriter) reportDamage() {
-	var files []error
-	for _, name := range slices.Sorted(maps.Keys(w.damage)) {
-		files = append(files, w.damage[name])
-	}
-	if len(files) > 0 && w.onDamage != nil {
-		w.onDamage(files)
-	}
 }
 
 func (w *layerWriter) borderAt(key []byte) border {
@@ -218,10 +201,8 @@ func (w *layerWriter) unfit(l Layer) bool {
 
 // has reports whether f was there at the start with its size, and is not known to be damaged.
 func (w *layerWriter) has(f Piece) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	listed, ok := w.have[f.File]
-	return ok && listed.Bytes == f.Stored && w.damage[f.File] == nil
+	return ok && listed.Bytes == f.Stored && !w.damage.has(f)
 }
 
 // write gives s its layers, and stores the new one if it needs one.
@@ -293,7 +274,7 @@ func (w *layerWriter) readTables(ctx context.Context, spans []Span) (bases []bas
 		reading.Go(func() error {
 			content, err := w.getPiece(ctx, l.Table)
 			if errors.Is(err, ErrDamaged) {
-				w.noteDamage(l.Table, err)
+				w.damage.note(l.Table, err)
 				return nil
 			} else if err != nil {
 				return err
@@ -360,6 +341,11 @@ func (w *layerWriter) putFile(ctx context.Context, f *Piece, content []byte) (is
 		return false, err
 	}
 	shared := !isTable && w.has(*f)
+	if shared { // it may be from an interrupted backup, or have been left out of the last one for its damage
+		if shared, err = w.isSound(ctx, *f); err != nil {
+			return false, err
+		}
+	}
 	if shared || !w.claim(*f) {
 		return false, nil
 	}

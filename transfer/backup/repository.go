@@ -178,10 +178,31 @@ func (r *Repository) putPiece(ctx context.Context, dir string, content []byte) (
 	return p, r.store.Put(ctx, p.File, file)
 }
 
+func (r *Repository) encrypts(p Piece) bool { return r.recipients != nil && !p.Plain }
+
+// hasTrailer reports whether the file of p ends with a sum if it is encrypted. A backup checks that sum, because it has no private key.
+//
+//	+---------------+---------------------------------------------------------------+
+//	| a file of age | SHA-256 of the last 64 bytes of the name and that file, 32 B  |
+//	+---------------+---------------------------------------------------------------+
+//
+// A manifest cannot have the sum, because a file that is stored again keeps its name but is encrypted to other bytes.
+func hasTrailer(p Piece) bool {
+	return strings.HasPrefix(p.File, layersDir+"/") || strings.HasPrefix(p.File, coldDir+"/")
+}
+
+func trailerOf(p Piece, sealed []byte) []byte {
+	contentSum := p.File[max(len(p.File)-2*sha256.Size, 0):]
+	h := sha256.New()
+	h.Write([]byte(contentSum))
+	h.Write(sealed)
+	return h.Sum(nil)
+}
+
 // encode returns the file for the content of p, and sets p.Stored.
 func (r *Repository) encode(p *Piece, content []byte) ([]byte, error) {
 	file := r.encoder.EncodeAll(content, nil)
-	if r.recipients != nil && !p.Plain {
+	if r.encrypts(*p) {
 		sealed, err := age.EncryptReader(bytes.NewReader(file), r.recipients...)
 		if err == nil {
 			file, err = io.ReadAll(sealed)
@@ -189,18 +210,37 @@ func (r *Repository) encode(p *Piece, content []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+		if hasTrailer(*p) {
+			file = append(file, trailerOf(*p, file)...)
+		}
 	}
 	p.Stored = int64(len(file))
 	return file, nil
 }
 
-func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
+// getFile returns the stored bytes of p. It checks and removes a trailer.
+func (r *Repository) getFile(ctx context.Context, p Piece) ([]byte, error) {
 	file, err := r.store.Get(ctx, p.File)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, damaged(p.File, "it is missing")
 	case err != nil || ctx.Err() != nil:
 		return nil, cmp.Or(err, ctx.Err())
+	case !r.encrypts(p) || !hasTrailer(p):
+		return file, nil
+	}
+	end := max(len(file)-sha256.Size, 0)
+	if !bytes.Equal(file[end:], trailerOf(p, file[:end])) {
+		return nil, damaged(p.File, "its checksum is wrong")
+	}
+	return file[:end], nil
+}
+
+func (r *Repository) getPiece(ctx context.Context, p Piece) ([]byte, error) {
+	file, err := r.getFile(ctx, p)
+	switch {
+	case err != nil:
+		return nil, err
 	case p.Plain:
 	case r.recipients != nil && r.Identities == nil:
 		return nil, errors.New("the repository is encrypted: name the file with a private key in --identity")
