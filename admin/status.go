@@ -18,7 +18,7 @@ type Status struct {
 	Problems  []Problem      `json:"problems"` // the most urgent first
 	Nodes     []NodeStatus   `json:"nodes"`
 	Shards    []ShardStatus  `json:"shards"`            // the meta group is shard 0
-	Archive   *ArchiveStatus `json:"archive,omitempty"` // nil unless an archive has reported to this node since its start
+	Archive   *ArchiveStatus `json:"archive,omitempty"` // nil unless an archive has reported to this node
 	// LeaderLocality is the setting of that name; empty if it is off.
 	LeaderLocality string `json:"leader_locality,omitempty"`
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"millrace/admin"
 	"millrace/internal/base/level"
@@ -117,16 +118,17 @@ func (n *Node) addDataServices(s *services) {
 		Log: n.log, Tier: n.tier, Members: ms, Shards: shards, Gatherer: g, Census: s.census, Readable: n.router.Readable, SetUnfit: n.fitness.SetWrongTier,
 	})
 	s.digests = &digests.Service{Log: n.log, Members: ms, Replicas: rs, Caller: shards.Caller, Gatherer: g}
-	s.vacuum = n.newVacuum()
+	s.vacuum = n.newVacuum(s.backups.ArchiveLag)
 	s.couriers = &couriers.Service{Log: n.log, Replicas: rs, Shards: shards}
 	s.zones = zones.Corrector{Log: n.log, Members: ms, Replicas: rs, Shards: zones.Shards{ReadReplica: shards.ReadReplica, Do: shards.Caller.Do}}
 }
 
 // newVacuum makes the service that forces deleted data off the disks.
-func (n *Node) newVacuum() *vacuum.Service {
+func (n *Node) newVacuum(archiveLag func() (time.Duration, bool)) *vacuum.Service {
 	return vacuum.New(vacuum.Env{
 		Log: n.log, Members: n.members, Replicas: n.replicas, Caller: n.shards.Caller, Gatherer: n.gatherer,
 		RaftLog: n.disks.log, State: n.disks.state, DataDir: n.cfg.DataDir, Tier: n.tier, Every: n.cfg.VacuumEvery, Purge: n.purgeEnv,
+		ArchiveLag: archiveLag,
 	})
 }
 

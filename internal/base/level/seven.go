@@ -13,6 +13,9 @@ const RepliesFit = Seven
 // Release 1.2 cannot read such a repository, so it stays as it is for as long as the cluster can go back to that release.
 const LayeredBackups = Seven
 
+// ArchivesAreRemembered lets a node store the last report of an archive, so that it outlasts a restart.
+const ArchivesAreRemembered = Seven
+
 // BackupRanges is the level that a node must serve for MILLRACE BACKUP RANGE and NAMES.
 const BackupRanges = Seven
 

@@ -53,3 +53,51 @@ func TestArchiveIsAwaited(t *testing.T) {
 		}
 	}
 }
+
+// oneValue is a stableStore that counts its writes.
+type oneValue struct {
+	value  []byte
+	writes int
+}
+
+func (s *oneValue) Get([]byte) ([]byte, error) { return s.value, nil }
+
+func (s *oneValue) Set(_, value []byte) error {
+	s.value = value
+	s.writes++
+	return nil
+}
+
+func TestStoredArchiveIsAwaitedFromTheStart(t *testing.T) {
+	var before archiveReport
+	var disk oneValue
+	for untilMS := int64(1000); untilMS <= 21_000; untilMS += 100 {
+		before.note(untilMS, untilMS, 100*time.Millisecond)
+		if err := before.store(&disk); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if disk.writes != 3 {
+		t.Errorf("the reports of 20 s have caused %d writes", disk.writes)
+	}
+	const down = time.Hour
+	nowMS := 21_000 + down.Milliseconds()
+	b := &Service{NowMS: func() int64 { return nowMS }}
+	b.archive.load(&disk, nowMS)
+	if lag, awaited := b.ArchiveLag(); lag != down || !awaited {
+		t.Errorf("at the start: lag %v, awaited %v", lag, awaited)
+	}
+	nowMS += archivePatience.Milliseconds()
+	if _, awaited := b.ArchiveLag(); awaited {
+		t.Error("an archive that stays silent is still awaited")
+	}
+	b.archive.note(0, nowMS, 0)
+	if err := b.archive.store(&disk); err != nil {
+		t.Fatal(err)
+	}
+	var after archiveReport
+	after.load(&disk, nowMS)
+	if a := after.status(nowMS); a != nil {
+		t.Errorf("an archive that was ended is back: %+v", a)
+	}
+}

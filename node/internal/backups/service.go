@@ -23,7 +23,7 @@ type Env struct {
 	Replicas *replicas.Set
 	Shards   *shardclient.Client
 	Gatherer *gather.Gatherer
-	Log      *raftlog.DB      // keeps the secret
+	Log      *raftlog.DB      // keeps the secret, and the report of the archive
 	Tier     *tiering.Storage // nil without a bucket
 	DiskFull func() bool      // whether the disk is nearly full
 	NowMS    func() int64     // this node's clock
@@ -45,6 +45,7 @@ type Service struct {
 // New returns a service without open views. It must be given each new cluster map with NoteMap.
 func New(env Env) *Service {
 	b := &Service{Env: env, sets: make(map[string]*viewSet)}
+	b.archive.load(env.Log.Store(placement.MetaShard), env.NowMS())
 	b.configs = configChanges{nowMS: env.NowMS}
 	b.catalog = backupCatalog{gatherer: env.Gatherer, nowMS: env.NowMS, archive: b.ArchiveStatus}
 	b.holds = backupHolds{tier: env.Tier, shards: env.Shards}

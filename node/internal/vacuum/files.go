@@ -188,6 +188,7 @@ func (s *shedding) shedReplica(ctx context.Context, id uint32, replica *shard.Sh
 		s.barriers[id] = uint64(v.Int)
 	}
 	err = replica.ShedLog(s.barriers[id])
+	s.warnOfArchive()
 	switch {
 	case errors.Is(err, shard.ErrShedBehind), errors.Is(err, shard.ErrShedHeld):
 		return err.Error(), nil
@@ -195,6 +196,18 @@ func (s *shedding) shedReplica(ctx context.Context, id uint32, replica *shard.Sh
 		return "its replica is being removed", nil
 	}
 	return "", err
+}
+
+// warnOfArchive tells the log and the client if replicas shed their logs although an archive has not saved them.
+func (s *shedding) warnOfArchive() {
+	lag, awaited := s.ArchiveLag()
+	if awaited || lag == 0 {
+		return
+	}
+	lag = lag.Truncate(time.Second)
+	if s.files.warn(fmt.Sprintf("the archive is %v behind, so the vacuum has not waited for it: the archive has a gap until its next backup", lag)) {
+		s.Log.Warn("a vacuum goes on without the archive, which has a gap until its next backup", "lag", lag)
+	}
 }
 
 // tolerate returns the error of a request for a barrier once such requests have failed for leaderlessAfter.

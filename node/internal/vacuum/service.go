@@ -49,6 +49,8 @@ type Env struct {
 	DataDir  string
 	Purge    func() purge.Env
 	Tier     *tiering.Storage // nil without a bucket
+	// ArchiveLag returns the lag of the archive, or zero without one, and whether the replicas keep their logs for it.
+	ArchiveLag func() (lag time.Duration, awaited bool)
 	// Every is the time between two vacuums that the node starts by itself; 0: never.
 	Every time.Duration
 }

@@ -198,6 +198,7 @@ func (s sweep) cleanNodes(ctx context.Context) (rewritten uint64, err error) {
 			}
 			if answered {
 				shares[node] = v
+				s.task.warn(v.Warning)
 			}
 			switch {
 			case v.State == admin.VacuumFailed:

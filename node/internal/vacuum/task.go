@@ -23,12 +23,14 @@ type task struct {
 	wanted, begun, ended uint64       // numbers of runs; guarded by mu, as all below
 	progress             admin.Vacuum // of the run under way
 	beganAt              time.Time    // of that run
+	warning              string       // of that run
 	last                 outcome
 }
 
 // outcome is the end of a run.
 type outcome struct {
 	err       error
+	warning   string
 	rewritten uint64 // bytes
 	at        time.Time
 	took      time.Duration
@@ -66,13 +68,14 @@ func (t *task) begin() bool {
 		return false
 	}
 	t.begun, t.beganAt, t.progress = t.wanted, time.Now(), admin.Vacuum{Stage: "starting"}
+	t.warning = ""
 	return true
 }
 
 func (t *task) end(rewritten uint64, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ended, t.last = t.begun, outcome{err, rewritten, time.Now(), time.Since(t.beganAt)}
+	t.ended, t.last = t.begun, outcome{err, t.warning, rewritten, time.Now(), time.Since(t.beganAt)}
 }
 
 // request returns the ticket of a run that has not begun yet.
@@ -91,6 +94,17 @@ func (t *task) report(stage string, done, total uint64) {
 	t.progress = admin.Vacuum{Stage: stage, Done: done, Total: total}
 }
 
+// warn gives the outcome of the run under way a warning, unless text is empty. It reports whether that is the first one.
+func (t *task) warn(text string) (isFirst bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.warning != "" || text == "" {
+		return false
+	}
+	t.warning = text
+	return true
+}
+
 // status returns the state of the run with a ticket, and false if the ticket is not from t. The outcome of a later run stands for
 // that of an earlier one, whose work it has repeated.
 func (t *task) status(ticket string) (admin.Vacuum, bool) {
@@ -104,9 +118,9 @@ func (t *task) status(ticket string) (admin.Vacuum, bool) {
 	v := admin.Vacuum{State: admin.VacuumRunning, Stage: "starting"}
 	switch {
 	case run <= t.ended && t.last.err != nil:
-		v = admin.Vacuum{State: admin.VacuumFailed, Error: t.last.err.Error()}
+		v = admin.Vacuum{State: admin.VacuumFailed, Error: t.last.err.Error(), Warning: t.last.warning}
 	case run <= t.ended:
-		v = admin.Vacuum{State: admin.VacuumDone, RewrittenBytes: t.last.rewritten}
+		v = admin.Vacuum{State: admin.VacuumDone, RewrittenBytes: t.last.rewritten, Warning: t.last.warning}
 	case t.begun > t.ended:
 		v.Stage, v.Done, v.Total = t.progress.Stage, t.progress.Done, t.progress.Total
 		if run > t.begun {

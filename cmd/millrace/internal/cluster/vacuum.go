@@ -23,6 +23,9 @@ func clusterVacuumCommand() *cobra.Command {
 	rate := int64(32 << 20)
 	cmd := o.Lasting("vacuum", "Force all deleted data off the disks of all nodes; exit code 0 only when that is done", func(in *cli.Invocation) error {
 		v, err := runVacuum(in, rate)
+		if v.Warning != "" {
+			in.Cmd.PrintErrf("warning: %v\n", admin.Text(v.Warning))
+		}
 		if err != nil {
 			return err
 		}

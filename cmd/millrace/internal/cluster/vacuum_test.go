@@ -42,3 +42,11 @@ func TestVacuumOutlastsARestart(t *testing.T) {
 		})
 	}
 }
+
+func TestVacuumShowsItsWarning(t *testing.T) {
+	t.Parallel()
+	addr := clitest.ClientPort(t, "", func(string) resp.Value { return resp.BulkString(`{"state":"done","warning":"the archive has a gap"}`) })
+	if code, _, stderr := execute(t, "cluster", "vacuum", "--addr", addr); code != 0 || !strings.Contains(stderr, "warning: the archive has a gap") {
+		t.Errorf("code %d: %s", code, stderr)
+	}
+}
