@@ -126,6 +126,8 @@ log:
     "See [A shard has halted](../how-to/recovery.md#a-shard-has-halted)."
   "…, Pebble will retry":
     "Work in the background lacks room, files or memory. Give the node more."
+  "a vacuum goes on without the archive, which has a gap until its next backup":
+    "See [archive-behind](problems.md#archive-behind)."
   "a vacuum has failed":
     "Deleted data may be left on the disks. Mend the cause, and [repeat the vacuum](../how-to/erasure.md). One of `--vacuum-every` is repeated within ten minutes."
   "a backup failed, and is tried again":
