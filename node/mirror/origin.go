@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,16 +132,26 @@ func cutOf(l *partition.Layout) streamid.ID {
 
 // retire removes the origin here, because that of the source has retired. It keeps an origin with its own delayed entries, which come after a
 // promotion, and only empties it. Its count of entries goes too, because partition 0 of the source has inherited that.
+// It does the same, and returns errWaits, while the partitions here cannot take the delayed entries that the origin has handed over.
 func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 	l := c.here.Part.Layout
 	h, err := c.Feed.head(ctx, l.OriginName())
 	if err != nil {
 		return false, err
 	}
-	if p := (pair{here: h}); !h.IsPartition() || !p.ownsDelayed(h.Part.Epoch) {
+	if !h.IsPartition() || h.Scheduled == 0 {
 		return false, c.alter(ctx, "RETIRE")
 	}
-	origin := copier{here: h, Target: c.Target, name: string(h.Name), epoch: c.epoch}
+	origin := copier{here: h, Target: c.Target, source: c.source, name: string(h.Name), epoch: c.epoch, mayCopyOthers: true}
+	var waits error
+	if !origin.ownsDelayed(h.Part.Epoch) {
+		switch waits = origin.dropHandedOver(ctx); {
+		case waits == nil:
+			return false, c.alter(ctx, "RETIRE")
+		case !errors.Is(waits, errWaits):
+			return false, waits
+		}
+	}
 	if h.Added > 0 {
 		err = origin.write(ctx, 0, []string{"XTRIM", origin.name, "MAXLEN", "0"}, []string{"XSETID", origin.name, h.Last.String(), "ENTRIESADDED", "0"})
 	}
@@ -152,7 +163,23 @@ func (c *copier) retire(ctx context.Context) (kept bool, err error) {
 		return true, err
 	}
 	// The partitions wait for its watermark to reach the cut, and readers stop there.
-	return true, origin.raiseWatermark(ctx, slices.MaxFunc([]streamid.ID{cutOf(l), end.Readable}, streamid.ID.Compare))
+	return true, cmp.Or(origin.raiseWatermark(ctx, streamid.Greater(cutOf(l), end.Readable)), waits)
+}
+
+// dropHandedOver removes the delayed entries of an origin that has retired at the source. It installs the origin's own pages without
+// their items, so that each job goes only after its receiver is copied.
+func (c *copier) dropHandedOver(ctx context.Context) error {
+	c.there = protocol.FeedHead{Number: c.here.Origin.Number, State: new(protocol.FeedState)}
+	for page, err := range c.Feed.scheduled(ctx, &c.here) {
+		if err != nil {
+			return err
+		}
+		page.Base.Stream.Scheduled, page.Complete = nil, false
+		if _, err := c.install(ctx, page); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // skipEmptyOrigin lets the origin of the source count as retired if it has no entries, and the same one has retired here. It may stay

@@ -43,9 +43,13 @@ func (c *copier) runRoot(ctx context.Context) error {
 	case c.here.Origin.Epoch != c.epoch, c.forgotten, !c.there.IsRoot(), !grewFrom(there.Layout, here.Layout):
 		return cmp.Or(c.adopt(ctx), errBehind)
 	}
+	var errRetired error
 	if c.here.Part.Layout.HasOrigin() && !there.Layout.HasOrigin() {
-		if kept, err := c.retire(ctx); !kept || err != nil {
-			return cmp.Or(err, errBehind)
+		var kept bool
+		kept, errRetired = c.retire(ctx)
+		failed := errRetired != nil && !errors.Is(errRetired, errWaits) // a wait may need the SCALE below
+		if !kept || failed {
+			return cmp.Or(errRetired, errBehind)
 		}
 	}
 	if c.here.MoreGroups || c.there.MoreGroups {
@@ -58,7 +62,7 @@ func (c *copier) runRoot(ctx context.Context) error {
 	if c.mustScale() {
 		return cmp.Or(c.scale(ctx), errBehind)
 	}
-	return cmp.Or(c.closeSource(ctx), errDefined)
+	return cmp.Or(c.closeSource(ctx), errDefined, errRetired)
 }
 
 // sizes returns the numbers of partitions that a stream has had, the present one last.

@@ -155,8 +155,11 @@ func (c *copier) install(ctx context.Context, page *protocol.StatePage) (receipt
 		if err != nil || !receipt.Again {
 			return receipt, err
 		}
+		if len(receipt.Receivers) == 0 { // some items have gone, and the next ones have other spans
+			page.Copied = nil
+		}
 		for _, name := range receipt.Receivers {
-			if err := c.copyReceiver(ctx, name); err != nil {
+			if err := c.copyReceiver(ctx, name, receipt.Handed); err != nil {
 				return receipt, err
 			}
 		}
@@ -175,14 +178,17 @@ func (c *copier) send(ctx context.Context, page *protocol.StatePage) (receipt pr
 	return receipt, err
 }
 
-// copyReceiver copies the new entries of a stream to which jobs have moved; see protocol.StateReceipt.
-func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
+// copyReceiver copies the new entries of a stream to which jobs have moved, and its delayed entries in the spans handed; see protocol.StateReceipt.
+func (c *copier) copyReceiver(ctx context.Context, name []byte, handed []protocol.StateSpan) (err error) {
 	if !c.mayCopyOthers {
 		return errReceivers
 	}
 	other := copier{carries: true, Target: c.Target, source: c.source, name: string(name)}
-	if other.there, err = c.source.head(ctx, name); err != nil || other.there.Length == 0 {
+	if other.there, err = c.source.head(ctx, name); err != nil || other.there.Number == 0 {
 		return err
+	}
+	if other.there.Length == 0 && len(handed) == 0 { // an empty partition may still have passed jobs on to a child
+		return nil
 	}
 	for range pagesInTurn {
 		if other.here, err = c.Feed.head(ctx, name); err != nil {
@@ -192,14 +198,42 @@ func (c *copier) copyReceiver(ctx context.Context, name []byte) (err error) {
 			other.epoch = other.here.Part.Epoch
 		}
 		_, awaitsScale := other.nextCut()
-		if awaitsScale || other.here.Origin != (protocol.Origin{Epoch: other.epoch, Number: other.there.Number}) {
+		isCopy := other.here.Origin == protocol.Origin{Epoch: other.epoch, Number: other.there.Number}
+		if awaitsScale || !isCopy || other.ownsDelayed(other.epoch) {
 			return errWaits
 		}
-		if err = other.copyUpTo(ctx, other.there.Last); !errors.Is(err, errChanged) { // otherwise another worker has written to it
+		if len(handed) == 0 {
+			err = other.copyUpTo(ctx, other.there.Last)
+		} else {
+			handed, err = other.addDelayed(ctx, handed)
+		}
+		if !errors.Is(err, errChanged) { // otherwise another worker has written to it
 			return err
 		}
 	}
 	return err
+}
+
+// addDelayed copies the delayed entries in some spans, and the entries that others have become. It removes no ticket, because that is
+// the task of the stream's own worker. After an error it returns the spans that are left.
+func (c *copier) addDelayed(ctx context.Context, spans []protocol.StateSpan) (left []protocol.StateSpan, err error) {
+	for len(spans) > 0 {
+		page, err := c.source.state(ctx, &c.there, protocol.StateQuery{Spans: spans, NoGroups: true})
+		if err != nil {
+			return spans, err
+		}
+		if len(page.Base.Stream.Scheduled) == 0 {
+			err = c.copyUpTo(ctx, page.Last)
+		} else {
+			page.Spans, page.Complete = nil, false
+			_, err = c.install(ctx, page)
+		}
+		if err != nil {
+			return spans, err
+		}
+		spans = page.Rest
+	}
+	return nil, nil
 }
 
 // setDelayedAside moves the stream's own delayed entries and schedules to another stream, unless the source has them too. The ID of

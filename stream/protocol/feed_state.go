@@ -177,6 +177,7 @@ func groupItems(g rdb.Group, items map[StateItem]string) {
 type StateReceipt struct {
 	Again     bool        // the page is not installed yet, because many items had to go first, or because of Receivers
 	Receivers [][]byte    // streams to which jobs have moved, and that StatePage.Copied lacks
+	Handed    []StateSpan // of the tickets under which Receivers may have delayed these jobs again
 	Waits     bool        // a group is missing or has to be put in its place, or a partition lacks the options of its root
 	Redo      []StateSpan // in which the copy may still differ
 	Digest    uint64      // of the copy; see FeedState

@@ -25,7 +25,8 @@ import (
 //
 //   - The copy has all entries that the source had when the page was read. So a delayed entry goes only after its entry has come.
 //   - A job that has moved to another stream goes only after that stream is copied: a dead letter, or a delayed entry that a
-//     partition has handed over.
+//     partition has handed over. The receiver may have delayed that entry again, under a new ticket.
+//   - A page removes no ticket that a partition has given after the page was read, because the copier of an ancestor has brought it.
 //   - A group moves forward only with a complete page, and only if it then holds as many entries as the source's.
 //
 // The root of a partitioned stream gives its partitions their options, so a page leaves those alone.
@@ -71,6 +72,7 @@ func runSetState(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		return resp.Value{}, err
 	}
 	in.receipt.Digest = p.base.Digest()
+	in.receipt.Handed = mergeSpans(in.receipt.Handed)
 	return jsonValue(&in.receipt, nil)
 }
 
@@ -165,17 +167,29 @@ func (in *installer) letters() error {
 	return nil
 }
 
-// handedOver awaits the partition to which the source may have handed a delayed entry.
-func (in *installer) handedOver(record []byte) error {
+// handedOver awaits the partitions to which the source may have handed a delayed entry: all that have had its key after this one.
+// They are named from the oldest on, so that an entry which moves on meanwhile is found in a later one.
+func (in *installer) handedOver(ticket streamid.ID, record []byte) error {
 	p, moved, err := entries.MovedTo(in.tx, in.h, record)
 	if !moved || err != nil {
 		return err
 	}
 	l, err := in.tx.LoadLayout(in.h)
-	if err == nil {
-		in.await(l.NameOf(p))
+	if err != nil {
+		return err
 	}
-	return err
+	line := append(entries.AncestorsOf(l, p), l.NameOf(p))
+	own := slices.IndexFunc(line, func(name []byte) bool { return bytes.Equal(name, in.h.Name) })
+	later := line[own+1:]
+	for _, name := range later {
+		in.await(name)
+	}
+	if len(in.receipt.Receivers) > 0 { // each handover makes the ticket 1 ms earlier; see partitions/handover_order.go
+		from := streamid.ID{MS: ticket.MS - min(uint64(len(later)), ticket.MS)}
+		to := streamid.ID{MS: max(ticket.MS, 2) - 1, Seq: streamid.Max.Seq}
+		in.receipt.Handed = append(in.receipt.Handed, protocol.StateSpan{Section: protocol.SectionScheduled, From: from, To: to})
+	}
+	return nil
 }
 
 // redo asks for a whole section again.
@@ -216,12 +230,15 @@ func (in *installer) scheduled() error {
 				delete(lacking, ticket)
 				return true, nil
 			}
+			if isNewer := h.IsPartition() && in.s.Tickets < ticket.Seq; isNewer {
+				return true, nil
+			}
 			if !in.mayDrop() {
 				return false, nil
 			}
 			stale = append(stale, ticket)
 			in.left -= len(record) / keyspace.ReadUnit
-			return true, in.handedOver(record)
+			return true, in.handedOver(ticket, record)
 		})
 		if err != nil {
 			return err

@@ -225,10 +225,10 @@ func dropOrigin(tx *store.Tx, root *store.Head) error {
 }
 
 // changeRetire removes the origin of a mirror's copy, because that of the source has retired. All groups had passed the cut there, so
-// it releases them. The mirror copies the counters with partition 0. An origin with its own delayed entries stays, because no other cluster has them.
+// it releases them. The mirror copies the counters with partition 0. An origin with delayed entries stays, because the partitions may lack them.
 func changeRetire(tx *store.Tx, root *store.Head) (resp.Value, error) {
 	origin, err := originOf(tx, root)
-	if origin == nil || tx.Level < level.Conversions || origin.Sched.Count > 0 && !origin.Carried {
+	if origin == nil || tx.Level < level.Conversions || origin.Sched.Count > 0 {
 		return resp.OK, err
 	}
 	groups, err := tx.ListGroups(origin)
