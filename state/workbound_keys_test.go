@@ -183,7 +183,7 @@ func TestWorkOfKeys(t *testing.T) {
 			if !c.Is(command.Write) || c.Group == "stream" || c.Name == "_xstep" || c.Name == "_xapply" || c.Group == "transactions" { // see TestWorkOfChanges and TestWorkOfIntents
 				continue
 			}
-			if c.Name == "_setstate" || c.Name == "_mirrordue" { // see TestWorkOfMirroredState
+			if c.Name == "_setstate" || c.Name == "_mirrordue" || c.Name == "_mirrorlowered" { // see TestWorkOfMirroredState
 				continue
 			}
 			if strings.HasPrefix(c.Name, "_purge") { // the tests of package purge check each call

@@ -57,4 +57,5 @@ func TestWorkOfMirroredState(t *testing.T) {
 		measure("_setstate", statetest.Argv(words...))
 	}
 	measure("_mirrordue", statetest.Argv("_MIRRORDUE", "s", "0-1", streamid.Max.String()))
+	measure("_mirrorlowered", statetest.Argv("_MIRRORLOWERED", "s", "1"))
 }

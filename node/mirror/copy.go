@@ -56,12 +56,16 @@ func (c *copier) run(ctx context.Context) error {
 // runStream copies entries, deletions, the fence, the groups and the state. The stream here is no stray, see pair.stray.
 func (c *copier) runStream(ctx context.Context) (err error) {
 	switch {
+	case c.here.Number == 0 && c.lowered(): // a new copy has no entries to compare
+		if err := c.write(ctx, c.there.Number, c.noteLowered()); err != nil {
+			return err
+		}
 	case c.here.Number == 0: // the stream is new
 	case c.there.Number == 0 && c.here.Length == 0 && c.ownsDelayed(c.epoch): // these entries come after a promotion
 		return nil
 	case c.here.Origin.Epoch != c.epoch, c.forgotten: // it has entries that the source may never have had
 		return cmp.Or(c.rewind(ctx, true), errBehind)
-	case c.there.Last.Less(c.here.Last): // XSETID has taken IDs back, or the source has lost entries
+	case c.there.Last.Less(c.here.Last), c.lowered(): // XSETID has taken IDs back, or the source has lost entries
 		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
 	}
 	if err = c.copyEntries(ctx); err == nil && c.there.IsPartition() {

@@ -376,3 +376,35 @@ func TestLagOutlivesItsLeader(t *testing.T) {
 		t.Errorf("after catching up: %+v, %+v", next.Progress(), b.mirror(0))
 	}
 }
+
+// The source uses IDs again between two rounds, and the mirror's leader is new.
+func TestReusedIDsFollow(t *testing.T) {
+	const again = "XTRIM s MAXLEN 0; XSETID s 0 ENTRIESADDED 0; "
+	for name, commands := range map[string]string{
+		"the same IDs":        again + "XADD s 1 f new; XADD s 2 f new; XADD s 3 f new",
+		"the same last entry": again + "XADD s 1 f new; XADD s 2 of s; XADD s 3 of s",
+		"further IDs":         again + "XADD s 2 f new; XADD s 4 f new",
+		"only the last ID":    "XDEL s 3; XSETID s 3 MAXDELETEDID 1; XSETID s 2; XADD s 3 f new",
+		"and a new name":      again + "XADD s 3 f new; RENAME s {s}new",
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newSites(t)
+			a.fill("s", 3)
+			a.do("XSETID s 9; XSETID s 3")
+			l := newLink(a, b, "")
+			l.catchUp()
+			if l.round(); a.read != 3 {
+				t.Errorf("a new copy has read %d entries", a.read)
+			}
+			a.do("%s", commands)
+			l.memories = [2]memory{}
+			l.catchUp()
+			l.wantEqual()
+			a.read = 0
+			if l.round(); a.read > 0 {
+				t.Errorf("an idle round has read %d entries", a.read)
+			}
+			b.check()
+		})
+	}
+}

@@ -136,3 +136,19 @@ func TestOriginStaysForItsDelayedEntries(t *testing.T) {
 		back.catchUp("s")
 	}
 }
+
+func TestIDsThatWereReusedBeforeAConvertFollow(t *testing.T) {
+	a, b := newCluster(t, 1, 1000), newCluster(t, 2, 1000)
+	a.ok(a.Run("XADD s 1-1 k old"))
+	f := follow(a, b)
+	f.catchUp()
+	for _, line := range []string{"XTRIM s MAXLEN 0", "XSETID s 0", "XADD s 1-1 k new"} {
+		a.ok(a.Run(line))
+	}
+	a.convert("s", 2)
+	a.add("s", 4)
+	f.catchUp("s")
+	if got := f.verify(); got != "map[s:equal]" {
+		t.Errorf("verify says %s", got)
+	}
+}

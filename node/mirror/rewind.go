@@ -38,7 +38,28 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 	}
 	c.progress = progress{}
 	// Only now the stream gets its origin. With a last ID that is too high, the next round would skip entries.
-	return c.write(ctx, c.there.Number, []string{"PERSIST", c.name})
+	commands := [][]string{{"PERSIST", c.name}}
+	if c.lowered() {
+		commands = append(commands, c.noteLowered())
+	}
+	return c.write(ctx, c.there.Number, commands...)
+}
+
+// lowered reports whether the source has lowered its last ID since the two sides were compared. It may have used the IDs again.
+func (p *pair) lowered() bool {
+	if !p.carries || p.there.State == nil {
+		return false
+	}
+	var compared uint64
+	if p.here.State != nil {
+		compared = p.here.State.SourceLowered
+	}
+	return compared != p.there.State.Lowered
+}
+
+// noteLowered returns the command that ends pair.lowered. Its count was read before any entry, so the next round notices a later XSETID.
+func (c *copier) noteLowered() []string {
+	return []string{"_MIRRORLOWERED", c.name, fmt.Sprint(c.there.State.Lowered)}
 }
 
 // lowerLast runs commands, and sets the last ID in the same write.

@@ -62,6 +62,8 @@ type FeedState struct {
 	Carried bool   `json:",omitempty"` // see store.Head.Carried
 	// Holds says that a group without retries has pending or parked entries. In a copy they are left from before a failback.
 	Holds bool `json:",omitempty"`
+
+	Lowered, SourceLowered uint64 `json:",omitempty"` // see store.Lowerings
 }
 
 // FeedGroup describes a group.

@@ -85,6 +85,9 @@ const StreamsLoadInPieces = Seven
 // MirrorsCarryState brings _STATE and _SETSTATE, by which a mirror copies all the state of a stream, and stops the deadlines of its copies.
 const MirrorsCarryState = Seven
 
+// LoweringsAreCounted makes a stream count the XSETIDs that lower its last ID, and brings _MIRRORLOWERED.
+const LoweringsAreCounted = Seven
+
 // SchedulesNameZones stores the zone of a cron expression and the version of its rules, and brings _OUTDATED and _REZONE, by which
 // a leader with newer rules corrects the schedule.
 const SchedulesNameZones = Seven

@@ -108,6 +108,9 @@ func runXSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		if err := keyspace.FirstError(cutUpload(tx, h, a.last), cutTail(tx, h, a.last), tx.ClearAfter(h, a.last)); err != nil {
 			return resp.Value{}, err
 		}
+		if tx.Level >= level.LoweringsAreCounted {
+			h.Lowered.Own++
+		}
 		// A mirror has taken entries back. A producer that repeats one of them must add it again.
 		if tx.Mirroring && tx.Level >= level.MirrorsForgetIdempotentIDs {
 			if err := ForgetAllIIDs(tx, h); err != nil {

@@ -6,5 +6,5 @@ import "millrace/internal/keyspace"
 var Commands = []*keyspace.Command{
 	&mirrorCmd, &mirrorsCmd, // definitions
 	&headsCmd, &headCmd, &entriesCmd, &cutsCmd, &countsCmd, &stateCmd, // reads of both clusters
-	&mirroredCmd, &mirrorPartCmd, &mirrorChangeCmd, &setStateCmd, &mirrorDueCmd, // writes to a copy
+	&mirroredCmd, &mirrorPartCmd, &mirrorChangeCmd, &setStateCmd, &mirrorDueCmd, &mirrorLoweredCmd, // writes to a copy
 }

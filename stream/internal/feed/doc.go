@@ -16,6 +16,7 @@
 //	state_page.go     the read of all other state: options, delayed entries, idempotent IDs, pending entries
 //	state_install.go  the write that installs such a page in the copy
 //	due.go            the write that removes delayed entries which have fallen due at the source
+//	lowered.go        the write by which a copy remembers how often its source has taken IDs back
 //
 // The code relies on these invariants:
 //

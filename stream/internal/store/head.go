@@ -32,6 +32,7 @@ import (
 //	| + 32  | any of these, and then: tier (cold.go)                        |
 //	| + 16  | any of these, for a draft (partitions/draft.go)               |
 //	| + 8   | any of these, and then: removals (group_missed.go)            |
+//	|       | any of these, and then: lowerings, unless zero (mirror.go)    |
 //	+-------+---------------------------------------------------------------+
 //
 // originCarried is added to the epoch if Head.Carried is set. A short ID is two uvarints; see ID.AppendShort.
@@ -60,6 +61,7 @@ type Head struct {
 	Origin protocol.Origin // see feed/guard.go
 	// Carried says that the mirror of Origin has copied the state of the stream too. Otherwise its delayed entries are its own.
 	Carried bool
+	Lowered Lowerings
 
 	// AgendaMS is the time at which the duties of the stream are due (stream/due.go); zero: never. It is in the key on
 	// the agenda, so Tx.SetDue changes both together.
@@ -233,6 +235,9 @@ func (h *Head) AppendMeta(b []byte) (_ []byte, version byte) {
 	if h.Removed != (removals{}) {
 		b, version = h.Removed.append(b), version|headRemovals
 	}
+	if h.Lowered != (Lowerings{}) {
+		b = h.Lowered.append(b)
+	}
 	if h.Draft {
 		version |= headDraft
 	}
@@ -281,6 +286,9 @@ func DecodeHead(v byte, b []byte) (*keyspace.Key, bool) {
 	}
 	if removed {
 		h.Removed = readRemovals(&r)
+	}
+	if len(r.Rest) > 0 {
+		h.Lowered = readLowerings(&r)
 	}
 	return &h.Key, r.Done()
 }

@@ -2,10 +2,12 @@ package store
 
 import (
 	"encoding/json"
+	"fmt"
 
 	"millrace/internal/base/level"
 	"millrace/internal/format/changes"
 	"millrace/internal/format/partition"
+	"millrace/internal/keyspace"
 	"millrace/internal/kv"
 	"millrace/stream/protocol"
 	"millrace/stream/streamid"
@@ -45,6 +47,33 @@ func (tx *Tx) NoteGroup(h *Head, g *Group, section protocol.StateSection, from, 
 func (g *Group) CopiedExactly() bool {
 	p := g.Retry
 	return p != nil && (p.AckTimeoutMS > 0 || len(p.BackoffMS) > 0 || p.MaxDeliveries > 0)
+}
+
+// Lowerings counts the XSETIDs that have lowered the last ID of a stream, from level.LoweringsAreCounted on. After one, an ID may name
+// another entry than before, and no other figure of the head need show that. So a mirror compares the entries again if Own at the
+// source differs from Source in the copy.
+//
+//	+-------------+----------------+
+//	| own uvarint | source uvarint |
+//	+-------------+----------------+
+type Lowerings struct {
+	Own    uint64
+	Source uint64 // Own of the stream that Head.Origin names, when the mirror last compared the two
+}
+
+func (l Lowerings) append(b []byte) []byte { return keyspace.AppendUvarints(b, l.Own, l.Source) }
+
+func readLowerings(r *keyspace.Reader) Lowerings {
+	l := Lowerings{Own: r.Uvarint(), Source: r.Uvarint()}
+	r.Require(l != Lowerings{})
+	return l
+}
+
+func (l Lowerings) print() string {
+	if l == (Lowerings{}) {
+		return ""
+	}
+	return fmt.Sprintf(" lowered={own:%d source:%d}", l.Own, l.Source)
 }
 
 // LoadMirrors reads the mirrors of the shard that begins with firstSlot.

@@ -108,7 +108,7 @@ func (h *Head) PrintMeta() string {
 	if h.Compaction != (Compaction{}) {
 		rest += h.Compaction.print()
 	}
-	rest += h.Policy.print() + h.Part.Print() + h.Tier.print() + h.Removed.print() + h.Rests.print() + h.Spared.print()
+	rest += h.Policy.print() + h.Part.Print() + h.Tier.print() + h.Removed.print() + h.Rests.print() + h.Spared.print() + h.Lowered.print()
 	m := &h.IDMP
 	return fmt.Sprintf(" added=%d last=%v maxDeleted=%v first=%v lastEntry=%v groups=%d nextGID=%d pending=%d nodes=%d "+
 		"tail=[%v %s] idmp=[seconds=%d maxSize=%d pids=%d iids=%d added=%d duplicates=%d nextSeq=%d oldestSeq=%d newestMS=%d]",
