@@ -8,7 +8,7 @@ type Mirror struct {
 	Prefix  string `json:"prefix"`
 	From    string `json:"from"`
 	Cluster string `json:"cluster"` // the ID of the source
-	State   string `json:"state"`   // following, stalled, paused or promoted; mixed if the shards disagree
+	State   string `json:"state"`   // following, stalled, paused, promoted or draining; mixed if the shards disagree
 	// LagMS says that all writes which the source had acknowledged so long ago are here; -1: that is not known.
 	LagMS      int64  `json:"lag_ms"`
 	LagEntries uint64 `json:"lag_entries"` // that the last round found missing

@@ -19,17 +19,20 @@ import (
 //
 //	   here       there
 //	1  following  promoted   clients write there
-//	2  following  paused     nobody writes, and the last entries arrive
-//	3  promoted   paused     clients write here
-//	4  promoted   following
+//	2  following  draining   workers get no jobs there, and finish those that they have
+//	3  following  paused     nobody writes, and the last entries arrive
+//	4  promoted   paused     clients write here
+//	5  promoted   following
 //
 // After an interruption it goes on from the states that it finds.
 type FailBack struct {
 	Name        string
 	Here, There *admin.Conn
-	From        string // the addresses of There, for the nodes of Here
+	From        string        // the addresses of There, for the nodes of Here
+	Grace       time.Duration // bounds step 2, because a pending job may have no worker
 	Confirm     func(Stakes) error
 	Progress    func(format string, args ...any)
+	Unfinished  func(groups int) // tells that the Grace has ended while so many groups had unacknowledged jobs
 }
 
 // Stakes tells an operator what a failback does not keep as it is.
@@ -86,7 +89,7 @@ func (f *FailBack) Run(ctx context.Context) error {
 	}
 	here.State, there.State = here.Ordered(), there.Ordered()
 	switch {
-	case there.State == protocol.MirrorPromoted:
+	case there.State == protocol.MirrorPromoted, there.State == protocol.MirrorDraining:
 		return f.follow(ctx, there)
 	case there.State == protocol.MirrorFollowing && here.State == protocol.MirrorPromoted:
 		return nil
@@ -152,6 +155,11 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 
 // drain does step 2 and the rest.
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
+	if there.State != protocol.MirrorPaused {
+		if err := f.awaitWorkers(ctx, there); err != nil {
+			return err
+		}
+	}
 	if err := f.create(f.There, there.From, there, "PAUSED"); err != nil {
 		return err
 	}
@@ -161,7 +169,54 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	return f.takeOver()
 }
 
-// takeOver does steps 3 and 4.
+// awaitWorkers stops the deliveries of the other side, and waits until its jobs are acknowledged or the Grace is over.
+func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
+	err := f.change(f.There, "DRAIN")
+	if admin.Refused(err, "ERR unknown subcommand") { // it is below level.FailbacksDrain, and Stakes.Partial has said so
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var cluster string
+	if err := f.There.Operate(&cluster, "FEED", "ID"); err != nil {
+		return err
+	}
+	feed, m := Over(f.There, cluster).patient(), protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}
+	for end := time.Now().Add(f.Grace); ; {
+		busy, err := busyGroups(ctx, feed, m)
+		if err != nil || busy == 0 {
+			return err
+		}
+		if !time.Now().Before(end) {
+			f.Unfinished(busy)
+			return nil
+		}
+		f.Progress("%d groups of the other cluster have unacknowledged jobs.", busy)
+		if !tick.Sleep(ctx, roundPause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// busyGroups counts the groups with unacknowledged entries in the streams of a mirror. Each partition counts by itself.
+func busyGroups(ctx context.Context, f Feed, m protocol.Mirror) (busy int, err error) {
+	for page := (protocol.FeedHeads{}); page.Next < protocol.SlotCursor(kv.Slots); {
+		if page, err = f.heads(ctx, m, page.Next); err != nil {
+			return 0, err
+		}
+		for _, h := range page.Heads {
+			for _, g := range h.Groups {
+				if g.Done != g.Delivered {
+					busy++
+				}
+			}
+		}
+	}
+	return busy, nil
+}
+
+// takeOver does steps 4 and 5.
 func (f *FailBack) takeOver() error {
 	if err := f.change(f.Here, "PROMOTE"); err != nil {
 		return err

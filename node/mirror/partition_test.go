@@ -346,3 +346,38 @@ func TestDelayedEntryInTheWayOfAFailBack(t *testing.T) {
 	}
 	back.catchUp("s")
 }
+
+func TestPartitionsDrain(t *testing.T) {
+	b := newCluster(t, 2, 1000)
+	b.grow("s", 2)
+	b.change("s", "XGROUP CREATE s g 0")
+	b.add("s", 8)
+	b.each("s", "XREADGROUP GROUP g w COUNT 1 STREAMS # >")
+	follow(nil, b)
+	b.everywhere("_MIRROR m promoted")
+	b.everywhere("_MIRROR m draining")
+	if v := b.Run(fmt.Sprintf("XREADGROUP GROUP g w STREAMS %s >", b.layout("s").NameOf(1))); !v.IsErr() {
+		t.Errorf("a partition gives out %v", v)
+	}
+	if busy, err := busyGroups(t.Context(), b.feed, protocol.Mirror{Prefix: "s"}); busy != 2 || err != nil {
+		t.Errorf("%d groups are busy: %v", busy, err)
+	}
+}
+
+// The operator learns of each group that a failback deletes.
+func TestFailBackNamesTheGroupsThatItDeletes(t *testing.T) {
+	a, b := newCluster(t, 2, 1000), newCluster(t, 1, 1000)
+	a.grow("s", 2)
+	a.change("s", "XGROUP CREATE s kept 0")
+	a.ok(a.Run("XGROUP CREATE s2 changed 0 MKSTREAM"))
+	follow(a, b).catchUp()
+	b.everywhere("_MIRROR m promoted")
+	a.change("s", "XGROUP CREATE s late 0")
+	a.ok(a.Run("XGROUP CREATE {s}new late 0 MKSTREAM"))
+	b.ok(b.Run("XGROUP DESTROY s2 changed"))
+	b.ok(b.Run("XGROUP CREATE s2 changed 0 ORDERED k"))
+	stakes, err := stakesOf(t.Context(), a.feed, b.feed, protocol.Mirror{Prefix: "s", Tagged: true})
+	if want := `["changed" of "s2" "late" of "s" "late" of "{s}new"]`; err != nil || fmt.Sprint(stakes.GroupNames) != want {
+		t.Errorf("the stakes are %+v, %v", stakes, err)
+	}
+}

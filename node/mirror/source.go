@@ -54,7 +54,7 @@ func (s *source) feed(ctx context.Context, result any, words ...string) error {
 	return err
 }
 
-// ErrUnserved is the refusal of a question that a source serves only from level 3 on.
+// ErrUnserved is the refusal of a request that the other cluster serves only at a later level.
 const ErrUnserved = admin.Refusal("ERR unknown subcommand at this feature level")
 
 func unserved(err error) bool { return admin.Refused(err, string(ErrUnserved)) }

@@ -59,6 +59,7 @@ const (
 	MirrorPaused    = "paused"    // nobody writes
 	MirrorPromoted  = "promoted"  // only clients write, for good
 	MirrorDropped   = "dropped"   // the same, and it is not stored
+	MirrorDraining  = "draining"  // like promoted, but workers get no further jobs, because a failback is about to stop all writes
 )
 
 // Unmirrored begins the names of streams with entries that a mirror has set aside. No mirror has these names.
@@ -77,6 +78,11 @@ func (m Mirror) Holds() bool { return m.State == MirrorFollowing || m.State == M
 // RefuseWrite returns the reply to a client's write to a key that m writes.
 func (m Mirror) RefuseWrite(key []byte) *resp.Value {
 	return new(resp.Err(pinned.Escape(fmt.Sprintf("MIRRORED %.128q is written by mirror %q; promote it first", key, m.Name))))
+}
+
+// RefuseDelivery returns the reply to a worker that asks for jobs while m drains.
+func (m Mirror) RefuseDelivery(key []byte) *resp.Value {
+	return new(resp.Err(pinned.Escape(fmt.Sprintf("MIRRORED %.128q gives out no jobs during the failback of mirror %q", key, m.Name))))
 }
 
 // MirrorsName reports whether a mirror with a prefix copies the stream name. It ignores Mirror.Tagged.

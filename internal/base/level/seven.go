@@ -88,6 +88,9 @@ const MirrorsCarryState = Seven
 // LoweringsAreCounted makes a stream count the XSETIDs that lower its last ID, and brings _MIRRORLOWERED.
 const LoweringsAreCounted = Seven
 
+// FailbacksDrain brings the state "draining" of a mirror, in which the groups of a promoted cluster give out no jobs.
+const FailbacksDrain = Seven
+
 // SchedulesNameZones stores the zone of a cron expression and the version of its rules, and brings _OUTDATED and _REZONE, by which
 // a leader with newer rules corrects the schedule.
 const SchedulesNameZones = Seven

@@ -10,7 +10,7 @@ import (
 
 // This file has the pages about copies of the cluster's data: mirrors and backups.
 
-var mirrorTones = map[string]string{"following": good, "paused": warning, "mixed": warning, admin.Stalled: bad}
+var mirrorTones = map[string]string{"following": good, "paused": warning, "draining": warning, "mixed": warning, admin.Stalled: bad}
 
 func mirrorsPage(v *view) error {
 	v.Title = "Mirrors"

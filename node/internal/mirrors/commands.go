@@ -9,6 +9,7 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/protocol/call"
 	"millrace/node/internal/subcommand"
+	"millrace/node/mirror"
 	"millrace/resp"
 	"millrace/stream/protocol"
 )
@@ -57,6 +58,14 @@ func (mr *Service) resume(ctx context.Context, argv []string) resp.Value {
 // writes of clients instead of those of the mirror.
 func (mr *Service) promote(ctx context.Context, argv []string) resp.Value {
 	return mr.changeMirror(ctx, argv[0], protocol.MirrorPromoted)
+}
+
+// MILLRACE MIRROR DRAIN name
+func (mr *Service) drain(ctx context.Context, argv []string) resp.Value {
+	if mr.Members.Level() < level.FailbacksDrain {
+		return resp.Err(string(mirror.ErrUnserved))
+	}
+	return mr.changeMirror(ctx, argv[0], protocol.MirrorDraining)
 }
 
 // MILLRACE MIRROR DROP name

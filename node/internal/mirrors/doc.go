@@ -5,7 +5,7 @@
 // without a leader does not keep the others from a promotion.
 //
 //	service.go   the table of subcommands; gives package mirror its view of this cluster
-//	commands.go  creates, pauses, resumes, promotes and drops a mirror
+//	commands.go  creates, pauses, resumes, promotes, drains and drops a mirror
 //	source.go    the addresses of a source, and connections to it
 //	feed.go      MILLRACE FEED, with which a mirror of another cluster reads this one
 //	status.go    MILLRACE MIRROR LIST, problems and metrics

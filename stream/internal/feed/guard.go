@@ -38,6 +38,10 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	switch c.Name {
 	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
 		return nil
+	case "xreadgroup", "xautoclaim": // but not XCLAIM, by which a worker keeps its job
+		if refusal := refuseDraining(tx, c, argv); refusal != nil {
+			return refusal
+		}
 	}
 	if c.Name == "xsched|cancel" && tx.Level >= level.CancelsUnderMirrors { // the stream's own delayed entries may be in the mirror's way
 		if h, _ := tx.LoadHead(argv[2]); h == nil || !h.Carried { // XSCHED meets the same error
@@ -59,6 +63,21 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 		}
 		if m != nil {
 			return m.RefuseWrite(argv[i])
+		}
+	}
+	return nil
+}
+
+// refuseDraining returns the refusal of a command that takes jobs from a stream whose mirror drains, or nil.
+func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
+	for _, m := range tx.State.Mirrors {
+		if m.State != protocol.MirrorDraining {
+			continue
+		}
+		for _, i := range c.KeyIndexes(argv) {
+			if m.Covers(tx.MatchedName(argv[i])) {
+				return m.RefuseDelivery(argv[i])
+			}
 		}
 	}
 	return nil

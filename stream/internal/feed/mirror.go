@@ -38,8 +38,11 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			argv, m.Tagged = argv[:6], protocol.TagPrefix(string(argv[3])) != ""
 		}
 	}
-	if len(argv) != 3 && len(argv) != 6 || !slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State) ||
-		slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > protocol.MaxMirrorWord || !utf8.Valid(w) }) {
+	drains := m.State == protocol.MirrorDraining && len(argv) == 3 && tx.Level >= level.FailbacksDrain
+	knownState := drains || slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State)
+	rightArity := len(argv) == 3 || len(argv) == 6
+	badWord := slices.ContainsFunc(argv, func(w []byte) bool { return len(w) > protocol.MaxMirrorWord || !utf8.Valid(w) })
+	if !rightArity || !knownState || badWord {
 		return command.ErrSyntax, nil
 	}
 	if len(argv) == 6 {
@@ -49,7 +52,7 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Err("ERR " + pinned.Escape(err.Error())), nil
 	}
-	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() {
+	if i := holdingMirror(tx, m.Name); i >= 0 && !m.Holds() && !drains {
 		return resp.OK, promote(tx, &tx.State.Mirrors[i], all)
 	}
 	return resp.OK, setMirrors(tx, all)
@@ -62,10 +65,19 @@ func withMirror(all []protocol.Mirror, m protocol.Mirror) ([]protocol.Mirror, er
 		old = all[i]
 		all = slices.Delete(all, i, i+1)
 	}
+	wasPromoted := old.State == protocol.MirrorPromoted || old.State == protocol.MirrorDraining
+	drains := m.State == protocol.MirrorDraining
 	switch {
 	case m.State == protocol.MirrorDropped:
 		return all, nil
-	case m.From == "" && !old.Holds() && old.State != m.State:
+	case drains && old.State == protocol.MirrorPaused: // an interrupted failback has got further in this shard
+		return append(all, old), nil
+	case drains && !wasPromoted:
+		return nil, fmt.Errorf("there is no promoted mirror %q", m.Name)
+	case m.From == "" && wasPromoted && !m.Holds():
+		old.State = m.State
+		return append(all, old), nil
+	case m.From == "" && !old.Holds():
 		return nil, fmt.Errorf("there is no mirror %q, or it was promoted", m.Name)
 	case m.From == "":
 		old.State = m.State

@@ -66,7 +66,7 @@ func TestMirrorOfPartitions(t *testing.T) {
 	do(b, "XPART SCALE eu:orders 12")
 	add(b)
 
-	cluster.MustExec(t, 0, "mirror", "failback", "dc", "--from", b.Addr.Client, "--addr", a.Addr.Client, "--yes")
+	cluster.MustExec(t, 0, "mirror", "failback", "dc", "--grace=0", "--from", b.Addr.Client, "--addr", a.Addr.Client, "--yes")
 	add(a)
 	same(b)
 	if n := do(a, "XLEN eu:orders"); n != "120" {

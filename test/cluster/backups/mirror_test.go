@@ -77,7 +77,7 @@ func TestMirror(t *testing.T) {
 	a.Restart(nodeA)
 	a.WaitHealthy()
 	cluster.Eventually(t, "enough is written", func() bool { return len(cluster.IDsOf(t, nodeB, l.Streams)) > 100 })
-	cluster.MustExec(t, 0, "mirror", "failback", "dc", "--from", addrB, "--addr", addrA, "--yes")
+	cluster.MustExec(t, 0, "mirror", "failback", "dc", "--grace=0", "--from", addrB, "--addr", addrA, "--yes")
 	l.End(t, a) // the writes that the other side has acknowledged
 	must(do(nodeA, "XADD %s 5 f back", jobs))
 	same(append(l.Streams, jobs)...)

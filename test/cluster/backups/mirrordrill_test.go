@@ -135,7 +135,7 @@ func drill(t *testing.T, l *cluster.Lab, a, b *cluster.Cluster, name string) {
 	}
 	promoted, after := cluster.IDsOf(t, b.Nodes[0], before.Streams), cluster.StartLoad(name+":after", 2, b.Addrs()...)
 	cluster.Eventually(t, "entries are written", func() bool { return len(cluster.IDsOf(t, b.Nodes[0], after.Streams)) > 100 })
-	failback := []string{"mirror", "failback", "dc", "--from", cluster.AddrList(b), "--addr", cluster.AddrList(a), "--yes"}
+	failback := []string{"mirror", "failback", "dc", "--grace=1s", "--from", cluster.AddrList(b), "--addr", cluster.AddrList(a), "--yes"}
 	interrupt := cluster.Background(t, a.Binary(), failback...)
 	time.Sleep(rand.N(3 * time.Second))
 	disturb(l, a, b)

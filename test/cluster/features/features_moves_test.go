@@ -230,7 +230,7 @@ func byFailback(t *testing.T, source *cluster.Cluster) (*cluster.Node, string) {
 	other, _ := promoted(t, source)
 	source.Restart(source.Nodes[0])
 	source.WaitHealthy()
-	return source.Nodes[0], cluster.MustExec(t, 0, "mirror", "failback", "dc", "--from", other.Nodes[0].Addr.Client, "--yes", cluster.AddrFlag(source))
+	return source.Nodes[0], cluster.MustExec(t, 0, "mirror", "failback", "dc", "--grace=0", "--from", other.Nodes[0].Addr.Client, "--yes", cluster.AddrFlag(source))
 }
 
 func byExport(t *testing.T, source *cluster.Cluster) (*cluster.Node, string) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -176,6 +177,7 @@ func mirrorVerifyCommand() *cobra.Command {
 func mirrorFailBackCommand() *cobra.Command {
 	var o cli.Operator
 	from := ""
+	var grace time.Duration
 	cmd := o.Endless(o.Lasting("failback NAME", "Move the writes back to this cluster from the one that was promoted; may be repeated", func(in *cli.Invocation) error {
 		if from == "" {
 			return cli.UsageError("--from is required")
@@ -184,12 +186,20 @@ func mirrorFailBackCommand() *cobra.Command {
 			return cli.UsageError("--from: %v", err)
 		}
 		return withOther(&o, in, from, func(other *admin.Conn) error {
-			f := mirror.FailBack{Name: in.Args[0], Here: in.Conn, There: other, From: from, Progress: cli.Occasionally()}
+			f := mirror.FailBack{Name: in.Args[0], Here: in.Conn, There: other, From: from, Grace: grace, Progress: cli.Occasionally()}
+			f.Unfinished = func(groups int) {
+				cli.NewProgress().End()
+				in.Cmd.PrintErrf("After %v, %d groups still had unacknowledged jobs. These run again or become dead letters.\n", grace, groups)
+			}
 			f.Confirm = func(s mirror.Stakes) error {
 				if text := failBackLosses(s); text != "" { // also with --yes
 					in.Cmd.PrintErrln(text)
 				}
-				return o.Confirm(in.Cmd, mirrorEffect(s.Prefix)+" When all is copied, only this cluster takes writes. "+groupsGoBack)
+				workers := fmt.Sprintf("Workers get %v to finish their jobs; later ones run again or become dead letters. ", grace)
+				if s.Partial {
+					workers = "Stop the workers first, or their jobs may run again. "
+				}
+				return o.Confirm(in.Cmd, mirrorEffect(s.Prefix)+" When all is copied, only this cluster takes writes. "+workers+groupsGoBack)
 			}
 			if err := f.Run(in.Ctx); err != nil {
 				return err
@@ -200,5 +210,6 @@ func mirrorFailBackCommand() *cobra.Command {
 		})
 	}))
 	cmd.Flags().StringVar(&from, "from", "", "`addresses` of the promoted cluster, as for create")
+	cmd.Flags().DurationVar(&grace, "grace", 30*time.Second, "longest `time` for which the workers of that cluster may finish their jobs")
 	return cmd
 }

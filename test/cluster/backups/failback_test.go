@@ -1,0 +1,43 @@
+package backups
+
+import (
+	"testing"
+	"time"
+
+	"millrace/admin"
+	"millrace/node/mirror"
+	"millrace/test/cluster"
+)
+
+// A worker holds a job on its only delivery, and finishes it once the failback gives out no more.
+func TestFailBackLetsWorkersFinish(t *testing.T) {
+	cluster.SkipIfShort(t)
+	t.Parallel()
+	a, b := cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Nodes[0], cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Nodes[0]
+	cluster.MustExec(t, 0, "mirror", "create", "dc", "--from", a.Addr.Client, "--addr", b.Addr.Client, "--yes")
+	cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes")
+	worker := cluster.NewClient(b.Addr.Client)
+	defer worker.Close()
+	if err := cluster.RunLines(worker, "XGROUP CREATE q g 0 MKSTREAM; XGROUP CFGSET q g MAX-DELIVERIES 1; XADD q 1 f v; XREADGROUP GROUP g w STREAMS q >"); err != nil {
+		t.Fatal(err)
+	}
+	f := mirror.FailBack{
+		Name: "dc", Here: cluster.AdminConn(t, a), There: cluster.AdminConn(t, b), From: b.Addr.Client, Grace: time.Minute,
+		Confirm: func(mirror.Stakes) error { return nil }, Progress: func(string, ...any) {},
+		Unfinished: func(groups int) { t.Errorf("%d groups are busy", groups) },
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- f.Run(t.Context()) }()
+	cluster.Eventually(t, "deliveries stop", func() bool { return cluster.RunLines(worker, "XAUTOCLAIM q g idle 3600000 0") != nil })
+	if err := cluster.RunLines(worker, "XCLAIM q g w 0 1 JUSTID; XADD q 2 f result; XACK q g 1"); err != nil {
+		t.Errorf("the worker cannot finish: %v", err)
+	}
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	pending, _ := f.Here.Do("XPENDING", "q", "g", "-", "+", "9")
+	next, err := f.Here.Do("XREADGROUP", "GROUP", "g", "w", "STREAMS", "q", ">")
+	if len(pending.Elems) > 0 || admin.Plain(next) != "q,2-0,f,result" {
+		t.Errorf("after the failback %v is pending, and the group gets %v, %v", pending, next, err)
+	}
+}
