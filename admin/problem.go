@@ -125,6 +125,8 @@ var (
 		"it is finished by itself when all its shards have leaders")
 	MirrorStalled = kind("mirror-stalled", Warning, "A mirror has not caught up for half a minute, because its source is silent or a stream cannot be copied.",
 		"millrace mirror list names the cause. If the source is lost, run millrace mirror promote")
+	MirrorDraining = kind("mirror-draining", Warning, "The groups of a promoted mirror give out no jobs, because a failback is under way or was interrupted.",
+		"let millrace mirror failback end, or run it again. To give it up, run millrace mirror promote")
 	FiguresOld = kind("figures-old", Warning, "The lags and depths of a shard are more than ten seconds old, or missing. Lists, metrics and the alerts on them may be wrong meanwhile.",
 		"wait if the shard has a new leader; otherwise its node is overloaded, and millrace shard list names the busy shard")
 	LogMended = kind("log-mended", Notice, "The disk of a node had forgotten synced writes, or its directory was an earlier copy. The node votes as usual again.",

@@ -104,8 +104,14 @@ const mirrorLate = time.Minute
 
 // Problems adds the problems of the mirrors, each with its worst shard.
 func (mr *Service) Problems(ctx context.Context, to *admin.Problems) {
-	if !mr.mayMirror(ctx) {
-		return
+	mirrors, known := mr.localMirrors(ctx)
+	for _, m := range mirrors {
+		if m.State == protocol.MirrorDraining {
+			to.Add(admin.MirrorDraining, admin.OfCluster, "mirror %q gives out no jobs", m.Name)
+		}
+	}
+	if known && !slices.ContainsFunc(mirrors, protocol.Mirror.Holds) {
+		return // nothing is copied, so the status need not ask all nodes
 	}
 	progress := mr.allProgress(ctx)
 	slices.SortFunc(progress, func(a, b mirror.Progress) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Lag, a.Lag)) })
@@ -129,18 +135,18 @@ func (mr *Service) Problems(ctx context.Context, to *admin.Problems) {
 	}
 }
 
-// mayMirror reports false if a replica of this node knows that the cluster has no mirror, so that a status need not ask all nodes.
-func (mr *Service) mayMirror(ctx context.Context) bool {
-	for _, s := range mr.Members.Table().Shards() {
+// localMirrors returns the cluster's mirrors as a replica of this node has them. known is false if no replica answers.
+func (mr *Service) localMirrors(ctx context.Context) (all []protocol.Mirror, known bool) {
+	shards := mr.Members.Table().Shards()
+	for _, s := range shards {
 		if mr.Replicas.Get(s.ID) == nil {
 			continue
 		}
-		var all []protocol.Mirror
 		if v, err := mr.Shards.ReadReplica(ctx, s.ID, op.Mirrors().Strings()...); err == nil && json.Unmarshal(v.Str, &all) == nil {
-			return slices.ContainsFunc(all, func(m protocol.Mirror) bool { return m.State != protocol.MirrorPromoted })
+			return all, true
 		}
 	}
-	return len(mr.Members.Table().Shards()) > 0
+	return nil, len(shards) == 0
 }
 
 // Collect writes the lags of the shards that this node leads.

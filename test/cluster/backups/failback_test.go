@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +30,9 @@ func TestFailBackLetsWorkersFinish(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- f.Run(t.Context()) }()
 	cluster.Eventually(t, "deliveries stop", func() bool { return cluster.RunLines(worker, "XAUTOCLAIM q g idle 3600000 0") != nil })
+	if said := cluster.MustExec(t, 10, "status", "--addr", b.Addr.Client); !strings.Contains(said, `mirror "dc" gives out no jobs`) {
+		t.Errorf("the status says: %s", said)
+	}
 	if err := cluster.RunLines(worker, "XCLAIM q g w 0 1 JUSTID; XADD q 2 f result; XACK q g 1"); err != nil {
 		t.Errorf("the worker cannot finish: %v", err)
 	}
