@@ -117,7 +117,7 @@ func mirrorCreateCommand() *cobra.Command {
 }
 
 func mirrorEffect(prefix string) string {
-	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*.", admin.Text(prefix+"*"), protocol.Unmirrored)
+	return fmt.Sprintf("Clients cannot write to %v here. Entries there that the source lacks move to %s*, and groups that it lacks are deleted.", admin.Text(prefix+"*"), protocol.Unmirrored)
 }
 
 // withOther calls use with a connection to another cluster, as the same user and with the same certificates. It reconnects.
