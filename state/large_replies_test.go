@@ -34,9 +34,9 @@ func TestReplyTooLarge(t *testing.T) {
 	if n := len(r.Do("XRANGE s - + COUNT 40").Elems); n != 40 {
 		t.Errorf("%d entries", n)
 	}
-	// XREAD answers as many entries as fit, and its streams share them. The client reads on from there.
+	// XREAD ends with the entry that passes 32 MiB, and its streams share these bytes. The client reads on from there.
 	v := r.Do("XREAD STREAMS s s 0 0")
-	if n := len(v.Elems[1].Elems); len(v.Elems) != 4 || n+len(v.Elems[3].Elems) != 25 || n < 12 {
+	if n := len(v.Elems[1].Elems); len(v.Elems) != 4 || n+len(v.Elems[3].Elems) != 13 || n < 6 {
 		t.Errorf("XREAD answers %d entries, and %d streams", n, len(v.Elems)/2)
 	}
 }
