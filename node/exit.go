@@ -23,6 +23,8 @@ func ExitCode(err error) int {
 		return ExitMisfit
 	case errors.Is(err, ErrConfig):
 		return 2
+	case errors.Is(err, datadir.ErrRestoring): // as after corruption, the data is missing and another start does not help
+		return disk.Corrupt.ExitCode()
 	}
 	if e, ok := errors.AsType[*datadir.DiskError](datadir.Classify(err)); ok {
 		return e.Class.ExitCode()

@@ -65,6 +65,8 @@ var (
 	ErrInUse = errors.New("the data directory is in use by another process")
 	// ErrRecovering means that a recovery of the directory was begun and not finished.
 	ErrRecovering = errors.New("a recovery was cut short in this directory: run millrace recover apply again")
+	// ErrRestoring means that a restore into the directory has failed, or is under way.
+	ErrRestoring = errors.New("a restore has not ended: run millrace backup restore again, or empty the directory to start without the backup")
 	// errLevelOne means that the directory is intact, but of the one level that no upgrade leads on from.
 	errLevelOne = fmt.Errorf("%w: the data directory is at level 1, which this version imports but does not serve: stop all nodes of the cluster, "+
 		"start a new cluster on empty directories, and run millrace import --from dir:PATH[,PATH...] with the old ones", level.ErrMisfit)
@@ -165,7 +167,7 @@ func prepare(dir string) error {
 		case IdentityFile:
 			return RefuseLevelOne(dir)
 		case RestoreFile:
-			return fmt.Errorf("%s: %w: a restore has not ended: run millrace backup restore again, or empty the directory to start without the backup", dir, ErrIdentity)
+			return fmt.Errorf("%s: %w", dir, ErrRestoring)
 		case RaftlogDir, StateDir:
 			// The identity was written and synced before the databases were created.
 			return fmt.Errorf("%s: %w: it holds %s, and no %s", dir, ErrIdentity, f.Name(), IdentityFile)

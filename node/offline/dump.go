@@ -41,7 +41,7 @@ var errDumpLimit = errors.New("limit reached")
 func Dump(dir string, w io.Writer, o DumpOptions) error {
 	b, err := os.ReadFile(filepath.Join(dir, datadir.IdentityFile))
 	if err != nil {
-		return cmp.Or(refuseRestoring(dir), fmt.Errorf("data directory: %w", err))
+		return cmp.Or(RefuseRestoring(dir), fmt.Errorf("data directory: %w", err))
 	}
 	if err := datadir.RefuseLevelOne(dir); err != nil {
 		return err

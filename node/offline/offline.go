@@ -41,7 +41,7 @@ type stoppedNode struct {
 func openStopped(dir string) (*stoppedNode, error) {
 	id, err := datadir.ReadIdentity(dir)
 	if err != nil {
-		return nil, cmp.Or(refuseRestoring(dir), datadir.Classify(err))
+		return nil, cmp.Or(RefuseRestoring(dir), datadir.Classify(err))
 	}
 	lock, err := datadir.Lock(dir)
 	if err != nil {
@@ -50,10 +50,10 @@ func openStopped(dir string) (*stoppedNode, error) {
 	return &stoppedNode{dir: dir, id: id, lock: lock}, nil
 }
 
-// refuseRestoring returns an error if dir, which has no identity, holds a restore that was cut short.
-func refuseRestoring(dir string) error {
+// RefuseRestoring returns an error if dir, which has no identity, holds a restore that was cut short.
+func RefuseRestoring(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, datadir.RestoreFile)); err == nil {
-		return fmt.Errorf("%s: a restore has not ended: run millrace backup restore again", dir)
+		return fmt.Errorf("%s: %w", dir, datadir.ErrRestoring)
 	}
 	return nil
 }

@@ -336,7 +336,11 @@ func backupRestoreCommand() *cobra.Command {
 		if err := offline.BeginRestore(args[1]); err != nil {
 			return err
 		}
-		return openAndRestore(cmd, args)
+		err := openAndRestore(cmd, args)
+		if offline.RefuseRestoring(args[1]) != nil {
+			cmd.PrintErrf("No node starts in %s until a restore succeeds there, or you empty it.\n", args[1])
+		}
+		return err
 	}
 	atFlag(cmd, &at)
 	cmd.Flags().BoolVar(&withoutTier, "without-tier", false, "restore a cluster with tiered storage although --tier is not given, so that no bucket gets its cold entries and no hold protects them")
