@@ -148,8 +148,12 @@ func TestEndlessScripts(t *testing.T) {
 			}
 		})
 	}
-	const scripts = 6
-	if _, err := hog.Write([]byte(strings.Repeat("EVAL \"while true do end\" 0\r\n", scripts))); err != nil {
+	const scripts = 4
+	var pipeline []byte
+	for n := range scripts { // they differ, because a repeated script would be refused without running
+		pipeline = fmt.Appendf(pipeline, "EVAL \"local n = %d while true do end\" 0\r\n", n)
+	}
+	if _, err := hog.Write(pipeline); err != nil {
 		t.Fatal(err)
 	}
 	before := make([]int64, len(answers))
