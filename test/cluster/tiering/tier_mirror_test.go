@@ -97,5 +97,6 @@ func TestTierFailback(t *testing.T) {
 	cluster.MustPlay(t, a, "plain", `XLEN KEY => 202
 		XLEN partitioned => 36
 		XINFO STREAM KEY POLICY => .*,local-maxage,86400000,.*
-		XPENDING KEY workers => 1,101-0,101-0,ann,1`)
+		XPENDING KEY workers => 0,,,
+		XREADGROUP GROUP workers bob COUNT 1 STREAMS KEY > => (?s)KEY,101-0,v,.*`)
 }
