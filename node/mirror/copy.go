@@ -66,7 +66,9 @@ func (c *copier) runStream(ctx context.Context) (err error) {
 	case c.here.Origin.Epoch != c.epoch, c.forgotten: // it has entries that the source may never have had
 		return cmp.Or(c.rewind(ctx, true), errBehind)
 	case c.there.Last.Less(c.here.Last), c.lowered(): // XSETID has taken IDs back, or the source has lost entries
-		return cmp.Or(c.rewind(ctx, c.there.Added < c.here.Added), errBehind)
+		if err := c.followLowering(ctx); err != nil {
+			return err
+		}
 	}
 	if err = c.copyEntries(ctx); err == nil && c.there.IsPartition() {
 		err = c.raiseWatermark(ctx, c.there.Part.Closed)

@@ -204,10 +204,10 @@ type side struct {
 	head *protocol.FeedHead
 }
 
-// firstLacking returns the first entry of a, up to an ID, for which b has no equal one, or 0-0.
-func firstLacking(ctx context.Context, a, b side, to streamid.ID, deadlines bool) (streamid.ID, error) {
+// firstLacking returns the first entry of a, between two IDs, for which b has no equal one, or 0-0.
+func firstLacking(ctx context.Context, a, b side, from, to streamid.ID, deadlines bool) (streamid.ID, error) {
 	a.Feed, b.Feed = a.patient(), b.patient()
-	for page, err := range a.pages(ctx, a.head, streamid.ID{}, to) {
+	for page, err := range a.pages(ctx, a.head, from, to) {
 		if err == nil {
 			page, err = b.lacks(ctx, b.head, page, deadlines)
 		}

@@ -15,8 +15,8 @@ import (
 	"millrace/stream/streamid"
 )
 
-// rewind makes the stream the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 goes, and the next
-// round copies 4. With keep, entry 3 is set aside.
+// rewind makes the stream the beginning of the source's. With 1 2 3 here and 1 2 4 there, entry 3 goes, so that
+// 4 can be copied. With keep, entry 3 is set aside.
 func (c *copier) rewind(ctx context.Context, keep bool) error {
 	common, err := c.lastCommon(ctx)
 	if err == nil && common != c.here.Last {
@@ -43,6 +43,41 @@ func (c *copier) rewind(ctx context.Context, keep bool) error {
 		commands = append(commands, c.noteLowered())
 	}
 	return c.write(ctx, c.there.Number, commands...)
+}
+
+// followLowering rewinds a copy whose source has taken IDs back, so that the same turn can go on with it. Otherwise a source that
+// does so before each round would never be copied.
+func (c *copier) followLowering(ctx context.Context) error {
+	if err := c.rewind(ctx, c.there.Added < c.here.Added); err != nil {
+		return err
+	}
+	if !c.carries { // nothing counts the lowerings, so the next round copies
+		return errBehind
+	}
+	rewound, err := c.Feed.head(ctx, c.here.Name)
+	if err != nil {
+		return err
+	}
+	isAnother := rewound.Number != c.here.Number
+	sourceHasGrown := c.there.Last.Less(rewound.Last) // it has added equal entries again since its head was read
+	if isAnother || sourceHasGrown {
+		return errChanged
+	}
+	c.here = rewound
+	return nil
+}
+
+// firstInDoubt returns the ID before which the stream here lacks no entry of the source. The source remembers only where its latest
+// lowering went, so after two of them all entries are in doubt.
+func (c *copier) firstInDoubt() streamid.ID {
+	isCopy := c.here.Origin == protocol.Origin{Epoch: c.epoch, Number: c.there.Number} && !c.forgotten
+	if !isCopy || !c.lowered() {
+		return streamid.ID{}
+	}
+	if missedOne := c.there.State.Lowered == c.here.State.SourceLowered+1; !missedOne {
+		return streamid.ID{}
+	}
+	return minID(c.there.State.LoweredTo, c.here.Last)
 }
 
 // lowered reports whether the source has lowered its last ID since the two sides were compared. It may have used the IDs again.
@@ -81,7 +116,7 @@ func (c *copier) lowerLast(ctx context.Context, last streamid.ID, commands ...[]
 // lastCommon returns the last entry that both sides have, and before which this side lacks none. It returns 0-0 if there is none.
 // Deadlines do not count, because an entry without its deadline is better than none.
 func (c *copier) lastCommon(ctx context.Context) (streamid.ID, error) {
-	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.here.Last, false)
+	gap, err := firstLacking(ctx, side{c.source, &c.there}, side{c.Feed, &c.here}, c.firstInDoubt(), c.here.Last, false)
 	if err != nil {
 		return streamid.ID{}, err
 	}

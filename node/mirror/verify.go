@@ -166,7 +166,7 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 	if err != nil || verdict == Behind || verdict == Different {
 		return verdict, streamid.ID{}, err
 	}
-	surplus, err = firstLacking(ctx, here, there, p.here.Last, false)
+	surplus, err = firstLacking(ctx, here, there, streamid.ID{}, p.here.Last, false)
 	isBehind := p.here.Number == 0 || p.here.Last != p.there.Last
 	if err != nil || isBehind && verdict == Equal {
 		return Behind, surplus, err
@@ -176,7 +176,7 @@ func (v *verifier) compare(ctx context.Context, p *pair) (verdict string, surplu
 
 // compareEntries returns Equal if the copy has all entries of the source up to its own last ID.
 func compareEntries(ctx context.Context, source, copied side, deadlines bool) (verdict string, err error) {
-	lacking, err := firstLacking(ctx, source, copied, copied.head.Last, deadlines)
+	lacking, err := firstLacking(ctx, source, copied, streamid.ID{}, copied.head.Last, deadlines)
 	if err != nil {
 		return Behind, err
 	}

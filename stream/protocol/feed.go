@@ -63,7 +63,8 @@ type FeedState struct {
 	// Holds says that a group without retries has pending or parked entries. In a copy they are left from before a failback.
 	Holds bool `json:",omitempty"`
 
-	Lowered, SourceLowered uint64 `json:",omitempty"` // see store.Lowerings
+	Lowered, SourceLowered uint64      `json:",omitempty"` // see store.Lowerings
+	LoweredTo              streamid.ID `json:",omitzero"`
 }
 
 // FeedGroup describes a group.

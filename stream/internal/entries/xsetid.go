@@ -110,6 +110,7 @@ func runXSetID(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		}
 		if tx.Level >= level.LoweringsAreCounted {
 			h.Lowered.Own++
+			h.Lowered.To = a.last
 		}
 		// A mirror has taken entries back. A producer that repeats one of them must add it again.
 		if tx.Mirroring && tx.Level >= level.MirrorsForgetIdempotentIDs {

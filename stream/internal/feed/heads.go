@@ -196,6 +196,7 @@ func feedState(tx *store.Tx, h *store.Head, noGroups bool) (*protocol.FeedState,
 	s := &protocol.FeedState{Digest: p.base.Digest(), Items: p.base.Items(), Tickets: h.Sched.Last, Rule: p.base.Rule, Carried: h.Carried}
 	s.Holds = slices.ContainsFunc(p.groups, func(g *dump.GroupDump) bool { return !g.From.CopiedExactly() && g.From.Pending+g.From.Parked() > 0 })
 	s.Lowered, s.SourceLowered = h.Lowered.Own, h.Lowered.Source
+	s.LoweredTo = h.Lowered.To
 	s.Journal = tx.Journal.Watch()
 	s.Changed = tx.Journal.Newest(h.Number) // after the mark, so that it counts all notes up to that
 	return s, nil

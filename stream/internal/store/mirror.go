@@ -53,18 +53,23 @@ func (g *Group) CopiedExactly() bool {
 // another entry than before, and no other figure of the head need show that. So a mirror compares the entries again if Own at the
 // source differs from Source in the copy.
 //
-//	+-------------+----------------+
-//	| own uvarint | source uvarint |
-//	+-------------+----------------+
+//	+-------------+----------------+-------------+
+//	| own uvarint | source uvarint | to short ID |
+//	+-------------+----------------+-------------+
 type Lowerings struct {
 	Own    uint64
 	Source uint64 // Own of the stream that Head.Origin names, when the mirror last compared the two
+
+	To streamid.ID // the last ID that the latest of them has set; it has left the entries up to this one alone
 }
 
-func (l Lowerings) append(b []byte) []byte { return keyspace.AppendUvarints(b, l.Own, l.Source) }
+func (l Lowerings) append(b []byte) []byte {
+	b = keyspace.AppendUvarints(b, l.Own, l.Source)
+	return l.To.AppendShort(b)
+}
 
 func readLowerings(r *keyspace.Reader) Lowerings {
-	l := Lowerings{Own: r.Uvarint(), Source: r.Uvarint()}
+	l := Lowerings{Own: r.Uvarint(), Source: r.Uvarint(), To: protocol.ReadShortID(r)}
 	r.Require(l != Lowerings{})
 	return l
 }
@@ -73,7 +78,7 @@ func (l Lowerings) print() string {
 	if l == (Lowerings{}) {
 		return ""
 	}
-	return fmt.Sprintf(" lowered={own:%d source:%d}", l.Own, l.Source)
+	return fmt.Sprintf(" lowered={own:%d source:%d to:%v}", l.Own, l.Source, l.To)
 }
 
 // LoadMirrors reads the mirrors of the shard that begins with firstSlot.
