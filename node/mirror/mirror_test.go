@@ -385,6 +385,7 @@ func TestReusedIDsFollow(t *testing.T) {
 		"the same last entry": again + "XADD s 1 f new; XADD s 2 of s; XADD s 3 of s",
 		"further IDs":         again + "XADD s 2 f new; XADD s 4 f new",
 		"only the last ID":    "XDEL s 3; XSETID s 3 MAXDELETEDID 1; XSETID s 2; XADD s 3 f new",
+		"a higher lowering":   again + "XADD s 1 f new; XADD s 2 of s; XADD s 3 of s; XSETID s 9; XSETID s 3",
 		"and a new name":      again + "XADD s 3 f new; RENAME s {s}new",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -406,5 +407,50 @@ func TestReusedIDsFollow(t *testing.T) {
 			}
 			b.check()
 		})
+	}
+}
+
+func TestASourceThatKeepsLoweringIsCopied(t *testing.T) {
+	const length = 5000
+	a, b := newSites(t)
+	a.fill("s", length)
+	l := newLink(a, b, "")
+	l.catchUp()
+	for lowerings := 1; lowerings <= 3; lowerings++ {
+		id, began := length+lowerings, time.Now()
+		a.do("XADD s %d f v", id)
+		for range lowerings {
+			a.do("XSETID s %d; XSETID s %d", id+100, id)
+		}
+		a.read = 0
+		l.round()
+		b.want("XLEN s", fmt.Sprint(id))
+		if !l.equalSince(began) {
+			t.Errorf("a round after %d lowerings does not catch up", lowerings)
+		}
+		if lowerings == 1 && a.read > length/2 {
+			t.Errorf("one lowering has cost %d entries", a.read)
+		}
+	}
+	l.wantEqual()
+	b.check()
+}
+
+// No entry has had the IDs that the source takes back, but the copy's last ID is beyond them.
+func TestEntriesBelowACopiedLastIDFollow(t *testing.T) {
+	a, b := newSites(t)
+	a.do("XADD s 1 f v; XSETID s 9")
+	l := newLink(a, b, "")
+	l.catchUp()
+	a.do("XSETID s 1; XADD s 2 f v; XADD s 10 f v")
+	l.catchUp()
+	l.wantEqual()
+}
+
+func TestADrainingMirrorHasNoLag(t *testing.T) {
+	p := new(Puller)
+	p.take([]Part{{Name: "m", State: protocol.MirrorDraining, BehindMS: 1}})
+	if all := p.Progress(); len(all) > 0 {
+		t.Errorf("its progress is %+v", all)
 	}
 }

@@ -90,7 +90,7 @@ type Puller struct {
 	parts map[Part]Progress // guarded by mu
 }
 
-// Progress returns that of each part that is not promoted.
+// Progress returns that of each part that follows or is paused.
 func (p *Puller) Progress() (all []Progress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,7 +148,8 @@ func (p *Puller) take(parts []Part) map[protocol.Mirror]bool {
 		if !known {
 			pr = p.firstProgress(part, noted)
 		}
-		if pr.noted = noted; part.State != protocol.MirrorPromoted {
+		pr.noted = noted
+		if part.Holds() {
 			next[part] = pr
 		}
 		if part.State == protocol.MirrorFollowing {

@@ -17,7 +17,8 @@ func startRestored(t *testing.T, r *Repository, moment string) (*admin.Conn, Res
 	return n.start(), done
 }
 
-// A restored mirror keeps a stream that its source has deleted, until it is resumed. A promoted mirror stays promoted.
+// A restored mirror keeps a stream that its source has deleted, until it is resumed. A promoted mirror stays promoted,
+// and gives out jobs even if a failback had stopped that.
 func TestRestoredMirrorIsPaused(t *testing.T) {
 	t.Parallel()
 	origin := newTestNode(t)
@@ -27,6 +28,9 @@ func TestRestoredMirrorIsPaused(t *testing.T) {
 	must(standby.Do("MILLRACE", "MIRROR", "CREATE", "follows", *origin.addr.Load(), "a"))
 	must(standby.Do("MILLRACE", "MIRROR", "CREATE", "ended", *origin.addr.Load(), "b"))
 	must(standby.Do("MILLRACE", "MIRROR", "PROMOTE", "ended"))
+	must(standby.Do("MILLRACE", "MIRROR", "CREATE", "drains", *origin.addr.Load(), "c"))
+	must(standby.Do("MILLRACE", "MIRROR", "PROMOTE", "drains"))
+	must(standby.Do("MILLRACE", "MIRROR", "DRAIN", "drains"))
 	eventually(t, "the mirror has the entry", func() bool { return must(standby.Do("XLEN", "a")).Int == 1 })
 	r := must(Init(t.Context(), directory(t.TempDir()), nil))
 	must(r.Create(t.Context(), source))
@@ -36,7 +40,7 @@ func TestRestoredMirrorIsPaused(t *testing.T) {
 	if !slices.Equal(done.PausedMirrors, []string{"follows"}) {
 		t.Errorf("the restore names the mirrors %q", done.PausedMirrors)
 	}
-	for name, want := range map[string]string{"follows": "paused", "ended": "promoted"} {
+	for name, want := range map[string]string{"follows": "paused", "ended": "promoted", "drains": "promoted"} {
 		if got := must(c.Mirror(name)).State; got != want {
 			t.Errorf("the mirror %q is %s, want %s", name, got, want)
 		}

@@ -122,6 +122,7 @@ var stateStories = map[string][]string{
 	"mirror": {
 		createGroup, addEntry, "no-consumers", "_MIRROR other following t host:1 c", "no-consumers",
 		"_MIRROR m following s host:1 c", "standby", "_MIRROR m paused", "standby", "_MIRROR m promoted", "no-consumers",
+		"_MIRROR m draining", "no-consumers",
 	},
 	"trim": {
 		createGroup, addEntry, addEntry, "XTRIM s MAXLEN 1", "70s", "losing-entries", readEntry, "working",

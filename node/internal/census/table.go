@@ -163,5 +163,5 @@ func (t *Table) group(s *streamRow, g *groupRow) admin.Group {
 
 // mirrored reports whether a mirror keeps clients from writing to a stream, and so from reading its groups.
 func (t *Table) mirrored(name admin.Text) bool {
-	return slices.ContainsFunc(t.mirrors, func(m protocol.Mirror) bool { return m.State != protocol.MirrorPromoted && m.Covers([]byte(name)) })
+	return slices.ContainsFunc(t.mirrors, func(m protocol.Mirror) bool { return m.Holds() && m.Covers([]byte(name)) })
 }

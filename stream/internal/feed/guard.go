@@ -74,13 +74,31 @@ func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 		if m.State != protocol.MirrorDraining {
 			continue
 		}
-		for _, i := range c.KeyIndexes(argv) {
-			if m.Covers(tx.MatchedName(argv[i])) {
-				return m.RefuseDelivery(argv[i])
+		for _, key := range deliveringKeys(c, argv) {
+			if m.Covers(tx.MatchedName(key)) {
+				return m.RefuseDelivery(key)
 			}
 		}
 	}
 	return nil
+}
+
+// deliveringKeys returns the streams from which an XAUTOCLAIM or an XREADGROUP takes jobs. With an ID other than ">", a worker
+// reads only the jobs that it has already.
+func deliveringKeys(c *keyspace.Command, argv [][]byte) (keys [][]byte) {
+	if c.Name == "xautoclaim" {
+		return argv[1:2]
+	}
+	read, refusal := command.ParseRead(argv, true)
+	if refusal != nil { // XREADGROUP meets the same error
+		return nil
+	}
+	for i, key := range read.Keys {
+		if _, fresh := protocol.GroupReadID(read.IDs[i]); fresh {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // mirrorOfKey is Tx.MirrorOf for a key of a command. An internal command may be about to create a partition, which

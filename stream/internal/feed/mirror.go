@@ -141,19 +141,23 @@ var mirrorsCmd = keyspace.Command{
 }
 
 // PauseMirrors pauses the mirrors of a shard that follow their source, and returns the names of all that are paused then.
-// It is for a state that no node uses.
+// A mirror that drains becomes promoted, because its failback does not go on in a restored cluster. It is for a state that no node uses.
 func PauseMirrors(b kv.Batch, firstSlot uint16) (paused []string, err error) {
 	all, err := store.LoadMirrors(b, firstSlot)
 	if err != nil {
 		return nil, err
 	}
-	for i := range all {
-		if all[i].Holds() {
+	before := slices.Clone(all)
+	for i, m := range all {
+		switch {
+		case m.Holds():
 			all[i].State = protocol.MirrorPaused
-			paused = append(paused, all[i].Name)
+			paused = append(paused, m.Name)
+		case m.State == protocol.MirrorDraining:
+			all[i].State = protocol.MirrorPromoted
 		}
 	}
-	if len(paused) == 0 {
+	if len(paused) == 0 && slices.Equal(all, before) {
 		return nil, nil
 	}
 	stored, err := json.Marshal(all)
