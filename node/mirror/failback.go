@@ -32,7 +32,29 @@ type FailBack struct {
 	Grace       time.Duration // bounds step 2, because a pending job may have no worker
 	Confirm     func(Stakes) error
 	Progress    func(format string, args ...any)
-	Unfinished  func(groups int) // tells that the Grace has ended while so many groups had unacknowledged jobs
+	Unfinished  func(Groups) // tells that the Grace has ended while workers held jobs of these groups
+
+	reached stage
+}
+
+// stage says what a failback may have changed, in this run or in an earlier one.
+type stage int
+
+const (
+	unchanged    stage = iota
+	hereFollows        // step 1
+	thereStopped       // steps 2 and 3
+	herePromoted       // step 4
+)
+
+// Groups counts some groups, and names the first maxNamedGroups of them with their streams.
+type Groups struct {
+	Count int
+	Names []string
+}
+
+func groupName(stream, group []byte) string {
+	return fmt.Sprintf("%.100q of %.100q", group, stream)
 }
 
 // Stakes tells an operator what a failback does not keep as it is.
@@ -59,7 +81,7 @@ func (s *Stakes) add(p pair) {
 			continue
 		}
 		if s.Groups++; s.Groups <= maxNamedGroups {
-			s.GroupNames = append(s.GroupNames, fmt.Sprintf("%.100q of %.100q", g.Name, p.here.Name))
+			s.GroupNames = append(s.GroupNames, groupName(p.here.Name, g.Name))
 		}
 	}
 }
@@ -81,6 +103,20 @@ func stakesOf(ctx context.Context, here, source Feed, m protocol.Mirror) (Stakes
 	return s, nil
 }
 
+// Advice tells an operator how a Run that has failed leaves the clusters, and how to go on. It is empty if nothing was changed.
+func (f *FailBack) Advice() string {
+	switch f.reached {
+	case hereFollows:
+		return "The other cluster still takes the writes, and this one may be its mirror by now. Run the command again to go on."
+	case thereStopped:
+		return fmt.Sprintf("The other cluster may give out no jobs and refuse writes by now. Run the command again to go on. "+
+			"To give up, promote the other cluster: millrace mirror promote %v --addr %s", admin.Text(f.Name), f.From)
+	case herePromoted:
+		return "The other cluster refuses writes. Do not promote it, because this one may take them already. Run the command again to finish."
+	}
+	return ""
+}
+
 // Run does the steps that are left.
 func (f *FailBack) Run(ctx context.Context) error {
 	here, there, err := f.mirrors()
@@ -89,7 +125,10 @@ func (f *FailBack) Run(ctx context.Context) error {
 	}
 	here.State, there.State = here.Ordered(), there.Ordered()
 	switch {
-	case there.State == protocol.MirrorPromoted, there.State == protocol.MirrorDraining:
+	case there.State == protocol.MirrorPromoted:
+		return f.follow(ctx, there)
+	case there.State == protocol.MirrorDraining:
+		f.reached = thereStopped
 		return f.follow(ctx, there)
 	case there.State == protocol.MirrorFollowing && here.State == protocol.MirrorPromoted:
 		return nil
@@ -144,6 +183,7 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 	if err := f.confirm(ctx, protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}, there.Cluster); err != nil {
 		return err
 	}
+	f.reached = max(f.reached, hereFollows)
 	if err := f.create(f.Here, f.From, there); err != nil {
 		return err
 	}
@@ -155,6 +195,7 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 
 // drain does step 2 and the rest.
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
+	f.reached = thereStopped
 	if there.State != protocol.MirrorPaused {
 		if err := f.awaitWorkers(ctx, there); err != nil {
 			return err
@@ -169,7 +210,7 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	return f.takeOver()
 }
 
-// awaitWorkers stops the deliveries of the other side, and waits until its jobs are acknowledged or the Grace is over.
+// awaitWorkers stops the deliveries of the other side, and waits until its workers hold no jobs or the Grace is over.
 func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	err := f.change(f.There, "DRAIN")
 	if admin.Refused(err, "ERR unknown subcommand") { // it is below level.FailbacksDrain, and Stakes.Partial has said so
@@ -185,39 +226,51 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	feed, m := Over(f.There, cluster).patient(), protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}
 	for end := time.Now().Add(f.Grace); ; {
 		busy, err := busyGroups(ctx, feed, m)
-		if err != nil || busy == 0 {
+		if err != nil || busy.Count == 0 {
 			return err
 		}
 		if !time.Now().Before(end) {
 			f.Unfinished(busy)
 			return nil
 		}
-		f.Progress("%d groups of the other cluster have unacknowledged jobs.", busy)
+		f.Progress("Workers of the other cluster hold jobs of %d groups, such as %s.", busy.Count, busy.Names[0])
 		if !tick.Sleep(ctx, roundPause) {
 			return ctx.Err()
 		}
 	}
 }
 
-// busyGroups counts the groups with unacknowledged entries in the streams of a mirror. Each partition counts by itself.
-func busyGroups(ctx context.Context, f Feed, m protocol.Mirror) (busy int, err error) {
+// busyGroups returns the groups of a draining mirror of which a worker holds a job. A partitioned stream counts once, under its own name.
+func busyGroups(ctx context.Context, f Feed, m protocol.Mirror) (_ Groups, err error) {
+	type group struct{ stream, name string }
+	busy := make(map[group]bool)
 	for page := (protocol.FeedHeads{}); page.Next < protocol.SlotCursor(kv.Slots); {
 		if page, err = f.heads(ctx, m, page.Next); err != nil {
-			return 0, err
+			return Groups{}, err
 		}
 		for _, h := range page.Heads {
+			stream := h.Name
+			if h.IsPartition() {
+				stream, _, _ = partition.ParseName(h.Name)
+			}
 			for _, g := range h.Groups {
-				if g.Done != g.Delivered {
-					busy++
+				if g.Busy {
+					busy[group{string(stream), string(g.Name)}] = true
 				}
 			}
 		}
 	}
-	return busy, nil
+	var names []string
+	for g := range busy {
+		names = append(names, groupName([]byte(g.stream), []byte(g.name)))
+	}
+	slices.Sort(names)
+	return Groups{Count: len(names), Names: names[:min(len(names), maxNamedGroups)]}, nil
 }
 
 // takeOver does steps 4 and 5.
 func (f *FailBack) takeOver() error {
+	f.reached = herePromoted
 	if err := f.change(f.Here, "PROMOTE"); err != nil {
 		return err
 	}

@@ -359,8 +359,8 @@ func TestPartitionsDrain(t *testing.T) {
 	if v := b.Run(fmt.Sprintf("XREADGROUP GROUP g w STREAMS %s >", b.layout("s").NameOf(1))); !v.IsErr() {
 		t.Errorf("a partition gives out %v", v)
 	}
-	if busy, err := busyGroups(t.Context(), b.feed, protocol.Mirror{Prefix: "s"}); busy != 2 || err != nil {
-		t.Errorf("%d groups are busy: %v", busy, err)
+	if busy, err := busyGroups(t.Context(), b.feed, protocol.Mirror{Prefix: "s"}); fmt.Sprint(busy) != `{1 ["g" of "s"]}` || err != nil {
+		t.Errorf("the busy groups are %v: %v", busy, err)
 	}
 }
 

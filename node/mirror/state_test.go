@@ -521,3 +521,31 @@ func keyIn(l *partition.Layout, p int) (key []byte) {
 	}
 	return key
 }
+
+func TestAFailbackAwaitsOnlyHeldJobs(t *testing.T) {
+	const read = "XREADGROUP GROUP g w STREAMS q >; "
+	for name, tc := range map[string]struct {
+		kind, commands string
+		busy           int
+	}{
+		"held":            {"", read + "XACK q g 1", 1},
+		"acknowledged":    {"", read + "XACK q g 1 2", 0},
+		"parked":          {"ORDERED k", read + "XACK q g 1", 0},
+		"parked and fair": {"FAIR k KEY-PENDING 1", read + "XACK q g 1", 0},
+		"released":        {"", read + "XNACK q g FAIL IDS 2 1 2", 0},
+		"one released":    {"", read + "XNACK q g FAIL IDS 1 1", 1},
+		"backing off":     {"", "XGROUP CFGSET q g BACKOFF 60000; " + read + "XNACK q g FAIL IDS 2 1 2", 0},
+		"timed out":       {"", "XGROUP CFGSET q g ACK-TIMEOUT 500 BACKOFF 60000; " + read + "XLEN q", 0},
+		"in time":         {"", "XGROUP CFGSET q g ACK-TIMEOUT 5000; " + read + "XLEN q", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newSite(t, level.Seven)
+			newLink(nil, b, "")
+			b.do("_MIRROR m promoted; XGROUP CREATE q g 0 MKSTREAM %s; XADD q 1 k a; XADD q 2 k a; %s; _MIRROR m draining", tc.kind, tc.commands)
+			pass(1000, b)
+			if busy, err := busyGroups(t.Context(), b.feed, b.mirror(0)); busy.Count != tc.busy || err != nil {
+				t.Errorf("the busy groups are %v: %v", busy, err)
+			}
+		})
+	}
+}

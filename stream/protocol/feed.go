@@ -76,6 +76,7 @@ type FeedGroup struct {
 	Read       *int64 `json:",omitempty"` // entries-read; nil: not known
 	DeadLetter []byte `json:",omitempty"` // the stream for its dead letters
 	Exact      bool   `json:",omitempty"` // a StatePage has its position; only with FeedHead.State
+	Busy       bool   `json:",omitempty"` // a worker holds one of its jobs; only _HEADS sets it, and only while a mirror drains
 
 	// Ordered is the field of an ordered group. For a fair one it is empty and not nil.
 	Ordered []byte      `json:",omitzero"`

@@ -48,6 +48,11 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if err != nil {
 		return resp.Value{}, err
 	}
+	mirrors, err := store.LoadMirrors(tx.KV, tx.FirstSlot)
+	if err != nil {
+		return resp.Value{}, err
+	}
+	drains := slices.ContainsFunc(mirrors, func(m protocol.Mirror) bool { return m.State == protocol.MirrorDraining })
 	c, prefix := store.Walk{Tx: tx}, string(argv[2])
 	tag := protocol.TagPrefix(prefix)
 	page := protocol.FeedHeads{Next: protocol.SlotCursor(tx.LastSlot + 1), Version: protocol.FeedVersion, Modified: sys.Modified, Stateful: withState}
@@ -73,6 +78,9 @@ func runHeads(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			return true, nil
 		}
 		head, err := feedHead(&c, h, withState)
+		if err == nil && drains {
+			err = markBusy(&c, h, head.Groups)
+		}
 		head.Cursor = uint64(p)
 		page.Heads = append(page.Heads, head)
 		return true, err
@@ -164,6 +172,38 @@ func feedGroups(c *store.Walk, h *store.Head, withState bool) (rows []protocol.F
 		return c.Work < most, err
 	})
 	return rows, err
+}
+
+// maxIdleJobs bounds the pending entries of a stream that markBusy passes. Beyond it, a group with pending entries counts as busy.
+const maxIdleJobs = 100_000
+
+// markBusy sets FeedGroup.Busy in rows, which describe the first groups of h.
+func markBusy(c *store.Walk, h *store.Head, rows []protocol.FeedGroup) error {
+	if h.Pending == 0 || len(rows) == 0 {
+		return nil
+	}
+	passed := 0
+	err := c.EachGroup(h, nil, func(g *store.Group) (bool, error) {
+		row := &rows[0]
+		rows = rows[1:]
+		err := c.Tx.EachPending(h, g, streamid.ID{}, streamid.Max, func(_ streamid.ID, e store.PendingEntry) (bool, error) {
+			passed++
+			row.Busy = isHeld(g, e, c.Tx.NowMS) || passed > maxIdleJobs
+			return !row.Busy, nil
+		})
+		return len(rows) > 0, err
+	})
+	c.Work += passed
+	return err
+}
+
+// isHeld reports whether a worker has the pending entry e of g, and is within its ACK-TIMEOUT.
+func isHeld(g *store.Group, e store.PendingEntry, nowMS int64) bool {
+	if e.CID == 0 { // it was released
+		return false
+	}
+	hasTimeout := g.Retry != nil && g.Retry.AckTimeoutMS > 0
+	return !hasTimeout || uint64(nowMS) < e.Time+g.Retry.AckTimeoutMS
 }
 
 // feedPart describes the root or partition h.

@@ -22,10 +22,16 @@ func TestFailBackLetsWorkersFinish(t *testing.T) {
 	if err := cluster.RunLines(worker, "XGROUP CREATE q g 0 MKSTREAM; XGROUP CFGSET q g MAX-DELIVERIES 1; XADD q 1 f v; XREADGROUP GROUP g w STREAMS q >"); err != nil {
 		t.Fatal(err)
 	}
+	if err := cluster.AdminConn(t, b).Operate(new(string), "MIRROR", "DRAIN", "dc"); err != nil {
+		t.Fatal(err)
+	}
+	if out := cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes"); !strings.Contains(out, "Gives up the failback") {
+		t.Errorf("the promotion of a draining mirror prints\n%s", out)
+	}
 	f := mirror.FailBack{
 		Name: "dc", Here: cluster.AdminConn(t, a), There: cluster.AdminConn(t, b), From: b.Addr.Client, Grace: time.Minute,
 		Confirm: func(mirror.Stakes) error { return nil }, Progress: func(string, ...any) {},
-		Unfinished: func(groups int) { t.Errorf("%d groups are busy", groups) },
+		Unfinished: func(busy mirror.Groups) { t.Errorf("%v are busy", busy.Names) },
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- f.Run(t.Context()) }()

@@ -2,6 +2,8 @@ package transfer
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,9 +40,33 @@ func MirrorCommand() *cobra.Command {
 		state("pause", "Stop copying for a while", "Copies nothing. Clients still cannot write to its streams.", false),
 		state("resume", "Go on copying", "Copies all that is missing, and deletes all that the source has deleted.", false),
 		mirrorVerifyCommand(),
-		state("promote", "Take over from a source that is lost", ends, true),
+		mirrorPromoteCommand(&o, ends),
 		mirrorFailBackCommand(),
 		state("drop", "Forget a mirror, and keep its streams", ends, true))
+}
+
+// mirrorPromoteCommand returns millrace mirror promote. ends is its effect on a mirror that follows.
+func mirrorPromoteCommand(o *cli.Operator, ends string) *cobra.Command {
+	return o.Change("promote NAME", "Take over from a source that is lost", true, func(in *cli.Invocation) (admin.Plan, error) {
+		plan := admin.Plan{Words: []string{"MILLRACE", "MIRROR", "PROMOTE", in.Args[0]}, Effect: ends}
+		if isDraining(in.Ctx, o, in.Args[0]) {
+			plan.Effect = "Gives up the failback: the groups here give out jobs again. The other cluster stays a mirror of this one."
+		}
+		return plan, nil
+	})
+}
+
+// isDraining reports whether a mirror is known to drain. It asks briefly and on a connection of its own, because a shard without a
+// leader must not hold up a promotion.
+func isDraining(ctx context.Context, o *cli.Operator, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var m admin.Mirror
+	err := o.With(ctx, func(c *admin.Conn) (err error) {
+		m, err = c.Mirror(name)
+		return err
+	})
+	return err == nil && m.State == protocol.MirrorDraining
 }
 
 func printMirrors(o *cli.Operator, in *cli.Invocation) error {
@@ -187,9 +213,10 @@ func mirrorFailBackCommand() *cobra.Command {
 		}
 		return withOther(&o, in, from, func(other *admin.Conn) error {
 			f := mirror.FailBack{Name: in.Args[0], Here: in.Conn, There: other, From: from, Grace: grace, Progress: cli.Occasionally()}
-			f.Unfinished = func(groups int) {
+			f.Unfinished = func(busy mirror.Groups) {
 				cli.NewProgress().End()
-				in.Cmd.PrintErrf("After %v, %d groups still had unacknowledged jobs. These run again or become dead letters.\n", grace, groups)
+				in.Cmd.PrintErrf("After %v, workers still held jobs, which run again or become dead letters. Their groups (%d): %s.\n",
+					grace, busy.Count, strings.Join(busy.Names, ", "))
 			}
 			f.Confirm = func(s mirror.Stakes) error {
 				if text := failBackLosses(s); text != "" { // also with --yes
@@ -201,10 +228,17 @@ func mirrorFailBackCommand() *cobra.Command {
 				}
 				return o.Confirm(in.Cmd, mirrorEffect(s.Prefix)+" When all is copied, only this cluster takes writes. "+workers+groupsGoBack)
 			}
-			if err := f.Run(in.Ctx); err != nil {
+			err := f.Run(in.Ctx)
+			cli.NewProgress().End()
+			if advice := f.Advice(); err != nil && advice != "" {
+				in.Cmd.PrintErrln("The failback is not finished.", advice)
+			}
+			if errors.Is(err, context.Canceled) {
+				return cli.ErrInterrupted
+			}
+			if err != nil {
 				return err
 			}
-			cli.NewProgress().End()
 			in.Cmd.PrintErrf("Point your clients to %s. The other cluster is its mirror again. millrace stream list '%s*' shows entries that were set aside. %s\n", o.Addr, protocol.Unmirrored, groupsGoBack)
 			return nil
 		})
