@@ -207,6 +207,11 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	if err := f.catchUp(ctx); err != nil {
 		return err
 	}
+	// Delayed entries may run here before the other side follows again. Without this note it would take them for lost ones.
+	err := f.change(f.There, "COPIED")
+	if err != nil && !admin.Refused(err, "ERR unknown subcommand") { // below level.FailbacksConfirmCopies they are not copied
+		return err
+	}
 	return f.takeOver()
 }
 

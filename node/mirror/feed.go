@@ -99,6 +99,8 @@ type pair struct {
 	forgotten bool
 	// carries says that both clusters can copy the state of streams; see state.go.
 	carries bool
+	// copiedBack is protocol.Mirror.Copied.
+	copiedBack bool
 }
 
 // stray reports whether a mirror has copied the stream here from a value that does not have this name any more.
@@ -154,7 +156,7 @@ func list(ctx context.Context, target, source Feed, m protocol.Mirror, cursor ui
 	}
 	for _, h := range here.Heads {
 		if h.Cursor < l.next {
-			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified, carries: l.carries}
+			l.pairs[string(h.Name)] = pair{here: h, forgotten: h.Origin.Number > there.Modified, carries: l.carries, copiedBack: m.Copied}
 		}
 	}
 	for _, h := range there.Heads {

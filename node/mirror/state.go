@@ -59,7 +59,20 @@ func carried(h *protocol.FeedHead, epoch uint64) bool {
 
 // ownsDelayed reports whether the stream here has delayed entries that may exist nowhere else.
 func (p *pair) ownsDelayed(epoch uint64) bool {
-	return p.here.Scheduled > 0 && (!carried(&p.here, epoch) || p.setBack())
+	cameFromSource := carried(&p.here, epoch)
+	sourceHadAll := cameFromSource || p.handedBack()
+	return p.here.Scheduled > 0 && (!sourceHadAll || p.setBack())
+}
+
+// handedBack reports whether a failback has given the source all delayed entries of the stream here. One that the source lacks
+// now has run there, or was cancelled.
+func (p *pair) handedBack() bool {
+	if !p.copiedBack || p.there.State == nil || p.here.State == nil {
+		return false
+	}
+	isItsCopy := p.there.Origin.Number == p.here.Number && p.there.State.Carried // the failback may have left this stream out
+	hasAllTickets := p.there.State.Tickets >= p.here.State.Tickets               // the source may have lost writes since
+	return isItsCopy && hasAllTickets
 }
 
 // setBack reports whether the source has an earlier state of the stream than its copy. A delayed entry that it lacks may then be

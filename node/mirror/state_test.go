@@ -549,3 +549,59 @@ func TestAFailbackAwaitsOnlyHeldJobs(t *testing.T) {
 		})
 	}
 }
+
+// After a failback, a runs a delayed entry before b follows again. b sets it aside unless it knows that a had it.
+func TestDelayedEntriesThatWereHandedBack(t *testing.T) {
+	const pause = "_MIRROR m paused q host:1 c"
+	for name, tc := range map[string]struct {
+		last  string // on b, after a has caught up
+		onA   string // after its promotion
+		aside int
+	}{
+		"clean":               {pause + "; _MIRROR m COPIED", "XLEN q", 0},
+		"promoted by hand":    {"XADD q DELAY 9000 * k job; " + pause, "XADD q DELAY 8000 * k other", 2},
+		"given up":            {pause + "; _MIRROR m COPIED; _MIRROR m promoted; XADD q DELAY 9000 * k job; " + pause, "XADD q DELAY 8000 * k other", 2},
+		"a has lost a ticket": {"XADD q DELAY 9000 * k job; " + pause + "; _MIRROR m COPIED", "XLEN q", 2},
+		"a has another":       {pause + "; _MIRROR m COPIED", "DEL q; XADD q DELAY 8000 * k other; XADD q DELAY 8000 * k other", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newSites(t)
+			l := newLink(a, b, "q")
+			b.do("_MIRROR m promoted; XADD q DELAY 500 * k job; XADD q DELAY 5000 * k job")
+			newLink(b, a, "q").catchUp()
+			b.do("%s", tc.last)
+			a.do("_MIRROR m promoted; %s", tc.onA)
+			pass(1000, a, b)
+			b.do("_MIRROR m following")
+			l.catchUp()
+			l.wantEqual()
+			if aside := fmt.Sprint(b.streams("unmirrored:")); strings.Count(aside, "job") != tc.aside {
+				t.Errorf("set aside: %s", aside)
+			}
+			b.check()
+		})
+	}
+}
+
+func TestDelayedEntriesOfPartitionsAreHandedBack(t *testing.T) {
+	a, b := newCluster(t, 2, 1000), newCluster(t, 1, 1000)
+	b.grow("s", 2)
+	l := b.layout("s")
+	for key := range 8 {
+		b.ok(b.RunWords(l.For(l.OfKey(fmt.Append(nil, key)), fanouttest.Words(fmt.Sprint("XADD _ DELAY 500 * k ", key)), 1)))
+	}
+	b.everywhere("_MIRROR m paused s host:1 c TAGGED")
+	follow(b, a).catchUp("s")
+	b.everywhere("_MIRROR m COPIED")
+	b.everywhere("_MIRROR m following")
+	a.everywhere("_MIRROR m promoted")
+	a.Sleep(time.Second)
+	a.settle()
+	f := follower{from: a, to: b, memories: make([]memory, 1), last: make([]*round, 1)}
+	f.catchUp("s")
+	for p := range l.Len() {
+		if aside := b.ok(b.Run(fmt.Sprintf("XRANGE unmirrored:1000:delayed:%s - +", l.NameOf(p)))); len(aside.Elems) > 0 {
+			t.Errorf("set aside: %v", aside)
+		}
+	}
+}

@@ -23,6 +23,8 @@ type Mirror struct {
 	// BehindMS is the time since which the shard has not caught up, so that its next leader knows the lag. It is
 	// zero while the lag is small.
 	BehindMS int64 `json:"behind_ms,omitempty"`
+	// Copied says that the source has copied this cluster since its clients last wrote, as in a failback that has run to its end.
+	Copied bool `json:"copied,omitempty"`
 }
 
 // Prefixes returns the beginnings of the names of m.

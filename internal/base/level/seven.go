@@ -91,6 +91,9 @@ const LoweringsAreCounted = Seven
 // FailbacksDrain brings the state "draining" of a mirror, in which the groups of a promoted cluster give out no jobs.
 const FailbacksDrain = Seven
 
+// FailbacksConfirmCopies brings _MIRROR COPIED, by which a failback tells the paused cluster that the other one has all its delayed entries.
+const FailbacksConfirmCopies = Seven
+
 // SchedulesNameZones stores the zone of a cron expression and the version of its rules, and brings _OUTDATED and _REZONE, by which
 // a leader with newer rules corrects the schedule.
 const SchedulesNameZones = Seven

@@ -68,6 +68,15 @@ func (mr *Service) drain(ctx context.Context, argv []string) resp.Value {
 	return mr.changeMirror(ctx, argv[0], protocol.MirrorDraining)
 }
 
+// MILLRACE MIRROR COPIED name
+func (mr *Service) copied(ctx context.Context, argv []string) resp.Value {
+	if mr.Members.Level() < level.FailbacksConfirmCopies {
+		return resp.Err(string(mirror.ErrUnserved))
+	}
+	_, err := mr.Shards.AskShards(ctx, call.Write, op.MirrorCopied(argv[0]))
+	return subcommand.Reply("copied", err)
+}
+
 // MILLRACE MIRROR DROP name
 func (mr *Service) drop(ctx context.Context, argv []string) resp.Value {
 	return mr.changeMirror(ctx, argv[0], protocol.MirrorDropped)

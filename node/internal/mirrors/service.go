@@ -99,6 +99,7 @@ func (mr *Service) Commands() subcommand.Table {
 		"mirror promote": {Usage: "MIRROR PROMOTE name", Summary: "Stop copying for good, and let clients write.", Min: 1, Max: 1, Run: mr.promote},
 		"mirror drop":    {Usage: "MIRROR DROP name", Summary: "The same, and forget the mirror.", Min: 1, Max: 1, Run: mr.drop},
 		"mirror drain":   {Usage: "MIRROR DRAIN name", Summary: "For a failback: give out no jobs from the streams of a promoted mirror. PROMOTE takes it back.", Min: 1, Max: 1, Run: mr.drain},
+		"mirror copied":  {Usage: "MIRROR COPIED name", Summary: "For a failback: the source of a paused mirror has all delayed entries of this cluster, so set none aside.", Min: 1, Max: 1, Run: mr.copied},
 
 		"feed id":      {Usage: "FEED ID", Summary: "For the mirrors of other clusters: the ID of this one.", Run: mr.feedID},
 		"feed heads":   {Usage: "FEED HEADS cluster cursor prefix", Summary: "Some streams with their last IDs and groups.", Min: 3, Max: 3, Run: mr.feed("HEADS")},

@@ -21,6 +21,8 @@ import (
 // or gives it other addresses. It may be repeated. The state "promoted" leads to promotion.go.
 //
 // _MIRROR name BEHIND ms: sets protocol.Mirror.BehindMS.
+//
+// _MIRROR name COPIED: sets protocol.Mirror.Copied.
 var mirrorCmd = keyspace.Command{
 	Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
 	Summary: "Creates or changes a mirror in one shard.",
@@ -37,6 +39,10 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		if len(argv) == 7 && command.IsWord(argv[6], "TAGGED") {
 			argv, m.Tagged = argv[:6], protocol.TagPrefix(string(argv[3])) != ""
 		}
+	}
+	confirmsCopy := len(argv) == 3 && command.IsWord(argv[2], "COPIED")
+	if confirmsCopy && tx.Level >= level.FailbacksConfirmCopies {
+		return noteCopied(tx, m.Name)
 	}
 	drains := m.State == protocol.MirrorDraining && len(argv) == 3 && tx.Level >= level.FailbacksDrain
 	knownState := drains || slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State)
@@ -121,6 +127,19 @@ func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
 	}
 	all := slices.Clone(tx.State.Mirrors)
 	all[i].BehindMS = ms
+	return resp.OK, setMirrors(tx, all)
+}
+
+var errNotPaused = resp.Err("ERR there is no paused mirror with this name")
+
+// noteCopied runs _MIRROR COPIED. The note ends with the next CREATE, so it never outlasts the writes of clients.
+func noteCopied(tx *store.Tx, name string) (resp.Value, error) {
+	i := holdingMirror(tx, name)
+	if i < 0 || tx.State.Mirrors[i].State != protocol.MirrorPaused {
+		return errNotPaused, nil
+	}
+	all := slices.Clone(tx.State.Mirrors)
+	all[i].Copied = true
 	return resp.OK, setMirrors(tx, all)
 }
 

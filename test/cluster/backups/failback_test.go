@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -49,5 +50,28 @@ func TestFailBackLetsWorkersFinish(t *testing.T) {
 	next, err := f.Here.Do("XREADGROUP", "GROUP", "g", "w", "STREAMS", "q", ">")
 	if len(pending.Elems) > 0 || admin.Plain(next) != "q,2-0,f,result" {
 		t.Errorf("after the failback %v is pending, and the group gets %v, %v", pending, next, err)
+	}
+}
+
+// The entries fall due one after another, so some do between the promotion of a and the first round of b.
+func TestCleanFailBackSetsNothingAside(t *testing.T) {
+	cluster.SkipIfShort(t)
+	t.Parallel()
+	a, b := cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Nodes[0], cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Nodes[0]
+	cluster.MustExec(t, 0, "mirror", "create", "dc", "--from", a.Addr.Client, "--addr", b.Addr.Client, "--yes")
+	cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes")
+	there := cluster.AdminConn(t, b)
+	for i := 1; i <= 60; i++ {
+		if _, err := there.Do("XADD", "q", "DELAY", fmt.Sprint(i*50), "*", "n", fmt.Sprint(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cluster.MustExec(t, 0, "mirror", "failback", "dc", "--from", b.Addr.Client, "--addr", a.Addr.Client, "--yes")
+	cluster.Eventually(t, "b has each job once", func() bool {
+		length, _ := there.Do("XLEN", "q")
+		return length.Int == 60
+	})
+	if aside, err := there.Do("KEYS", "unmirrored:*"); len(aside.Elems) > 0 || err != nil {
+		t.Errorf("b has set aside %v: %v", aside, err)
 	}
 }
