@@ -132,10 +132,11 @@ func TestReclaimEvery(t *testing.T) {
 	others := goleak.IgnoreCurrent()
 	t.Cleanup(func() { goleak.VerifyNone(t, others) })
 	l := openLogs(t, "db", Options{FS: vfs.NewMem(), ReclaimEvery: 5 * time.Millisecond})
-	l.add(1, 64, 32<<10)
+	l.add(1, 512, 32<<10)
 	must(t, l.db.Flush())
 	byPoints(l, 0, 0, l.next)
-	eventually(t, "the space is back", func() bool { return l.stored() < 1<<20 })
+	// A round may come between two deletions. The garbage that is left then can be too little for a compaction or a rewrite.
+	eventually(t, "the space is back", func() bool { return l.stored() < minDeadBytes+minBlobGarbage+1<<20 })
 }
 
 // smallFS is a disk that always has 32 MiB free.
