@@ -12,7 +12,7 @@ BASE     ?= main
 GOLANGCI_LINT = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 GOVULNCHECK   = v1.11.0
 CYCLONEDX     = v1.10.0
-NFPM          = v2.49.2
+NFPM          = v2.48.0
 BENCHSTAT     = v0.0.0-20260929162123-406019bb8b68
 
 # Without cgo the binary is static. Only the race detector and test-cgo need cgo.
