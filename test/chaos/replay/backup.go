@@ -40,6 +40,12 @@ func Dump(stream string) [][]string {
 	return commands
 }
 
+// withoutRepeating returns a reply of XSCHED LIST without the repeating entry. A row has a ticket, a time, a name and the fields.
+func withoutRepeating(list resp.Value) resp.Value {
+	list.Elems = slices.DeleteFunc(slices.Clone(list.Elems), func(row resp.Value) bool { return string(row.Elems[2].Str) == repeating })
+	return list
+}
+
 // restored compares the model with the backups that end before a record. later are the operations from that record on.
 func (c *checker) restored(next Record, later []*Op) {
 	c.backups = slices.DeleteFunc(c.backups, func(b Backup) bool {
@@ -48,6 +54,9 @@ func (c *checker) restored(next Record, later []*Op) {
 		}
 		c.counts.Backups++
 		for _, r := range b.Reads {
+			if c.model.mayShowEnded(r.Words) {
+				r.Reply = withoutRepeating(r.Reply)
+			}
 			v, err := c.model.Do(r.Words)
 			if got, want := shown(c.model.certain(r.Words, timeless(r.Words, r.Reply))), shown(c.model.certain(r.Words, v)); err != nil || got != want {
 				c.add("backup %s, which must end before record %d: %q returns\n  %s\nbut by the log it should return\n  %s (%v)", b.Name, next.Index, r.Words, got, want, err)
