@@ -111,10 +111,11 @@ func (p *pair) stray(epoch uint64) bool {
 
 // listing has the streams of both sides between two cursors.
 type listing struct {
-	pairs   map[string]pair
-	next    uint64
-	carries bool   // see pair
-	tagged  []byte // a stream of the source that only a Tagged mirror has
+	pairs    map[string]pair
+	next     uint64
+	carries  bool   // see pair
+	tagged   []byte // a stream of the source that only a Tagged mirror has
+	modified uint64 // protocol.FeedHeads.Modified of the source
 }
 
 // heads returns the streams of a mirror from a cursor on.
@@ -150,7 +151,10 @@ func list(ctx context.Context, target, source Feed, m protocol.Mirror, cursor ui
 	if err != nil {
 		return listing{}, err
 	}
-	l := listing{pairs: make(map[string]pair), next: min(here.Next, there.Next), tagged: there.Tagged, carries: here.Stateful && there.Stateful}
+	l := listing{
+		pairs: make(map[string]pair), next: min(here.Next, there.Next),
+		tagged: there.Tagged, carries: here.Stateful && there.Stateful, modified: there.Modified,
+	}
 	if l.next <= cursor {
 		return listing{}, errors.New("the cursor of the source does not advance")
 	}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -228,6 +229,9 @@ func (f *follower) target() *Target {
 	return &Target{
 		Feed: f.to.feed, Level: func() uint8 { return f.to.level },
 		CopyLag: func(context.Context, string) (time.Duration, bool) { return 0, true },
+		Note: func(_ context.Context, shard uint32, words ...string) error {
+			return refusalIn([]resp.Value{f.to.send(f.to.Shards[shard].First, call.Write, words)})
+		},
 		Write: func(_ context.Context, key string, commands [][]string) ([]resp.Value, error) {
 			if f.onWrite != nil {
 				f.onWrite()
@@ -253,7 +257,10 @@ func (f *follower) round(shard int) *round {
 	if err := json.Unmarshal(f.to.send(s.First, call.Read, []string{"_MIRRORS"}).Str, &all); err != nil {
 		f.to.t.Fatal(err)
 	}
-	part := Part{Mirror: all[0], First: s.First, Last: s.Last}
+	part := Part{Mirror: all[0], Shard: uint32(shard), First: s.First, Last: s.Last}
+	if last := f.last[shard]; last != nil && last.part.Epoch != part.Epoch { // as in Puller.follow
+		f.memories[shard] = memory{}
+	}
 	f.last[shard] = &round{Target: f.target(), memory: &f.memories[shard], source: f.from.feed, part: part, covered: part.Covers}
 	f.last[shard].run(f.to.t.Context())
 	return f.last[shard]
@@ -267,7 +274,8 @@ func (f *follower) catchUp(names ...string) {
 		equal = true
 		for shard := range f.last {
 			r := f.round(shard)
-			if equal = equal && !r.equal.Before(began); r.err != nil || i == 60 && !equal {
+			failed := r.err != nil && !errors.Is(r.err, errSetback)
+			if equal = equal && !r.equal.Before(began); failed || i == 60 && !equal {
 				t.Fatalf("shard %d does not catch up: %v, %v, waits: %v", shard, r.err, r.groupsErr, r.waits)
 			}
 		}

@@ -206,7 +206,7 @@ func newLink(from, to *site, prefix string, words ...string) *link {
 // round runs a round in some shards, by default in both.
 func (l *link) round(shards ...uint16) {
 	target := &Target{
-		Feed: l.to.feed, Level: func() uint8 { return l.to.level },
+		Feed: l.to.feed, Level: func() uint8 { return l.to.level }, Note: l.to.note,
 		Write: func(_ context.Context, key string, commands [][]string) ([]resp.Value, error) {
 			return l.to.call(kv.Slot([]byte(key)), commands...), nil
 		},
@@ -219,7 +219,10 @@ func (l *link) round(shards ...uint16) {
 		shards = []uint16{0, 1}
 	}
 	for _, i := range shards {
-		part := Part{Mirror: l.to.mirror(i), First: i * half, Last: i*half + half - 1}
+		part := Part{Mirror: l.to.mirror(i), Shard: uint32(i), First: i * half, Last: i*half + half - 1}
+		if last := l.last[i]; last != nil && last.part.Epoch != part.Epoch { // as in Puller.follow
+			l.memories[i] = memory{}
+		}
 		l.last[i] = &round{Target: target, memory: &l.memories[i], source: l.from.feed, part: part, covered: part.Covers}
 		l.last[i].run(l.t.Context())
 	}

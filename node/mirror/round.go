@@ -32,6 +32,9 @@ type memory struct {
 	gone   map[uint64]goneStream // by the number of the copy
 	sweeps map[value]sweep
 	states map[value]progress
+
+	modified []uint64 // the source's greatest count of modifications, for each slot of the part; see setback.go
+	fell     bool     // one of these counts has fallen. A new epoch begins with a new memory.
 }
 
 // goneStream is a copy whose original is gone. The entries may live on under another name, after a COPY or a RESTORE. So the copy
@@ -136,6 +139,9 @@ func (r *round) walk(ctx context.Context) error {
 	waiting := make(unmatched)
 	for cursor := protocol.SlotCursor(r.part.First); cursor < protocol.SlotCursor(r.part.Last+1); {
 		l, err := list(ctx, timed, r.source, r.part.Mirror, cursor)
+		if err == nil {
+			err = r.noticeSetback(ctx, cursor, l)
+		}
 		if err != nil {
 			return err
 		}

@@ -506,7 +506,7 @@ func TestASourceGoesBackBeforeAScale(t *testing.T) {
 	a.ok(a.Run(fmt.Sprintf("XADD %s DELAY 3600000 * k %s", a.layout("s").NameOf(1), keyIn(a.layout("s"), 1))))
 	f := follow(a, b)
 	f.catchUp("s")
-	aside := fmt.Sprintf("XLEN unmirrored:1000:delayed:%s", a.layout("s").NameOf(1))
+	aside := fmt.Sprintf("XLEN unmirrored:1001:delayed:%s", a.layout("s").NameOf(1)) // the epoch after the loss
 	f.from = earlier
 	f.catchUp("s")
 	if got := b.Run(aside); got.Int != 1 {

@@ -17,7 +17,7 @@ type Mirror struct {
 	From    string `json:"from"`    // addresses of the source, with commas
 	Cluster string `json:"cluster"` // its ID
 	State   string `json:"state"`
-	Epoch   uint64 `json:"epoch"` // the shard's time when the mirror was created
+	Epoch   uint64 `json:"epoch"` // the shard's time when the mirror was created or renewed
 	// Tagged says that the names which begin with "{" and Prefix are copies too: {q:jobs}:dead belongs to q:jobs.
 	Tagged bool `json:"tagged,omitempty"`
 	// BehindMS is the time since which the shard has not caught up, so that its next leader knows the lag. It is

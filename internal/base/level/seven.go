@@ -94,6 +94,9 @@ const FailbacksDrain = Seven
 // FailbacksConfirmCopies brings _MIRROR COPIED, by which a failback tells the paused cluster that the other one has all its delayed entries.
 const FailbacksConfirmCopies = Seven
 
+// MirrorsStartOver brings _MIRROR RENEW, by which a mirror compares all its copies again after its source has lost writes.
+const MirrorsStartOver = Seven
+
 // SchedulesNameZones stores the zone of a cron expression and the version of its rules, and brings _OUTDATED and _REZONE, by which
 // a leader with newer rules corrects the schedule.
 const SchedulesNameZones = Seven

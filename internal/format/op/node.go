@@ -57,6 +57,11 @@ func MirrorBehind(name string, sinceMS int64) Command {
 // MirrorCopied notes that the source of a paused mirror has copied all that clients wrote here.
 func MirrorCopied(name string) Command { return Mirror(name, "COPIED") }
 
+// MirrorRenew gives a mirror a new epoch, if it still has this one.
+func MirrorRenew(name string, epoch uint64) Command {
+	return append(Mirror(name, "RENEW"), unsigned(epoch))
+}
+
 // MirrorChange is [XChange] for a mirror, if the root still has this value number. An origin above 0 becomes the root's.
 func MirrorChange(root string, epoch, number, origin uint64, change []string) Command {
 	return with(Command{[]byte(NameMirrorChange), []byte(root), unsigned(epoch), unsigned(number), unsigned(origin)}, change)

@@ -23,6 +23,7 @@ func TestArguments(t *testing.T) {
 		"_XSURVEY p g c CLAIM 10 1-0 8": claim.Survey(b("p"), b("1-0"), 8),
 		"_XRETAKE p g c CLAIM 10":       claim.Retake(b("p")),
 		"_MIRROR m BEHIND 9":            MirrorBehind("m", 9),
+		"_MIRROR m RENEW 9":             MirrorRenew("m", 9),
 		"_MIRRORCHANGE s 1 2 3 DEL":     MirrorChange("s", 1, 2, 3, []string{"DEL"}),
 		"_MIRRORED s 1 5-0 3":           Mirrored("s", 1, b("5-0"), 3),
 		"_MIRRORPART p 1 5-0 3 2":       MirrorPart("p", 1, b("5-0"), 3, 2),

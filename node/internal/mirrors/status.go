@@ -52,7 +52,11 @@ func (mr *Service) progressPart(_ context.Context, _ []string) resp.Value {
 func mirrorRow(stored []protocol.Mirror, shards []placement.Shard, progress []mirror.Progress) admin.Mirror {
 	m := stored[0]
 	row := admin.Mirror{Name: m.Name, Prefix: m.Prefix, From: m.From, Cluster: m.Cluster, State: m.State, Tagged: m.Tagged}
-	if len(stored) < len(shards) || slices.ContainsFunc(stored, func(o protocol.Mirror) bool { o.Epoch = m.Epoch; return o != m }) {
+	differs := func(o protocol.Mirror) bool {
+		o.Epoch, o.Copied = m.Epoch, m.Copied // a shard changes these by itself
+		return o != m
+	}
+	if len(stored) < len(shards) || slices.ContainsFunc(stored, differs) {
 		row.State, row.Problem = "mixed", "repeat the last command for this mirror"
 	}
 	synced := make(map[uint32]bool)

@@ -23,6 +23,8 @@ import (
 // _MIRROR name BEHIND ms: sets protocol.Mirror.BehindMS.
 //
 // _MIRROR name COPIED: sets protocol.Mirror.Copied.
+//
+// _MIRROR name RENEW epoch: gives the mirror a new epoch, as if it were created again, but never admits clients.
 var mirrorCmd = keyspace.Command{
 	Name: "_mirror", Arity: -3, Flags: command.Write | command.Internal, Group: "server",
 	Summary: "Creates or changes a mirror in one shard.",
@@ -43,6 +45,10 @@ func runMirror(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	confirmsCopy := len(argv) == 3 && command.IsWord(argv[2], "COPIED")
 	if confirmsCopy && tx.Level >= level.FailbacksConfirmCopies {
 		return noteCopied(tx, m.Name)
+	}
+	renews := len(argv) == 4 && command.IsWord(argv[2], "RENEW")
+	if renews && tx.Level >= level.MirrorsStartOver {
+		return renew(tx, m.Name, argv[3])
 	}
 	drains := m.State == protocol.MirrorDraining && len(argv) == 3 && tx.Level >= level.FailbacksDrain
 	knownState := drains || slices.Contains([]string{protocol.MirrorFollowing, protocol.MirrorPaused, protocol.MirrorPromoted, protocol.MirrorDropped}, m.State)
@@ -127,6 +133,20 @@ func noteBehind(tx *store.Tx, name string, word []byte) (resp.Value, error) {
 	}
 	all := slices.Clone(tx.State.Mirrors)
 	all[i].BehindMS = ms
+	return resp.OK, setMirrors(tx, all)
+}
+
+// renew runs _MIRROR RENEW. It answers null unless the mirror follows and has the epoch in word, so that a late call does nothing.
+func renew(tx *store.Tx, name string, word []byte) (resp.Value, error) {
+	epoch, _ := keyspace.ParseUnsigned(word)
+	i := slices.IndexFunc(tx.State.Mirrors, func(m protocol.Mirror) bool {
+		return m.Name == name && m.State == protocol.MirrorFollowing && m.Epoch == epoch
+	})
+	if i < 0 {
+		return resp.Null(), nil
+	}
+	all := slices.Clone(tx.State.Mirrors)
+	all[i].Epoch, all[i].Copied = max(uint64(tx.PeakMS()), epoch+1), false
 	return resp.OK, setMirrors(tx, all)
 }
 
