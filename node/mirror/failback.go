@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"millrace/admin"
@@ -77,7 +78,7 @@ func (s *Stakes) add(p pair) {
 	s.DelayedThere += p.there.Scheduled
 	for _, g := range p.here.Groups {
 		kept := slices.ContainsFunc(p.there.Groups, func(o protocol.FeedGroup) bool { return sameGroup(g, o) })
-		if kept || p.here.IsPartition() || p.there.MoreGroups {
+		if kept || p.here.IsPartition() {
 			continue
 		}
 		if s.Groups++; s.Groups <= maxNamedGroups {
@@ -86,7 +87,8 @@ func (s *Stakes) add(p pair) {
 	}
 }
 
-// stakesOf compares the streams of a mirror on both sides.
+// stakesOf compares the streams of a mirror on both sides. It fails if one has groups that cannot be copied, because the failback
+// would then never catch up.
 func stakesOf(ctx context.Context, here, source Feed, m protocol.Mirror) (Stakes, error) {
 	s := Stakes{Prefix: m.Prefix}
 	for cursor := uint64(0); cursor < protocol.SlotCursor(kv.Slots); {
@@ -95,7 +97,10 @@ func stakesOf(ctx context.Context, here, source Feed, m protocol.Mirror) (Stakes
 			return s, err
 		}
 		cursor = l.next
-		for _, p := range l.pairs {
+		for name, p := range l.pairs {
+			if p.there.MoreGroups || p.here.MoreGroups && p.there.Number != 0 {
+				return s, fmt.Errorf("%.100q has too many groups to be copied; destroy some, and fail back again", name)
+			}
 			s.add(p)
 		}
 	}
@@ -110,7 +115,7 @@ func (f *FailBack) Advice() string {
 		return "The other cluster still takes the writes, and this one may be its mirror by now. Run the command again to go on."
 	case thereStopped:
 		return fmt.Sprintf("The other cluster may give out no jobs and refuse writes by now. Run the command again to go on. "+
-			"To give up, promote the other cluster: millrace mirror promote %v --addr %s", admin.Text(f.Name), f.From)
+			"To give up, run millrace mirror promote %v on the other cluster.", admin.Text(f.Name))
 	case herePromoted:
 		return "The other cluster refuses writes. Do not promote it, because this one may take them already. Run the command again to finish."
 	}
@@ -138,8 +143,22 @@ func (f *FailBack) Run(ctx context.Context) error {
 		return f.drain(ctx, there)
 	case here.State == protocol.MirrorPaused:
 		return errors.New("the mirror of this cluster is paused: resume it first")
+	case here.State == protocol.MirrorPromoted:
+		return f.takeOver()
 	}
-	return f.takeOver()
+	// The shards here disagree. Unless one of them is promoted, they may still lack writes.
+	switch err := f.change(f.Here, "RESUME"); {
+	case wasPromoted(err):
+		return f.takeOver()
+	case err != nil:
+		return err
+	}
+	return f.drain(ctx, there)
+}
+
+// wasPromoted reports whether a shard has refused a RESUME because it takes the writes of clients.
+func wasPromoted(err error) bool {
+	return admin.Refused(err, "ERR") && strings.Contains(err.Error(), "or it was promoted")
 }
 
 // mirrors returns the mirror of each side. It fails unless the other side mirrors this one.
@@ -197,7 +216,12 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	f.reached = thereStopped
 	if there.State != protocol.MirrorPaused {
-		if err := f.awaitWorkers(ctx, there); err != nil {
+		err := f.awaitWorkers(ctx, there)
+		neverDrained := there.State == protocol.MirrorPromoted && errors.Is(err, errUnreached)
+		if neverDrained || errors.Is(err, errGivenUp) {
+			f.reached = hereFollows
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -215,13 +239,20 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	return f.takeOver()
 }
 
+var (
+	errUnreached = errors.New("the other cluster cannot become a mirror of this one again")
+	errGivenUp   = errors.New("the other cluster was promoted again, which gives up the failback")
+)
+
 // awaitWorkers stops the deliveries of the other side, and waits until its workers hold no jobs or the Grace is over.
 func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	err := f.change(f.There, "DRAIN")
-	if admin.Refused(err, "ERR unknown subcommand") { // it is below level.FailbacksDrain, and Stakes.Partial has said so
+	switch {
+	case admin.Refused(err, "ERR unknown subcommand"): // it is below level.FailbacksDrain, and Stakes.Partial has said so
 		return nil
-	}
-	if err != nil {
+	case admin.Refused(err, "ERR the source"):
+		return fmt.Errorf("%w: %w", errUnreached, err)
+	case err != nil:
 		return err
 	}
 	var cluster string
@@ -231,6 +262,9 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	feed, m := Over(f.There, cluster).patient(), protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}
 	for end := time.Now().Add(f.Grace); ; {
 		busy, err := busyGroups(ctx, feed, m)
+		if err == nil {
+			err = f.checkNotPromoted(ctx) // because a promoted cluster calls no group busy
+		}
 		if err != nil || busy.Count == 0 {
 			return err
 		}
@@ -243,6 +277,19 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// checkNotPromoted returns errGivenUp if an operator has ended the drain of the other side.
+func (f *FailBack) checkNotPromoted(ctx context.Context) error {
+	var m admin.Mirror
+	err := persist(ctx, writePatience, func() (err error) {
+		m, err = f.There.Mirror(f.Name)
+		return err
+	})
+	if err == nil && m.State == protocol.MirrorPromoted {
+		return errGivenUp
+	}
+	return err
 }
 
 // busyGroups returns the groups of a draining mirror of which a worker holds a job. A partitioned stream counts once, under its own name.
@@ -279,7 +326,12 @@ func (f *FailBack) takeOver() error {
 	if err := f.change(f.Here, "PROMOTE"); err != nil {
 		return err
 	}
-	return f.change(f.There, "RESUME")
+	err := f.change(f.There, "RESUME")
+	if wasPromoted(err) {
+		f.reached = unchanged
+		return errors.New("the promotion of the other cluster has missed some shards: promote it again first")
+	}
+	return err
 }
 
 // refuseDelayed fails if a stream here has delayed entries, and other partitions than at the source. Without their state a mirror can neither

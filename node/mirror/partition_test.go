@@ -359,8 +359,23 @@ func TestPartitionsDrain(t *testing.T) {
 	if v := b.Run(fmt.Sprintf("XREADGROUP GROUP g w STREAMS %s >", b.layout("s").NameOf(1))); !v.IsErr() {
 		t.Errorf("a partition gives out %v", v)
 	}
+	for purpose, refused := range map[string]bool{protocol.SurveyClaim: true, protocol.SurveyHistory: false} {
+		if v := b.Run(fmt.Sprintf("_XRETAKE %s g w %s 0", b.layout("s").NameOf(1), purpose)); v.IsErr() != refused {
+			t.Errorf("_XRETAKE with %s answers %v", purpose, v)
+		}
+	}
 	if busy, err := busyGroups(t.Context(), b.feed, protocol.Mirror{Prefix: "s"}); fmt.Sprint(busy) != `{1 ["g" of "s"]}` || err != nil {
 		t.Errorf("the busy groups are %v: %v", busy, err)
+	}
+}
+
+func TestFailBackRefusesTooManyGroups(t *testing.T) {
+	a, b := newSites(t)
+	for i := range protocol.FeedGroups + 1 {
+		b.do("XGROUP CREATE s g%d 0 MKSTREAM", i)
+	}
+	if _, err := stakesOf(t.Context(), a.feed, b.feed, protocol.Mirror{}); !strings.Contains(fmt.Sprint(err), "too many groups") {
+		t.Errorf("the stakes end with %v", err)
 	}
 }
 

@@ -60,10 +60,13 @@ func (mr *Service) promote(ctx context.Context, argv []string) resp.Value {
 	return mr.changeMirror(ctx, argv[0], protocol.MirrorPromoted)
 }
 
-// MILLRACE MIRROR DRAIN name
+// drain runs MILLRACE MIRROR DRAIN name. The failback ends with this cluster as a mirror again, so no delivery stops unless the source answers.
 func (mr *Service) drain(ctx context.Context, argv []string) resp.Value {
 	if mr.Members.Level() < level.FailbacksDrain {
 		return resp.Err(string(mirror.ErrUnserved))
+	}
+	if err := mr.checkStoredSource(ctx, argv[0]); err != nil {
+		return subcommand.Reply(nil, fmt.Errorf("the source: %w", err))
 	}
 	return mr.changeMirror(ctx, argv[0], protocol.MirrorDraining)
 }

@@ -19,7 +19,6 @@ import (
 	"millrace/internal/format/op"
 	"millrace/internal/protocol/call"
 	"millrace/node/mirror"
-	"millrace/resp"
 	"millrace/stream/protocol"
 )
 
@@ -63,11 +62,33 @@ func checkSource(from string) (string, error) {
 // isStored reports whether a mirror already has these addresses. An earlier release took a URL with
 // any database, and a failback creates such a mirror again.
 func (mr *Service) isStored(ctx context.Context, name, from string) bool {
-	replies, _ := mr.Shards.AskShards(ctx, call.Read, op.Mirrors()) // a shard that does not answer has no say
-	return slices.ContainsFunc(replies, func(v resp.Value) bool {
+	return slices.ContainsFunc(mr.stored(ctx, name), func(m protocol.Mirror) bool { return m.From == from })
+}
+
+// stored returns a mirror as each shard has it. A shard that does not answer has no say.
+func (mr *Service) stored(ctx context.Context, name string) (found []protocol.Mirror) {
+	replies, _ := mr.Shards.AskShards(ctx, call.Read, op.Mirrors())
+	for _, v := range replies {
 		var all []protocol.Mirror
-		return json.Unmarshal(v.Str, &all) == nil && slices.ContainsFunc(all, func(m protocol.Mirror) bool { return m.Name == name && m.From == from })
-	})
+		if json.Unmarshal(v.Str, &all) == nil {
+			found = append(found, all...)
+		}
+	}
+	return slices.DeleteFunc(found, func(m protocol.Mirror) bool { return m.Name != name })
+}
+
+// checkStoredSource fails if there is a mirror with a name, and its source does not answer at its addresses.
+func (mr *Service) checkStoredSource(ctx context.Context, name string) error {
+	stored := mr.stored(ctx, name)
+	if len(stored) == 0 {
+		return nil
+	}
+	m := stored[0]
+	cluster, err := mr.sourceID(ctx, strings.Split(m.From, ","))
+	if err == nil && cluster != m.Cluster {
+		return fmt.Errorf("another cluster answers at %s", m.From)
+	}
+	return sourceHint(err)
 }
 
 // sourceHint adds the likely cause to an error of the first exchange with a source.

@@ -38,7 +38,7 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	switch c.Name {
 	case "_xstep", "_xapply", "_xtake", "_xhanded", "_xearliest", "_xcleared", "_xtold", "_xcapped", "_xwant", "_xallow", "_xallowed": // an intent that has begun must end
 		return nil
-	case "xreadgroup", "xautoclaim": // but not XCLAIM, by which a worker keeps its job
+	case "xreadgroup", "xautoclaim", "_xretake": // but not XCLAIM, by which a worker keeps its job
 		if refusal := refuseDraining(tx, c, argv); refusal != nil {
 			return refusal
 		}
@@ -68,14 +68,21 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	return nil
 }
 
-// refuseDraining returns the refusal of a command that takes jobs from a stream whose mirror drains, or nil.
+// refuseDraining returns the reply to a command that takes jobs from a stream whose mirror drains, or nil. In a script or an EXEC
+// the command finds no jobs, because an error would undo the XACK by which the worker finishes its last one.
 func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
 	for _, m := range tx.State.Mirrors {
 		if m.State != protocol.MirrorDraining {
 			continue
 		}
 		for _, key := range deliveringKeys(c, argv) {
-			if m.Covers(tx.MatchedName(key)) {
+			switch {
+			case !m.Covers(tx.MatchedName(key)):
+			case tx.Metered() && c.Name == "xreadgroup":
+				return new(resp.NullArray())
+			case tx.Metered() && c.Name == "xautoclaim":
+				return new(resp.Array(resp.Bulk([]byte("0-0")), resp.Array(), resp.Array()))
+			default:
 				return m.RefuseDelivery(key)
 			}
 		}
@@ -83,10 +90,13 @@ func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	return nil
 }
 
-// deliveringKeys returns the streams from which an XAUTOCLAIM or an XREADGROUP takes jobs. With an ID other than ">", a worker
-// reads only the jobs that it has already.
+// deliveringKeys returns the streams from which an XAUTOCLAIM, its _XRETAKE or an XREADGROUP takes jobs. With an ID other
+// than ">", a worker reads only the jobs that it has already.
 func deliveringKeys(c *keyspace.Command, argv [][]byte) (keys [][]byte) {
-	if c.Name == "xautoclaim" {
+	if c.Name == "_xretake" && string(argv[4]) == protocol.SurveyHistory {
+		return nil
+	}
+	if c.Name != "xreadgroup" {
 		return argv[1:2]
 	}
 	read, refusal := command.ParseRead(argv, true)

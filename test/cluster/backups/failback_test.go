@@ -11,7 +11,7 @@ import (
 	"millrace/test/cluster"
 )
 
-// A worker holds a job on its only delivery, and finishes it once the failback gives out no more.
+// A worker holds a job on its only delivery, and finishes it once the failback gives out no more. The first failback is given up.
 func TestFailBackLetsWorkersFinish(t *testing.T) {
 	cluster.SkipIfShort(t)
 	t.Parallel()
@@ -23,25 +23,33 @@ func TestFailBackLetsWorkersFinish(t *testing.T) {
 	if err := cluster.RunLines(worker, "XGROUP CREATE q g 0 MKSTREAM; XGROUP CFGSET q g MAX-DELIVERIES 1; XADD q 1 f v; XREADGROUP GROUP g w STREAMS q >"); err != nil {
 		t.Fatal(err)
 	}
-	if err := cluster.AdminConn(t, b).Operate(new(string), "MIRROR", "DRAIN", "dc"); err != nil {
-		t.Fatal(err)
-	}
-	if out := cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes"); !strings.Contains(out, "Gives up the failback") {
-		t.Errorf("the promotion of a draining mirror prints\n%s", out)
-	}
 	f := mirror.FailBack{
 		Name: "dc", Here: cluster.AdminConn(t, a), There: cluster.AdminConn(t, b), From: b.Addr.Client, Grace: time.Minute,
 		Confirm: func(mirror.Stakes) error { return nil }, Progress: func(string, ...any) {},
 		Unfinished: func(busy mirror.Groups) { t.Errorf("%v are busy", busy.Names) },
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- f.Run(t.Context()) }()
-	cluster.Eventually(t, "deliveries stop", func() bool { return cluster.RunLines(worker, "XAUTOCLAIM q g idle 3600000 0") != nil })
+	begin := func() {
+		go func() { ended <- f.Run(t.Context()) }()
+		cluster.Eventually(t, "deliveries stop", func() bool { return cluster.RunLines(worker, "XAUTOCLAIM q g idle 3600000 0") != nil })
+	}
+	begin()
+	if out := cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes"); !strings.Contains(out, "Gives up the failback") {
+		t.Errorf("the promotion of a draining mirror prints\n%s", out)
+	}
+	if err := <-ended; !strings.Contains(fmt.Sprint(err), "gives up") || !strings.Contains(f.Advice(), "still takes the writes") {
+		t.Fatalf("a failback that was given up ends with %v. %s", err, f.Advice())
+	}
+	begin()
 	if said := cluster.MustExec(t, 10, "status", "--addr", b.Addr.Client); !strings.Contains(said, `mirror "dc" gives out no jobs`) {
 		t.Errorf("the status says: %s", said)
 	}
-	if err := cluster.RunLines(worker, "XCLAIM q g w 0 1 JUSTID; XADD q 2 f result; XACK q g 1"); err != nil {
-		t.Errorf("the worker cannot finish: %v", err)
+	if err := cluster.RunLines(worker, "XCLAIM q g w 0 1 JUSTID; XADD q 2 f result"); err != nil {
+		t.Errorf("the worker cannot go on: %v", err)
+	}
+	const finish = "redis.call('XACK', 'q', 'g', 1) return redis.call('XREADGROUP', 'GROUP', 'g', 'w', 'STREAMS', 'q', '>')"
+	if next, err := cluster.AdminConn(t, b).Do("EVAL", finish, "1", "q"); !next.IsNull() || err != nil {
+		t.Errorf("the worker's script gets %v, %v", next, err)
 	}
 	if err := <-ended; err != nil {
 		t.Fatal(err)
@@ -50,6 +58,21 @@ func TestFailBackLetsWorkersFinish(t *testing.T) {
 	next, err := f.Here.Do("XREADGROUP", "GROUP", "g", "w", "STREAMS", "q", ">")
 	if len(pending.Elems) > 0 || admin.Plain(next) != "q,2-0,f,result" {
 		t.Errorf("after the failback %v is pending, and the group gets %v, %v", pending, next, err)
+	}
+}
+
+// A failback ends with b as a mirror of a, so b stops no deliveries unless it reaches a.
+func TestNoDrainWithoutAWayBack(t *testing.T) {
+	cluster.SkipIfShort(t)
+	t.Parallel()
+	a, b := cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}), cluster.Start(t, cluster.Options{Nodes: 1, Shards: 1}).Nodes[0]
+	cluster.MustExec(t, 0, "mirror", "create", "dc", "--from", a.Nodes[0].Addr.Client, "--addr", b.Addr.Client, "--yes")
+	cluster.MustExec(t, 0, "mirror", "promote", "dc", "--addr", b.Addr.Client, "--yes")
+	a.Kill(a.Nodes[0])
+	there := cluster.AdminConn(t, b)
+	err := there.Operate(new(string), "MIRROR", "DRAIN", "dc")
+	if m, _ := there.Mirror("dc"); m.State != "promoted" || !admin.Refused(err, "ERR the source") {
+		t.Errorf("b is %s after %v", m.State, err)
 	}
 }
 

@@ -23,18 +23,28 @@ func TestMirrorWithoutProblem(t *testing.T) {
 }
 
 func TestFailBackThatEndsEarly(t *testing.T) {
-	const giveUp = "millrace mirror promote m --addr"
-	for verb, want := range map[string]string{"CREATE": "still takes the writes", "DRAIN": giveUp, "interrupt": giveUp, "RESUME": "Do not promote"} {
+	const giveUp, promoted = "run millrace mirror promote m on the other", `ERR there is no mirror "m", or it was promoted`
+	for _, tc := range []struct{ here, there, verb, refusal, want string }{
+		{"following", "promoted", "CREATE", "ERR broken", "still takes the writes"},
+		{"following", "promoted", "DRAIN", "ERR the source: no reply", "still takes the writes"},
+		{"following", "promoted", "DRAIN", "ERR broken", giveUp},
+		{"following", "promoted", "interrupt", "", giveUp},
+		{"following", "promoted", "RESUME", "ERR broken", "Do not promote"},
+		{"mixed", "paused", "CREATE", "ERR broken", giveUp}, // it catches up before it takes over
+		{"promoted", "mixed", "RESUME", promoted, "promote it again first"},
+	} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		side := func(state string) string {
 			return clitest.ClientPort(t, "", func(words string) resp.Value {
-				if verb == "interrupt" && strings.Contains(words, "DRAIN") {
-					interrupt()
+				if strings.Contains(words, "DRAIN") {
+					if state = "draining"; tc.verb == "interrupt" {
+						interrupt()
+					}
 				}
 				switch {
-				case strings.Contains(words, "MIRROR "+verb):
-					return resp.Err("ERR broken")
+				case strings.Contains(words, "MIRROR "+tc.verb):
+					return resp.Err(tc.refusal)
 				case strings.Contains(words, "LIST"):
 					return resp.BulkString(`[{"name":"m","cluster":"c","state":"` + state + `"}]`)
 				case strings.Contains(words, "HEADS"):
@@ -44,9 +54,9 @@ func TestFailBackThatEndsEarly(t *testing.T) {
 			})
 		}
 		var errs strings.Builder
-		code := run(ctx, []string{"mirror", "failback", "m", "--yes", "--from", side("promoted"), "--addr", side("following")}, io.Discard, &errs)
-		if text := errs.String(); code == 0 || !strings.Contains(text, want) || !strings.Contains(text, "Run the command again") {
-			t.Errorf("%s: exit code %d, and\n%s", verb, code, text)
+		code := run(ctx, []string{"mirror", "failback", "m", "--yes", "--from", side(tc.there), "--addr", side(tc.here)}, io.Discard, &errs)
+		if text := errs.String(); code == 0 || !strings.Contains(text, tc.want) {
+			t.Errorf("%+v: exit code %d, and\n%s", tc, code, text)
 		}
 	}
 }
