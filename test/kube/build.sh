@@ -60,7 +60,7 @@ old() {
 
 # image NAME TAG PROGRAM packs an image as a release does.
 image() {
-    go run -C deploy/image . -docker "$out/images/$1-$2.tar" -name "images.test/$1:$2" "$3" >/dev/null
+    go run -C deploy/image . -zoneinfo "$out/zoneinfo" -docker "$out/images/$1-$2.tar" -name "images.test/$1:$2" "$3" >/dev/null
 }
 
 if ! hash ip iptables 2>/dev/null; then
@@ -73,6 +73,7 @@ cached "helm-$(go list -C test/deploy -m -f '{{.Version}}' helm.sh/helm/v4)" hel
 cached "debian-$(cut -d. -f1 /etc/debian_version)" debian
 cached "millrace-$released" old
 go build -C test/kube -buildvcs=false -o "$out/pause" ./pause
+./deploy/image/zoneinfo.sh "$out/zoneinfo"
 image pause 1 "$out/pause"
 image millrace 1.2.0 "$out/old/millrace"
 image millrace dev "$PWD/bin/millrace"
