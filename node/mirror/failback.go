@@ -215,13 +215,13 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 // drain does step 2 and the rest.
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	f.reached = thereStopped
-	if there.State != protocol.MirrorPaused {
-		err := f.awaitWorkers(ctx, there)
-		neverDrained := there.State == protocol.MirrorPromoted && errors.Is(err, errUnreached)
-		if neverDrained || errors.Is(err, errGivenUp) {
-			f.reached = hereFollows
+	if there.State == protocol.MirrorDraining { // since an earlier run, and step 1 may have taken long
+		if err := f.checkNotGivenUp(ctx, protocol.MirrorDraining); err != nil {
+			return err
 		}
-		if err != nil {
+	}
+	if there.State != protocol.MirrorPaused {
+		if err := f.awaitWorkers(ctx, there); err != nil {
 			return err
 		}
 	}
@@ -229,6 +229,9 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 		return err
 	}
 	if err := f.catchUp(ctx); err != nil {
+		return err
+	}
+	if err := f.checkNotGivenUp(ctx, protocol.MirrorPaused); err != nil {
 		return err
 	}
 	// Delayed entries may run here before the other side follows again. Without this note it would take them for lost ones.
@@ -240,7 +243,7 @@ func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 }
 
 var (
-	errUnreached = errors.New("the other cluster cannot become a mirror of this one again")
+	errUnreached = errors.New("the other cluster does not reach this one; docs/how-to/mirrors.md has the steps for new addresses")
 	errGivenUp   = errors.New("the other cluster was promoted again, which gives up the failback")
 )
 
@@ -251,7 +254,10 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	case admin.Refused(err, "ERR unknown subcommand"): // it is below level.FailbacksDrain, and Stakes.Partial has said so
 		return nil
 	case admin.Refused(err, "ERR the source"):
-		return fmt.Errorf("%w: %w", errUnreached, err)
+		if there.State == protocol.MirrorPromoted {
+			f.reached = hereFollows
+		}
+		return fmt.Errorf("%w (%w)", errUnreached, err)
 	case err != nil:
 		return err
 	}
@@ -262,8 +268,8 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	feed, m := Over(f.There, cluster).patient(), protocol.Mirror{Prefix: there.Prefix, Tagged: there.Tagged}
 	for end := time.Now().Add(f.Grace); ; {
 		busy, err := busyGroups(ctx, feed, m)
-		if err == nil {
-			err = f.checkNotPromoted(ctx) // because a promoted cluster calls no group busy
+		if err == nil { // a promoted shard calls no group busy
+			err = f.checkNotGivenUp(ctx, protocol.MirrorDraining, there.State)
 		}
 		if err != nil || busy.Count == 0 {
 			return err
@@ -279,17 +285,23 @@ func (f *FailBack) awaitWorkers(ctx context.Context, there admin.Mirror) error {
 	}
 }
 
-// checkNotPromoted returns errGivenUp if an operator has ended the drain of the other side.
-func (f *FailBack) checkNotPromoted(ctx context.Context) error {
+// checkNotGivenUp returns errGivenUp if the other side is promoted, or has none of the expected states, as in a partial promotion.
+func (f *FailBack) checkNotGivenUp(ctx context.Context, expected ...string) error {
 	var m admin.Mirror
 	err := persist(ctx, writePatience, func() (err error) {
 		m, err = f.There.Mirror(f.Name)
 		return err
 	})
-	if err == nil && m.State == protocol.MirrorPromoted {
+	switch {
+	case err != nil:
+		return err
+	case m.State == protocol.MirrorPromoted:
+		f.reached = hereFollows
+		return errGivenUp
+	case !slices.Contains(expected, m.State):
 		return errGivenUp
 	}
-	return err
+	return nil
 }
 
 // busyGroups returns the groups of a draining mirror of which a worker holds a job. A partitioned stream counts once, under its own name.
@@ -329,7 +341,7 @@ func (f *FailBack) takeOver() error {
 	err := f.change(f.There, "RESUME")
 	if wasPromoted(err) {
 		f.reached = unchanged
-		return errors.New("the promotion of the other cluster has missed some shards: promote it again first")
+		return errors.New("both clusters take writes, because the other one is promoted at least in part: promote it again, and then fail back")
 	}
 	return err
 }

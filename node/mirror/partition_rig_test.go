@@ -215,6 +215,7 @@ func (c *cluster) check() {
 type follower struct {
 	from, to *cluster
 	memories []memory
+	counts   sourceCounts
 	last     []*round
 	onWrite  func() // runs before each write
 }
@@ -261,7 +262,7 @@ func (f *follower) round(shard int) *round {
 	if last := f.last[shard]; last != nil && last.part.Epoch != part.Epoch { // as in Puller.follow
 		f.memories[shard] = memory{}
 	}
-	f.last[shard] = &round{Target: f.target(), memory: &f.memories[shard], source: f.from.feed, part: part, covered: part.Covers}
+	f.last[shard] = &round{Target: f.target(), memory: &f.memories[shard], source: f.from.feed, part: part, covered: part.Covers, counts: &f.counts}
 	f.last[shard].run(f.to.t.Context())
 	return f.last[shard]
 }

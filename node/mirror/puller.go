@@ -109,7 +109,7 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 	p.log = log
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := make(map[protocol.Mirror]context.CancelFunc)
+	running, counts := make(map[protocol.Mirror]context.CancelFunc), make(map[string]*sourceCounts)
 	for tick.Sleep(ctx, tick.Until(time.Second)) {
 		wanted := p.take(p.Parts(ctx))
 		for m, stop := range running {
@@ -122,12 +122,24 @@ func (p *Puller) Run(ctx context.Context, log *slog.Logger) error {
 			if running[m] == nil {
 				var ofMirror context.Context
 				ofMirror, running[m] = context.WithCancel(ctx)
-				wg.Go(func() { p.follow(ofMirror, m) })
+				seen := countsOf(counts, m.Name)
+				wg.Go(func() { p.follow(ofMirror, m, seen) })
 			}
 		}
 		p.noteLags(ctx)
 	}
 	return nil
+}
+
+// countsOf returns the counts of a mirror, and adds them to all if they are new. Dropped mirrors stay in all until it is full.
+func countsOf(all map[string]*sourceCounts, name string) *sourceCounts {
+	if all[name] == nil {
+		if len(all) == 2*protocol.MaxMirrors {
+			clear(all)
+		}
+		all[name] = new(sourceCounts)
+	}
+	return all[name]
 }
 
 // whole returns the mirror without its epoch, which differs between shards.
@@ -182,7 +194,7 @@ func (p *Puller) firstProgress(part Part, behindMS int64) Progress {
 const unanswered = "the source has not answered the new leader yet"
 
 // follow runs one round after another for each part of m, until ctx ends.
-func (p *Puller) follow(ctx context.Context, m protocol.Mirror) {
+func (p *Puller) follow(ctx context.Context, m protocol.Mirror, counts *sourceCounts) {
 	source := newSource(ctx, m, p.Dial)
 	var memories map[Part]*memory
 	for pause := time.Duration(0); tick.Sleep(ctx, pause); {
@@ -193,7 +205,7 @@ func (p *Puller) follow(ctx context.Context, m protocol.Mirror) {
 				continue
 			}
 			kept[pr.Part] = cmp.Or(memories[pr.Part], new(memory))
-			r := &round{Target: &p.Target, source: source.feed, part: pr.Part, memory: kept[pr.Part], covered: coveredBy(all, m.Cluster)}
+			r := &round{Target: &p.Target, source: source.feed, part: pr.Part, memory: kept[pr.Part], covered: coveredBy(all, m.Cluster), counts: counts}
 			r.run(ctx)
 			if ctx.Err() != nil {
 				return

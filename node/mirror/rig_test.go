@@ -191,6 +191,7 @@ type link struct {
 	t        *testing.T
 	from, to *site
 	memories [2]memory
+	counts   sourceCounts
 	last     [2]*round
 }
 
@@ -223,7 +224,7 @@ func (l *link) round(shards ...uint16) {
 		if last := l.last[i]; last != nil && last.part.Epoch != part.Epoch { // as in Puller.follow
 			l.memories[i] = memory{}
 		}
-		l.last[i] = &round{Target: target, memory: &l.memories[i], source: l.from.feed, part: part, covered: part.Covers}
+		l.last[i] = &round{Target: target, memory: &l.memories[i], source: l.from.feed, part: part, covered: part.Covers, counts: &l.counts}
 		l.last[i].run(l.t.Context())
 	}
 }

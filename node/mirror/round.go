@@ -32,9 +32,6 @@ type memory struct {
 	gone   map[uint64]goneStream // by the number of the copy
 	sweeps map[value]sweep
 	states map[value]progress
-
-	modified []uint64 // the source's greatest count of modifications, for each slot of the part; see setback.go
-	fell     bool     // one of these counts has fallen. A new epoch begins with a new memory.
 }
 
 // goneStream is a copy whose original is gone. The entries may live on under another name, after a COPY or a RESTORE. So the copy
@@ -51,6 +48,7 @@ type round struct {
 	source  Feed
 	part    Part
 	covered func(name []byte) bool
+	counts  *sourceCounts
 
 	began   time.Time
 	reading time.Duration // of the target's heads

@@ -26,7 +26,7 @@ func TestNewWritesDoNotHideALoss(t *testing.T) {
 			a.do("%s; %s; %s", snapshot, tc.lost, others)
 			l := newLink(a, b, "")
 			l.catchUp()
-			l.from = newSite(t, level.Seven)
+			l.from, l.memories = newSite(t, level.Seven), [2]memory{} // as under new addresses
 			l.from.do("%s; %s", snapshot, tc.since)
 			l.catchUp()
 			l.wantEqual()

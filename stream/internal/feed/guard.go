@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"slices"
 
 	"millrace/internal/base/level"
@@ -68,26 +69,28 @@ func RefuseMirrored(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Valu
 	return nil
 }
 
-// refuseDraining returns the reply to a command that takes jobs from a stream whose mirror drains, or nil. In a script or an EXEC
-// the command finds no jobs, because an error would undo the XACK by which the worker finishes its last one.
-func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) *resp.Value {
+// refuseDraining returns the reply to a command that takes jobs from a stream whose mirror drains, or nil. In a script or an EXEC, a
+// command that asks only for such jobs finds none, because an error would undo the XACK by which the worker finishes its last one.
+func refuseDraining(tx *store.Tx, c *keyspace.Command, argv [][]byte) (refusal *resp.Value) {
+	refused := 0
 	for _, m := range tx.State.Mirrors {
 		if m.State != protocol.MirrorDraining {
 			continue
 		}
 		for _, key := range deliveringKeys(c, argv) {
-			switch {
-			case !m.Covers(tx.MatchedName(key)):
-			case tx.Metered() && c.Name == "xreadgroup":
-				return new(resp.NullArray())
-			case tx.Metered() && c.Name == "xautoclaim":
-				return new(resp.Array(resp.Bulk([]byte("0-0")), resp.Array(), resp.Array()))
-			default:
-				return m.RefuseDelivery(key)
+			if m.Covers(tx.MatchedName(key)) {
+				refusal, refused = cmp.Or(refusal, m.RefuseDelivery(key)), refused+1
 			}
 		}
 	}
-	return nil
+	findsNone := refusal != nil && tx.Metered() && refused >= len(c.KeyIndexes(argv))
+	switch {
+	case findsNone && c.Name == "xreadgroup":
+		return new(resp.NullArray())
+	case findsNone && c.Name == "xautoclaim":
+		return new(resp.Array(resp.Bulk([]byte("0-0")), resp.Array(), resp.Array()))
+	}
+	return refusal
 }
 
 // deliveringKeys returns the streams from which an XAUTOCLAIM, its _XRETAKE or an XREADGROUP takes jobs. With an ID other

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -29,16 +30,21 @@ func TestFailBackThatEndsEarly(t *testing.T) {
 		{"following", "promoted", "DRAIN", "ERR the source: no reply", "still takes the writes"},
 		{"following", "promoted", "DRAIN", "ERR broken", giveUp},
 		{"following", "promoted", "interrupt", "", giveUp},
+		{"following", "promoted", "partial promotion", "", "gives up the failback"},
 		{"following", "promoted", "RESUME", "ERR broken", "Do not promote"},
 		{"mixed", "paused", "CREATE", "ERR broken", giveUp}, // it catches up before it takes over
-		{"promoted", "mixed", "RESUME", promoted, "promote it again first"},
+		{"promoted", "mixed", "RESUME", promoted, "both clusters take writes"},
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		side := func(state string) string {
 			return clitest.ClientPort(t, "", func(words string) resp.Value {
-				if strings.Contains(words, "DRAIN") {
-					if state = "draining"; tc.verb == "interrupt" {
+				if strings.Contains(words, "PAUSED") {
+					state = "paused"
+				}
+				if strings.Contains(words, "MIRROR DRAIN") {
+					state = cmp.Or(map[string]string{"partial promotion": "mixed"}[tc.verb], "draining")
+					if tc.verb == "interrupt" {
 						interrupt()
 					}
 				}
