@@ -38,6 +38,8 @@ type Op struct {
 	Unknown bool // the outcome is unknown, and there is no reply
 	IDs     []ID // the entries that were added, read or taken
 	N       int  // the number that Length, Delete, Ack, Pending or AddTwo's XLEN returned
+
+	mayLack []ID // see deletedDuring
 }
 
 // Window is the history of one stream from its first operation, which must find no stream.
@@ -137,6 +139,9 @@ func resolve(ops []porcupine.Operation, final []Item) ([]porcupine.Operation, []
 		if op.Kind <= AddTwo {
 			order = append(order, op.IDs...)
 		}
+		if op.Kind == Take {
+			op.mayLack = deletedDuring(o, ops)
+		}
 		o.Input = &op
 		kept = append(kept, o)
 	}
@@ -149,6 +154,18 @@ func resolve(ops []porcupine.Operation, final []Item) ([]porcupine.Operation, []
 		return 0
 	})
 	return kept, slices.Compact(order)
+}
+
+// deletedDuring returns the targets of the deletions that overlap a Take. If its first reply was lost, the one that the
+// router fetches instead lacks them, although the group has taken them.
+func deletedDuring(take porcupine.Operation, ops []porcupine.Operation) (ids []ID) {
+	for _, o := range ops {
+		overlaps := o.Call <= take.Return && take.Call <= o.Return
+		if op := o.Input.(*Op); op.Kind == Delete && overlaps {
+			ids = append(ids, op.Target)
+		}
+	}
+	return ids
 }
 
 // streamState is the model of a stream with one group. Entries are numbered from 0 in the
@@ -272,17 +289,20 @@ func (s *streamState) readFrom(op *Op, order []ID) bool {
 // them.
 func (s *streamState) take(op *Op, order []ID) bool {
 	at := 0
-	for at < op.Count && s.taken < s.added {
+	for left := op.Count; left > 0 && s.taken < s.added; {
 		i := s.taken
 		s.taken++
 		if has(s.deleted, i) {
 			continue
 		}
 		s.pending = with(s.pending, i, true)
-		if !op.Unknown && (at >= len(op.IDs) || op.IDs[at] != order[i]) {
+		left--
+		switch {
+		case at < len(op.IDs) && op.IDs[at] == order[i]:
+			at++
+		case !op.Unknown && !slices.Contains(op.mayLack, order[i]):
 			return false
 		}
-		at++
 	}
 	return at == len(op.IDs)
 }
