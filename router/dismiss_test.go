@@ -24,6 +24,7 @@ var plannedClosings = map[string]func(*rig){
 
 // sendAway begins a planned closing. The function that it returns waits for its end, and returns the time that it took.
 func (g *rig) sendAway(closing func(*rig)) (await func() time.Duration) {
+	synctest.Wait() // until the router has accepted all clients that have dialled
 	began, took := time.Now(), make(chan time.Duration, 1)
 	go func() { // the test waits for it
 		closing(g)
