@@ -215,7 +215,7 @@ func (f *FailBack) follow(ctx context.Context, there admin.Mirror) error {
 // drain does step 2 and the rest.
 func (f *FailBack) drain(ctx context.Context, there admin.Mirror) error {
 	f.reached = thereStopped
-	if there.State == protocol.MirrorDraining { // since an earlier run, and step 1 may have taken long
+	if there.State == protocol.MirrorDraining { // another DRAIN would undo a promotion that came during step 1
 		if err := f.checkNotGivenUp(ctx, protocol.MirrorDraining); err != nil {
 			return err
 		}
