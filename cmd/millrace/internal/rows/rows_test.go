@@ -248,6 +248,9 @@ func TestFailedReadIsNoEnd(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine reads 200 MiB, which takes the race detector a quarter of an hour")
+	}
 	for _, c := range []struct{ head, unit, fails string }{
 		{`{"a":`, "[", "line 1: objects and arrays are nested more than 10,000 deep"},
 		{`{"a":"`, "x", "line 1: the object has more than 104 MiB"},
