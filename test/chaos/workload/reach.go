@@ -18,8 +18,9 @@ const (
 	reachPhase = 4 * time.Second
 	// The producer keeps reachBacklog entries waiting. That lasts for two seconds, so a group passes each cut within its phase.
 	reachBacklog = 200
+	// The workers can take all entries of a period at once. With fewer, their own reachHold would count as the group's delay.
 	reachWorkers = 20
-	reachCount   = "3"
+	reachCount   = "5"
 	reachHold    = 200 * time.Millisecond
 )
 
