@@ -124,6 +124,31 @@ func TestNewNodeWaitsForCopies(t *testing.T) {
 	}
 }
 
+// A directory has come back, and the node that had its address meanwhile is removed. That is a step before the vote returns.
+func TestReturnedNodeWaitsForItsVote(t *testing.T) {
+	a, b := admin.ReplicaStatus{Node: "a", Voter: true, Reached: true}, admin.ReplicaStatus{Node: "b", Voter: true, Reached: true}
+	for _, tc := range []struct {
+		name     string
+		replicas []admin.ReplicaStatus
+		want     bool
+	}{
+		{"no vote yet", []admin.ReplicaStatus{a, b, {Node: "me", Reached: true}}, false},
+		{"its vote is back", []admin.ReplicaStatus{a, b, {Node: "me", Voter: true, Reached: true}}, true},
+		{"another node has the vote", []admin.ReplicaStatus{a, b, {Node: "c", Voter: true, Reached: true}, {Node: "me", Reached: true}}, true},
+		{"another node lacks its vote", []admin.ReplicaStatus{a, b, {Node: "c", Reached: true}}, true},
+	} {
+		m := &placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 16383, Replicas: []string{"a", "b", "c"}}}}
+		m.Settings.Replicas = 3
+		m.Nodes = append(nodesNamed("a", "b", "c", "me"), placement.Node{ID: "old", PeerAddr: "me:7947", State: placement.Removed})
+		ms := &members.Roster{ID: "me", Maps: placement.NewHolder(), Restarted: true}
+		ms.Maps.Publish(m)
+		shards := []admin.ShardStatus{{ID: 1, Leader: "a", Replicas: tc.replicas}}
+		if err := new(catchUp).check(ms, func() []admin.ShardStatus { return shards }); (err == nil) != tc.want {
+			t.Errorf("%s: %v", tc.name, err)
+		}
+	}
+}
+
 // TestCatchUpAsksOnce shows that requests without a password cannot multiply the questions to the leaders.
 func TestCatchUpAsksOnce(t *testing.T) {
 	var c catchUp

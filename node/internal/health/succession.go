@@ -47,8 +47,10 @@ func lostCopy(m *placement.Map, s *admin.ShardStatus, ms *members.Roster) string
 			return fmt.Sprintf("this node's map lacks node %.8s", r.Node)
 		}
 	}
+	// A displaced node may be removed a step before this one gets its vote.
+	lacksVote := slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == ms.ID && !r.Voter })
 	for _, old := range displaced(m, ms) {
-		if longAgo := ms.Restarted && old.State == placement.Removed; longAgo {
+		if longAgo := ms.Restarted && old.State == placement.Removed && !lacksVote; longAgo {
 			continue
 		}
 		_, voters := VotersWithout(s, ms.ID)
