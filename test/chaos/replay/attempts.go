@@ -1,10 +1,6 @@
 package replay
 
-import (
-	"slices"
-
-	"millrace/resp"
-)
+import "millrace/resp"
 
 // A router names each attempt of an XREADGROUP of new entries with the option _ATTEMPT. If it loses the reply, it sends the same
 // words as _XRECALL. That answers the entries of the attempt which the consumer still owns. If there are none, it counts as a read
@@ -92,19 +88,31 @@ func (a *attempts) do(m *Model, call Call, words []string) (resp.Value, error) {
 func (m *Model) recall(words []string, delivered []resp.Value) resp.Value {
 	s := m.streams[words[len(words)-2]]
 	g, name := s.groups[words[2]], words[3]
-	entries := slices.DeleteFunc(slices.Clone(delivered), func(e resp.Value) bool {
+	var entries []resp.Value
+	inDoubt := false // a pending entry has gone, so the outcome stays unknown unless another entry is left
+	for _, e := range delivered {
 		id := parseID(string(e.Elems[0].Str), 0)
 		wasClaimed := len(e.Elems) > 2 && (e.Elems[2].Int != 0 || e.Elems[3].Int != 0)
 		neverPending := flag(words, "NOACK") && !wasClaimed
-		isOwned := g.pel[id] != nil && g.pel[id].owner != nil && g.pel[id].owner.name == name
-		return !s.has(id) || !(neverPending || isOwned)
-	})
+		isOwned := g.pel[id] != nil && g.pel[id].name() == name
+		switch {
+		case !m.isLive(s, id):
+			inDoubt = inDoubt || !neverPending
+		case neverPending || isOwned:
+			entries = append(entries, e)
+		}
+	}
 	if len(entries) > 0 {
 		return resp.Array(resp.Array(resp.BulkString(s.name), resp.Array(entries...)))
 	}
-	wereDeleted := slices.ContainsFunc(delivered, func(e resp.Value) bool { return !s.has(parseID(string(e.Elems[0].Str), 0)) })
-	if !wereDeleted { // otherwise the outcome stays unknown
+	if !inDoubt {
 		m.attend(g, name)
 	}
 	return resp.NullArray()
+}
+
+// isLive reports whether an entry is in s, and has not ended. One that has ended stays in s until a command deletes it.
+func (m *Model) isLive(s *stream, id ID) bool {
+	i, ok := s.find(id)
+	return ok && !s.entries[i].over(m.NowMS)
 }
