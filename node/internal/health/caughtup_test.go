@@ -3,6 +3,7 @@ package health
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -124,26 +125,35 @@ func TestNewNodeWaitsForCopies(t *testing.T) {
 	}
 }
 
-// A directory has come back, and the node that had its address meanwhile is removed. That is a step before the vote returns.
+// A node has restarted at the address of a removed one. If its directory has just come back, that removal is a step before its vote in
+// the meta group returns. But the removal may also be long ago, and then the node must not wait for a copy or for another node.
 func TestReturnedNodeWaitsForItsVote(t *testing.T) {
-	a, b := admin.ReplicaStatus{Node: "a", Voter: true, Reached: true}, admin.ReplicaStatus{Node: "b", Voter: true, Reached: true}
+	const data = 1
 	for _, tc := range []struct {
-		name     string
-		replicas []admin.ReplicaStatus
-		want     bool
+		name              string
+		shard             uint32
+		voters, nonVoters string
+		want              bool
 	}{
-		{"no vote yet", []admin.ReplicaStatus{a, b, {Node: "me", Reached: true}}, false},
-		{"its vote is back", []admin.ReplicaStatus{a, b, {Node: "me", Voter: true, Reached: true}}, true},
-		{"another node has the vote", []admin.ReplicaStatus{a, b, {Node: "c", Voter: true, Reached: true}, {Node: "me", Reached: true}}, true},
-		{"another node lacks its vote", []admin.ReplicaStatus{a, b, {Node: "c", Reached: true}}, true},
+		{"no vote yet", placement.MetaShard, "a b", "me", false},
+		{"its vote is back", placement.MetaShard, "a b me", "", true},
+		{"another node has the vote", placement.MetaShard, "a b c", "me", true},
+		{"another node lacks its vote", placement.MetaShard, "a me", "b", true},
+		{"its vote waits for another new node", placement.MetaShard, "a b c", "d me", true},
+		{"its vote waits for a copy", data, "a b", "me", true},
 	} {
-		m := &placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: 1, Last: 16383, Replicas: []string{"a", "b", "c"}}}}
+		s := admin.ShardStatus{ID: tc.shard, Leader: "a"}
+		voters := strings.Fields(tc.voters)
+		nodes := slices.Concat(voters, strings.Fields(tc.nonVoters))
+		for _, id := range nodes {
+			s.Replicas = append(s.Replicas, admin.ReplicaStatus{Node: id, Voter: slices.Contains(voters, id), Reached: true})
+		}
+		m := &placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: data, Last: 16383, Replicas: []string{"a", "b", "me"}}}}
 		m.Settings.Replicas = 3
-		m.Nodes = append(nodesNamed("a", "b", "c", "me"), placement.Node{ID: "old", PeerAddr: "me:7947", State: placement.Removed})
+		m.Nodes = append(nodesNamed(slices.Sorted(slices.Values(nodes))...), placement.Node{ID: "old", PeerAddr: "me:7947", State: placement.Removed})
 		ms := &members.Roster{ID: "me", Maps: placement.NewHolder(), Restarted: true}
 		ms.Maps.Publish(m)
-		shards := []admin.ShardStatus{{ID: 1, Leader: "a", Replicas: tc.replicas}}
-		if err := new(catchUp).check(ms, func() []admin.ShardStatus { return shards }); (err == nil) != tc.want {
+		if err := new(catchUp).check(ms, func() []admin.ShardStatus { return []admin.ShardStatus{s} }); (err == nil) != tc.want {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}

@@ -47,10 +47,8 @@ func lostCopy(m *placement.Map, s *admin.ShardStatus, ms *members.Roster) string
 			return fmt.Sprintf("this node's map lacks node %.8s", r.Node)
 		}
 	}
-	// A displaced node may be removed a step before this one gets its vote.
-	lacksVote := slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == ms.ID && !r.Voter })
 	for _, old := range displaced(m, ms) {
-		if longAgo := ms.Restarted && old.State == placement.Removed && !lacksVote; longAgo {
+		if longAgo := ms.Restarted && old.State == placement.Removed && !awaitsMetaVote(m, s, ms.ID); longAgo {
 			continue
 		}
 		_, voters := VotersWithout(s, ms.ID)
@@ -62,6 +60,14 @@ func lostCopy(m *placement.Map, s *admin.ShardStatus, ms *members.Roster) string
 		}
 	}
 	return ""
+}
+
+// awaitsMetaVote reports whether s is the meta group, and lacks only the vote of node id. The controller removes a displaced node a
+// step before it gives that vote. Other votes can be hours away, because they wait for a copy, a pause or another node.
+func awaitsMetaVote(m *placement.Map, s *admin.ShardStatus, id string) bool {
+	_, voters := VotersWithout(s, "")
+	lacksVote := slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == id && !r.Voter })
+	return s.ID == placement.MetaShard && lacksVote && voters+1 == m.RequiredVoters(s.ID)
 }
 
 // irreplaceable returns why the node old must not be replaced without a person, or "".
