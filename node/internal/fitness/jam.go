@@ -14,16 +14,25 @@ const (
 	// pausedFrom is the lateness of a look that shows a pause of the process. A pause of 900 ms can end
 	// a leadership, and the process would have slept for an Interval of it anyway.
 	pausedFrom = 900*time.Millisecond - Interval
+	// fullFrom is the jam from which a link is full. A command waits longer than a ping, so clients begin to give up.
+	fullFrom = time.Second
+	// fullLife is the time for which a link stays full. It outlasts the wait for the next ping, and the moments in which no byte arrives.
+	fullLife = 5 * time.Second
 )
 
 // jam is the longest recent wait of a ping on a link that carried other bytes meanwhile. A cut link
 // carries none, and neither does the link to a node that is paused or dead.
 type jam struct {
-	wait time.Duration
-	at   time.Time // when a ping last waited so long, or for longQueue
+	wait   time.Duration
+	at     time.Time // when a ping last waited so long, or for longQueue
+	fullAt time.Time // when one last waited for fullFrom
 }
 
-func (j *jam) add(now time.Time, wait time.Duration) {
+// add takes the wait of the open ping. late is the part of it for which this process may not have run.
+func (j *jam) add(now time.Time, wait, late time.Duration) {
+	if wait-late >= fullFrom {
+		j.fullAt = now
+	}
 	if longest := j.longest(now); wait >= min(longest, longQueue) {
 		j.wait, j.at = max(wait, longest), now
 	}
@@ -35,6 +44,8 @@ func (j *jam) longest(now time.Time) time.Duration {
 	}
 	return j.wait
 }
+
+func (j *jam) isFull(now time.Time) bool { return now.Sub(j.fullAt) < fullLife }
 
 // AtWorst returns r with its jams in place of the queues that are shorter.
 func (r Report) AtWorst() Report {

@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -49,5 +50,27 @@ func TestDeposedByNarrowLink(t *testing.T) {
 				t.Errorf("after a minute, node a is %q", tc.trackers["a"].reason)
 			}
 		})
+	}
+}
+
+func TestFullLink(t *testing.T) {
+	for _, tc := range []struct {
+		name            string
+		jam, late, then time.Duration
+		want            bool
+	}{
+		{name: "a ping waits", jam: 1500 * ms, want: true},
+		{name: "the next ping is under way", jam: 1500 * ms, then: 2500 * ms, want: true},
+		{name: "the link has drained", jam: 1500 * ms, then: fullLife},
+		{name: "a burst", jam: 600 * ms},
+		{name: "a pause", jam: 3 * sec, late: 2600 * ms},
+	} {
+		a, now := NewTracker("a"), time.Unix(1e9, 0)
+		a.Link(now, "b", true)
+		a.Pinged(now, Pings{RoundTrips: map[string]time.Duration{"b": ms}})
+		a.Pinged(now, Pings{Jams: map[string]time.Duration{"b": tc.jam}, Late: tc.late})
+		if full := a.Report(now.Add(tc.then)).Full; slices.Contains(full, "b") != tc.want {
+			t.Errorf("%s: the full links are %q", tc.name, full)
+		}
 	}
 }

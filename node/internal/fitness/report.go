@@ -21,6 +21,8 @@ type Report struct {
 	Queues map[string]time.Duration `json:"queues_ns,omitempty"`
 	// Jams has the longest recent wait of one ping on each link that carried other bytes meanwhile, by node.
 	Jams map[string]time.Duration `json:"jams_ns,omitempty"`
+	// Full has the nodes to which a link is so jammed at present that commands wait for seconds.
+	Full []string `json:"full,omitempty"`
 	// Bottleneck says that the node's links were lately congested while those between other nodes were not.
 	Bottleneck bool `json:"bottleneck,omitempty"`
 	// Outages has the shards for which the commands of its clients wait in vain.

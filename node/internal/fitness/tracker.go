@@ -84,7 +84,7 @@ func (t *Tracker) Pinged(now time.Time, p Pings) {
 	}
 	for node, wait := range p.Jams {
 		if l := t.links[node]; l != nil && !l.queue.floorSince.IsZero() {
-			l.queue.jam.add(now, wait-l.queue.floor())
+			l.queue.jam.add(now, wait-l.queue.floor(), p.Late)
 		}
 	}
 	t.bottleneck.late.add(p.Late)
@@ -138,6 +138,9 @@ func (t *Tracker) Report(now time.Time) Report {
 		}
 		if wait := t.links[node].queue.jam.longest(now); wait > 0 {
 			r.Jams[node] = wait
+		}
+		if t.links[node].queue.jam.isFull(now) {
+			r.Full = append(r.Full, node)
 		}
 		trouble := t.links[node].trouble(now)
 		if trouble == Fit {

@@ -67,6 +67,8 @@ func outageProblems(reports fitness.Reports, to *admin.Problems) {
 		}
 		if len(names) > 0 {
 			to.Add(admin.ClientsFail, admin.OfNode(id), "the clients of node %.8s get no answer from %s", id, someShards(names))
+		} else if full := reports[id].Full; len(full) > 0 { // late answers end an outage, although the clients have given up
+			to.Add(admin.ClientsFail, admin.OfNode(id), "the clients of node %.8s wait behind a full link to node %.8s", id, full[0])
 		}
 	}
 }

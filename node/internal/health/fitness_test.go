@@ -19,6 +19,15 @@ func TestFailingClientsAreNotHealthy(t *testing.T) {
 	}
 }
 
+// The asked node reaches both ends of the link, and the late answers keep the router at each end from noting an outage.
+func TestFullLinkIsNotHealthy(t *testing.T) {
+	var problems admin.Problems
+	outageProblems(fitness.Reports{"a": {}, "b": {Full: []string{"c"}}, "c": {}}, &problems)
+	if problems.Healthy() || len(problems) != 1 || !strings.HasSuffix(problems[0].Text, "node b wait behind a full link to node c") {
+		t.Errorf("%+v", problems)
+	}
+}
+
 // A voter that needs a snapshot takes no records, however few it lacks.
 func TestVoterWithSnapshotCannotStandIn(t *testing.T) {
 	s := ledWith(admin.ReplicaStatus{Node: "b", Voter: true, Reached: true})[0]
