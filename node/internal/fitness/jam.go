@@ -15,7 +15,8 @@ const (
 	// a leadership, and the process would have slept for an Interval of it anyway.
 	pausedFrom = 900*time.Millisecond - Interval
 	// fullFrom is the jam from which a link is full. A command waits longer than a ping, so clients begin to give up.
-	fullFrom = time.Second
+	// It is a little less than two Intervals, so that the second look at a ping counts.
+	fullFrom = 900 * time.Millisecond
 	// fullLife is the time for which a link stays full. It outlasts the wait for the next ping, and the moments in which no byte arrives.
 	fullLife = 5 * time.Second
 )

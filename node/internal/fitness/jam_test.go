@@ -59,7 +59,7 @@ func TestFullLink(t *testing.T) {
 		jam, late, then time.Duration
 		want            bool
 	}{
-		{name: "a ping waits", jam: 1500 * ms, want: true},
+		{name: "a ping waits at the second look", jam: 2*Interval - 20*ms, late: 5 * ms, want: true},
 		{name: "the next ping is under way", jam: 1500 * ms, then: 2500 * ms, want: true},
 		{name: "the link has drained", jam: 1500 * ms, then: fullLife},
 		{name: "a burst", jam: 600 * ms},
