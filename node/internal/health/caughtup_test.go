@@ -125,32 +125,42 @@ func TestNewNodeWaitsForCopies(t *testing.T) {
 	}
 }
 
-// A node has restarted at the address of a removed one. If its directory has just come back, that removal is a step before its vote in
-// the meta group returns. But the removal may also be long ago, and then the node must not wait for a copy or for another node.
+// A node has restarted at the address of a removed one. If its directory has just come back, that removal is a step before its vote
+// returns. But the removal may also be long ago, and then the node must not wait for a copy or for another node.
 func TestReturnedNodeWaitsForItsVote(t *testing.T) {
 	const data = 1
 	for _, tc := range []struct {
 		name              string
 		shard             uint32
 		voters, nonVoters string
+		copied, leaves    bool
 		want              bool
 	}{
-		{"no vote yet", placement.MetaShard, "a b", "me", false},
-		{"its vote is back", placement.MetaShard, "a b me", "", true},
-		{"another node has the vote", placement.MetaShard, "a b c", "me", true},
-		{"another node lacks its vote", placement.MetaShard, "a me", "b", true},
-		{"its vote waits for another new node", placement.MetaShard, "a b c", "d me", true},
-		{"its vote waits for a copy", data, "a b", "me", true},
+		{name: "no vote on the map yet", voters: "a b", nonVoters: "me"},
+		{name: "no vote in a shard yet", shard: data, voters: "a b", nonVoters: "me", copied: true},
+		{name: "its vote is back", voters: "a b me", want: true},
+		{name: "another node has the vote", voters: "a b c", nonVoters: "me", want: true},
+		{name: "another node lacks its vote", voters: "a me", nonVoters: "b", want: true},
+		{name: "its vote waits for another new node", voters: "a b c", nonVoters: "d me", want: true},
+		{name: "its vote waits for a copy", shard: data, voters: "a b", nonVoters: "me", want: true},
+		{name: "it leaves, and gets no vote", voters: "a b", nonVoters: "c me", leaves: true, want: true},
 	} {
 		s := admin.ShardStatus{ID: tc.shard, Leader: "a"}
 		voters := strings.Fields(tc.voters)
 		nodes := slices.Concat(voters, strings.Fields(tc.nonVoters))
 		for _, id := range nodes {
-			s.Replicas = append(s.Replicas, admin.ReplicaStatus{Node: id, Voter: slices.Contains(voters, id), Reached: true})
+			r := admin.ReplicaStatus{Node: id, Voter: slices.Contains(voters, id), Reached: true}
+			if tc.copied {
+				r.Applied = 1
+			}
+			s.Replicas = append(s.Replicas, r)
 		}
 		m := &placement.Map{Version: 1, ClusterID: testID('e'), Shards: []placement.Shard{{ID: data, Last: 16383, Replicas: []string{"a", "b", "me"}}}}
 		m.Settings.Replicas = 3
 		m.Nodes = append(nodesNamed(slices.Sorted(slices.Values(nodes))...), placement.Node{ID: "old", PeerAddr: "me:7947", State: placement.Removed})
+		if tc.leaves {
+			m.Node("me").State = placement.Leaving
+		}
 		ms := &members.Roster{ID: "me", Maps: placement.NewHolder(), Restarted: true}
 		ms.Maps.Publish(m)
 		if err := new(catchUp).check(ms, func() []admin.ShardStatus { return []admin.ShardStatus{s} }); (err == nil) != tc.want {

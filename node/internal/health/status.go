@@ -369,9 +369,13 @@ func copyProblems(s *admin.ShardStatus, wanted int, m *placement.Map, to *admin.
 // complete returns the number of replicas that have their copy. The second of two replicas has it without a vote.
 func complete(s *admin.ShardStatus) (n int) {
 	for _, r := range s.Replicas {
-		if r.Voter || r.Applied > 0 && r.Lag <= admin.HealthyLag {
+		if hasCopy(&r) {
 			n++
 		}
 	}
 	return n
+}
+
+func hasCopy(r *admin.ReplicaStatus) bool {
+	return r.Voter || r.Applied > 0 && r.Lag <= admin.HealthyLag
 }

@@ -48,7 +48,7 @@ func lostCopy(m *placement.Map, s *admin.ShardStatus, ms *members.Roster) string
 		}
 	}
 	for _, old := range displaced(m, ms) {
-		if longAgo := ms.Restarted && old.State == placement.Removed && !awaitsMetaVote(m, s, ms.ID); longAgo {
+		if longAgo := ms.Restarted && old.State == placement.Removed && !isNextVoter(m, s, ms.ID); longAgo {
 			continue
 		}
 		_, voters := VotersWithout(s, ms.ID)
@@ -62,12 +62,14 @@ func lostCopy(m *placement.Map, s *admin.ShardStatus, ms *members.Roster) string
 	return ""
 }
 
-// awaitsMetaVote reports whether s is the meta group, and lacks only the vote of node id. The controller removes a displaced node a
-// step before it gives that vote. Other votes can be hours away, because they wait for a copy, a pause or another node.
-func awaitsMetaVote(m *placement.Map, s *admin.ShardStatus, id string) bool {
+// isNextVoter reports whether s lacks only the vote of node id, and is about to get it. A displaced node may be removed a step before that.
+// Other votes can be hours away, because they wait for a copy, a pause or another node. The copy of the map is small, and never paused.
+func isNextVoter(m *placement.Map, s *admin.ShardStatus, id string) bool {
+	awaitsVote := slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool {
+		return r.Node == id && !r.Voter && (s.ID == placement.MetaShard || hasCopy(&r))
+	})
 	_, voters := VotersWithout(s, "")
-	lacksVote := slices.ContainsFunc(s.Replicas, func(r admin.ReplicaStatus) bool { return r.Node == id && !r.Voter })
-	return s.ID == placement.MetaShard && lacksVote && voters+1 == m.RequiredVoters(s.ID)
+	return awaitsVote && m.Node(id).State == placement.Active && voters+1 == m.RequiredVoters(s.ID)
 }
 
 // irreplaceable returns why the node old must not be replaced without a person, or "".
