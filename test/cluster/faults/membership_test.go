@@ -89,7 +89,12 @@ func TestFounderAtMembersAddress(t *testing.T) {
 	t.Cleanup(spare.Close)
 	founder := spare.Nodes[0]
 	founder.Addr = first.Addr
+	c.Pause(c.Nodes[1]) // if a member reaches the empty node first, that joins and founds nothing
+	c.Pause(c.Nodes[2])
 	spare.Restart(founder)
+	spare.WaitHealthy()
+	c.Resume(c.Nodes[1])
+	c.Resume(c.Nodes[2])
 	awaitProblem(t, spare, founder, admin.ClusterMistaken, "refuses writes", "looks for one of its members")
 	wantRefusal := func() {
 		t.Helper()
