@@ -55,9 +55,20 @@ func fitnessProblems(reports fitness.Reports, nodes []admin.NodeStatus, to *admi
 	}
 }
 
+// explainsOutage reports whether p can be why a shard's leader does not answer in time.
+func explainsOutage(p admin.Problem) bool {
+	switch p.Code {
+	case admin.NotReady.Code, admin.NoLeader.Code, admin.ShardHalted.Code, admin.SyncStuck.Code,
+		admin.NodeUnreachable.Code, admin.ReplicaSilent.Code, admin.LinkBroken.Code, admin.NodeUnfit.Code:
+		return true
+	}
+	return false
+}
+
 // outageProblems keeps a status from being healthy while clients fail, whatever the cause. It adds nothing if a cause is listed.
+// No other problem may hide an outage, because status --ignore can leave that problem out.
 func outageProblems(reports fitness.Reports, to *admin.Problems) {
-	if mutant.StatusBlind || !to.Healthy() {
+	if mutant.StatusBlind || slices.ContainsFunc(*to, explainsOutage) {
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(reports)) {

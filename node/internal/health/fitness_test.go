@@ -11,10 +11,27 @@ import (
 
 func TestFailingClientsAreNotHealthy(t *testing.T) {
 	var problems admin.Problems
-	for range 2 { // the second time, there is a warning already
-		outageProblems(fitness.Reports{"a": {}, "b": {Outages: []uint32{1, 3}}}, &problems)
-		if problems.Healthy() || len(problems) != 1 || !strings.HasSuffix(problems[0].Text, "node b get no answer from shard 1, shard 3") {
-			t.Errorf("%+v", problems)
+	outageProblems(fitness.Reports{"a": {}, "b": {Outages: []uint32{1, 3}}}, &problems)
+	if problems.Healthy() || len(problems) != 1 || !strings.HasSuffix(problems[0].Text, "node b get no answer from shard 1, shard 3") {
+		t.Errorf("%+v", problems)
+	}
+}
+
+func TestOnlyItsCauseHidesAnOutage(t *testing.T) {
+	for _, c := range []struct {
+		listed admin.Kind
+		last   admin.Kind
+	}{
+		{admin.NoLeader, admin.NoLeader},
+		{admin.LinkBroken, admin.LinkBroken},
+		{admin.TierUnreachable, admin.ClientsFail},
+		{admin.MirrorStalled, admin.ClientsFail},
+	} {
+		var problems admin.Problems
+		problems.Add(c.listed, admin.OfCluster, "listed before")
+		outageProblems(fitness.Reports{"a": {Outages: []uint32{1}}}, &problems)
+		if got := problems[len(problems)-1].Code; got != c.last.Code {
+			t.Errorf("beside %s, the last problem is %s, want %s", c.listed.Code, got, c.last.Code)
 		}
 	}
 }
