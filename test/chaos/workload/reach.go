@@ -18,10 +18,12 @@ const (
 	reachPhase = 4 * time.Second
 	// The producer keeps reachBacklog entries waiting. That lasts for two seconds, so a group passes each cut within its phase.
 	reachBacklog = 200
-	// The workers can take all entries of a period at once. With fewer, their own reachHold would count as the group's delay.
+	// The workers can take all entries of a period at once. With fewer, their own holding would count as the group's delay.
 	reachWorkers = 20
 	reachCount   = "5"
-	reachHold    = 200 * time.Millisecond
+	// All workers hold their entries until the next multiple of reachBeat. If each took its own time, they would fall out of step at
+	// a cut. Some entries would then always be on their way, and a full group would never be seen as full.
+	reachBeat = 200 * time.Millisecond
 )
 
 // reachKinds are the groups of Era.Reach. Each delivers about 100 entries a second.
@@ -115,7 +117,7 @@ func (l *reachLoad) work(ctx context.Context, id uint64) {
 		}
 		l.waiting.Add(-int64(len(entries)))
 		l.lower.Delivered(len(entries), l.env.Book.Now())
-		sleep(ctx, reachHold)
+		sleep(ctx, reachBeat-l.env.Book.Now()%reachBeat)
 		l.lower.Acking(len(entries))
 		g.Acking(entries)
 		_, _ = l.ask(ctx, s, xackOf(g.stream, g.name, entries)...) // it fails only at the end
