@@ -31,13 +31,18 @@ type role struct {
 // readRole returns a role whose parts were all true at one moment. Raft leaves the
 // leader's state, and forgets the leader it knew, before it raises its term. So
 // everything read between two equal readings of the term belongs to that term.
+// Only a candidate can keep the leader of the term before: if a TimeoutNow and a
+// heartbeat reach it during its pre-vote.
 func readRole(r raftRole) role {
 	for {
 		term := r.CurrentTerm()
-		leads := r.State() == raft.Leader
+		state := r.State()
 		_, id := r.LeaderWithID()
+		if state == raft.Candidate {
+			id = ""
+		}
 		if r.CurrentTerm() == term {
-			return role{leader: string(id), term: term, leads: leads}
+			return role{leader: string(id), term: term, leads: state == raft.Leader}
 		}
 	}
 }

@@ -48,11 +48,12 @@ func (l *Leaders) Watch(shard uint32) (node string, term uint64, changed <-chan 
 
 // Learn records that node leads the shard in term. An empty node means that term has
 // begun and its leader is unknown. Learn reports whether it changed the hint: the term is
-// newer, or the leader of the present term was unknown. A known leader is never replaced
-// within its term, because a term has only one leader.
+// newer, or node is another leader of the present term. A term has only one leader, but a
+// false hint that stayed would keep this node from the shard for as long as the term lasts.
 func (l *Leaders) Learn(shard uint32, node string, term uint64) bool {
 	return l.update(shard, func(h *leader) (string, uint64, bool) {
-		return node, term, term > h.term || term == h.term && h.node == "" && node != ""
+		namesAnother := node != "" && node != h.node
+		return node, term, term > h.term || term == h.term && namesAnother
 	})
 }
 

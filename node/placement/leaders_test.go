@@ -19,8 +19,9 @@ var leaderSteps = []struct {
 	{"learn", "", 0, false, " 0"},
 	{"learn", "a", 2, true, "a 2"},
 	{"learn", "a", 2, false, "a 2"},
-	{"learn", "", 2, false, "a 2"},  // an unknown leader does not replace a known one
-	{"learn", "b", 2, false, "a 2"}, // a term has one leader
+	{"learn", "", 2, false, "a 2"}, // an unknown leader does not replace a known one
+	{"learn", "b", 2, true, "b 2"}, // the refusal of a corrects a false hint
+	{"learn", "a", 2, true, "a 2"},
 	{"learn", "b", 1, false, "a 2"},
 	{"forget", "", 1, false, "a 2"}, // the failure of an earlier leader does not concern the present one
 	{"forget", "", 2, true, " 2"},
