@@ -31,18 +31,22 @@ type role struct {
 // readRole returns a role whose parts were all true at one moment. Raft leaves the
 // leader's state, and forgets the leader it knew, before it raises its term. So
 // everything read between two equal readings of the term belongs to that term.
-// Only a candidate can keep the leader of the term before: if a TimeoutNow and a
-// heartbeat reach it during its pre-vote.
+//
+// Only a candidate can still name the leader of an earlier term, and refuse votes for its
+// sake: if a TimeoutNow and a heartbeat have reached it during its pre-vote.
 func readRole(r raftRole) role {
+	now, _ := readRoleAndState(r)
+	return now
+}
+
+// readRoleAndState is readRole with the state that Raft had at that moment.
+func readRoleAndState(r raftRole) (role, raft.RaftState) {
 	for {
 		term := r.CurrentTerm()
 		state := r.State()
 		_, id := r.LeaderWithID()
-		if state == raft.Candidate {
-			id = ""
-		}
 		if r.CurrentTerm() == term {
-			return role{leader: string(id), term: term, leads: state == raft.Leader}
+			return role{leader: string(id), term: term, leads: state == raft.Leader}, state
 		}
 	}
 }
@@ -150,11 +154,14 @@ func (l *leadership) refuseEarly(but uint64, refusal error) {
 
 // update acts on the role that r has now.
 func (l *leadership) update(r raftLeader) {
-	now := readRole(r)
-	if now.leads {
+	now, state := readRoleAndState(r)
+	switch {
+	case now.leads:
 		now.leader = l.cfg.NodeID
-	} else if now.leader == l.cfg.NodeID {
+	case now.leader == l.cfg.NodeID:
 		now.leader = "" // Raft still names this node, which led a moment ago
+	case state == raft.Candidate:
+		now.leader = "" // it may have led an earlier term, and would mislead the routers
 	}
 	old := l.known.Swap(&now)
 	if l.term != 0 && (!now.leads || now.term != l.term) {

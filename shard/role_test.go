@@ -2,6 +2,7 @@ package shard
 
 import (
 	"io"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 // A paused node wakes up, and begins a pre-vote before it reads the TimeoutNow and the heartbeat that have waited for it.
 // Raft then names the old leader throughout its own election.
 func TestCandidateNamesNoLeader(t *testing.T) {
+	e := newEarlyShard(t)
 	synctest.Test(t, func(t *testing.T) {
 		must := func(err error) {
 			t.Helper()
@@ -41,8 +43,12 @@ func TestCandidateNamesNoLeader(t *testing.T) {
 		preVote.Respond(&raft.RequestPreVoteResponse{Term: 2, Granted: true}, nil)
 		synctest.Wait()
 
-		if got, want := readRole(r), (role{term: 2}); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
+		if got, want := readRole(r), (role{leader: "old", term: 2}); got != want { // the inbox must see for whom Raft refuses votes
+			t.Fatalf("Raft has the role %+v, want %+v", got, want)
+		}
+		e.lead.update(r)
+		if hint := e.hint(); hint.Leader != "" || !slices.Equal(e.heard, []string{"2"}) {
+			t.Errorf("the hint is %+v, and the node has heard %q; want no leader in term 2", hint, e.heard)
 		}
 	})
 }
