@@ -615,7 +615,8 @@ func (l *fakeLeaders) Get(shard uint32) (string, uint64) {
 func (l *fakeLeaders) Learn(shard uint32, node string, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term > l.known[shard].term {
+	h := l.known[shard]
+	if corrects := term == h.term && node != "" && node != h.node; term > h.term || corrects {
 		l.known[shard] = hint{node, term}
 		close(l.changed)
 		l.changed = make(chan struct{})

@@ -427,11 +427,11 @@ func (j *Job) overtaken() {
 	j.Owner.Complete(call.Result{Err: j.err})
 }
 
-// refresh takes the believed leader if it leads in a later term than the lane's, and reports
-// whether it did.
+// refresh takes the believed leader if it leads in a later term than the lane's, or corrects
+// the lane's own. It reports whether it did.
 func (l *lane) refresh() bool {
 	node, term := l.p.d.Leader(l.shard)
-	if term <= l.term {
+	if isKnown := term == l.term && node == l.node; term < l.term || isKnown {
 		return false
 	}
 	l.node, l.term = node, term

@@ -133,7 +133,8 @@ func (r *resolver) step() (pause time.Duration, more bool) {
 	var late, found []*search
 	d.mu.Lock()
 	r.searches = slices.DeleteFunc(r.searches, func(s *search) bool {
-		moved := !s.busy && (s.term != term || s.node != node)
+		corrected := s.node != node && s.hops <= maxHops // two nodes may name each other within a term
+		moved := !s.busy && (s.term != term || corrected)
 		switch {
 		case d.closed || s.deadline <= now:
 			late = append(late, s)

@@ -123,7 +123,7 @@ func (s *script) Watch(uint32) <-chan struct{} { return nil }
 func (s *script) Learn(shard uint32, node string, term uint64) {
 	s.hintsMu.Lock()
 	defer s.hintsMu.Unlock()
-	if term > s.hints[shard].Term {
+	if h := s.hints[shard]; term > h.Term || term == h.Term && node != "" {
 		s.hints[shard] = call.NotLeader{Leader: node, Term: term}
 	}
 }
