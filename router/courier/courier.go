@@ -131,9 +131,17 @@ func read(name string, slot uint16, payload []byte) step {
 	return step{call.Read, slot, intent.Command(name, slot, 0, payload)}
 }
 
+func staleRead(name string, slot uint16, payload []byte) step {
+	return step{call.ReadStale, slot, intent.Command(name, slot, 0, payload)}
+}
+
 func (s step) call(c fanout.Cluster) (fanout.Call, bool) {
 	shard, ok := c.ShardOf(s.slot)
-	return fanout.Call{Shard: shard, Kind: s.kind, Cmds: [][][]byte{s.argv}, Proto: 3}, ok
+	one := fanout.Call{Shard: shard, Kind: s.kind, Cmds: [][][]byte{s.argv}, Proto: 3}
+	if s.kind == call.ReadStale {
+		one.Kind, one.Stale = call.Read, true
+	}
+	return one, ok
 }
 
 func ask(c fanout.Cluster, s step) (intent.Answer, error) {

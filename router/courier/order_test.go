@@ -1,6 +1,7 @@
 package courier_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,6 +17,7 @@ import (
 	"millrace/internal/format/partition"
 	"millrace/internal/kv"
 	"millrace/internal/protocol/call"
+	"millrace/resp"
 	"millrace/router/courier"
 	"millrace/router/fanout"
 	"millrace/router/fanout/fanouttest"
@@ -76,6 +78,30 @@ func (r rig) countCalls(down int) map[string]int {
 		return run()
 	}
 	return counts
+}
+
+// The stale reads of a sweep may reach different replicas, and one of these may be behind.
+func TestSweepKeepsTheOrderOnAStaleReplica(t *testing.T) {
+	r := newRig(t)
+	first := r.event("b", "a", 1)
+	r.event("b", "a", 2)
+	confirmed := 0
+	r.Intercept = func(c fanout.Call, run func() call.Result) call.Result {
+		argv := c.Cmds[0]
+		loadsFirst := string(argv[0]) == intent.CmdLoad && bytes.Equal(argv[intent.HeadWords-1], first.ID.Append(nil))
+		if c.Stale && loadsFirst {
+			return call.Result{Reply: resp.Encode(intent.Answer{Status: intent.Forgotten}.Value(), 3)}
+		}
+		if c.Kind == call.Read && !c.Stale {
+			confirmed++
+		}
+		return run()
+	}
+	r.must(courier.SweepAll(r, 0))
+	if confirmed != 1 {
+		t.Errorf("%d reads were confirmed, want only that of the missing intent", confirmed)
+	}
+	r.wantNumbers("a", "1 2")
 }
 
 func TestLostConditionStoresNoIntent(t *testing.T) {

@@ -14,6 +14,9 @@ import (
 
 // Sweep drives the intents of a shard that are Unattended or older than a second, a few dozen at a time. A shard
 // that fails holds up only the intents that need it. Sweep returns the first error; the next sweep tries again.
+//
+// It finds and loads the intents with stale reads, because a confirmed read takes as long as a write on a busy cluster. An intent never
+// changes, so an old state only makes this a late courier.
 func Sweep(c fanout.Cluster, shard uint32) error { return sweepShard(c, shard) }
 
 // SweepAll is Sweep for a shard whose time stands still, so that its intents do not grow older. It drives all of them.
@@ -27,7 +30,7 @@ func sweepShard(c fanout.Cluster, shard uint32, words ...[]byte) (first error) {
 	d := newDriver(c, sweepPatience)
 	var after []byte
 	for {
-		list := read(intent.CmdAbandoned, slot, after)
+		list := staleRead(intent.CmdAbandoned, slot, after)
 		list.argv = append(list.argv, words...)
 		a, err := ask(c, list)
 		ids, errIDs := intent.DecodeIDs(a.Payload)
@@ -45,7 +48,7 @@ func sweepShard(c fanout.Cluster, shard uint32, words ...[]byte) (first error) {
 func (d *driver) sweep(ids []intent.ID) (first error) {
 	trips := make([]*trip, len(ids))
 	for i, id := range ids {
-		trips[i] = &trip{id: id}
+		trips[i] = &trip{id: id, loadsStale: true}
 		d.trips[id] = trips[i]
 	}
 	d.drive(trips)

@@ -18,6 +18,8 @@ type trip struct {
 	causeMS   int64 // the latest time of a shard that has run a part
 	leaveOpen bool  // the caller ends the intent
 
+	loadsStale bool // the next load may come from a replica that is behind
+
 	held    *claim // what other couriers of the Board wait for, or nil
 	awaited *claim // of the courier that delivers the intent in place of this one, or nil
 
@@ -80,6 +82,9 @@ func (t *trip) next() (stops []stop) {
 
 func (s stop) step() step {
 	p, in := s.part, s.trip.in
+	if in == nil && s.trip.loadsStale {
+		return staleRead(intent.CmdLoad, s.trip.id.Home, s.trip.id.Append(nil))
+	}
 	if in == nil {
 		return read(intent.CmdLoad, s.trip.id.Home, s.trip.id.Append(nil))
 	}
@@ -130,6 +135,10 @@ func (s stop) take(o outcome) {
 
 // takeLoad begins the trip, or ends it if another courier has ended the intent.
 func (t *trip) takeLoad(a intent.Answer) error {
+	if a.Status == intent.Forgotten && t.loadsStale { // the replica may not have it yet, and its successors must not pass it
+		t.loadsStale = false
+		return nil
+	}
 	if a.Status == intent.Forgotten {
 		t.ended, t.causeMS = true, a.NowMS
 		return nil

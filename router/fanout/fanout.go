@@ -22,6 +22,8 @@ type Call struct {
 	// Multi makes the commands one unit, with an array as its reply. It must be set if there are several.
 	Multi bool
 	Proto uint8 // 2 or 3
+	// Stale lets the cluster answer a Read from any replica, as it is.
+	Stale bool
 }
 
 // Cluster takes calls to shards. One goroutine uses it at a time.

@@ -45,7 +45,7 @@ type chore struct {
 func (cs *Service) Run(ctx context.Context) error {
 	start := time.Now()
 	calls := dispatch.New(dispatch.Config{
-		Backend: cs.Shards.Delivery, Leaders: leadercall.Leaders{Leaders: cs.Shards.Leaders}, Informants: cs.Shards.NodesToAsk,
+		Self: cs.Shards.Members.ID, Backend: cs.Shards.Delivery, Leaders: leadercall.Leaders{Leaders: cs.Shards.Leaders}, Informants: cs.Shards.NodesToAsk,
 		Now: func() int64 { return int64(time.Since(start)) }, RetryTimeout: courierTimeout, OutageTimeout: courierOutageTimeout,
 	})
 	defer calls.Close()
@@ -144,7 +144,7 @@ func (c Cluster) Do(calls []fanout.Call) []call.Result {
 	defer cancel()
 	jobs := make([]*dispatch.Job, len(calls))
 	for i, one := range calls {
-		jobs[i] = &dispatch.Job{Shard: one.Shard, Kind: one.Kind, Cmds: one.Cmds, Multi: one.Multi, Proto: one.Proto}
+		jobs[i] = &dispatch.Job{Shard: one.Shard, Kind: one.Kind, Cmds: one.Cmds, Multi: one.Multi, Proto: one.Proto, Stale: one.Stale}
 	}
 	return c.calls.DoAll(ctx, jobs)
 }
