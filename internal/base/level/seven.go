@@ -113,6 +113,12 @@ const PartitionNamesAreKept = Seven
 // ForwardsFollowEachScale forwards the XADD of a transaction through each partition that has had its key since the commit.
 const ForwardsFollowEachScale = Seven
 
+// PlacesFollowTheCut lets an origin or a parent give the places of MAX-PENDING back as soon as it can spare them.
+const PlacesFollowTheCut = Seven
+
+// LedgersAnswerAtOnce lets a root divide a group's limits in the call that brings a partition's news, and not in a later _DUE.
+const LedgersAnswerAtOnce = Seven
+
 // EmptyStreamsGo brings the option DELETE-EMPTY.
 const EmptyStreamsGo = Seven
 

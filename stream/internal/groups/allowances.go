@@ -74,7 +74,7 @@ func MustAskLedger(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol
 	}
 	all := &g.Retry.Usage.Allowances.Of
 	usedUp := [protocol.LimitKinds]bool{protocol.OfMaxPending: roomForNew(tx, h, g) <= 0, protocol.OfRate: rateLeft(tx, h, g) <= keptTokens(tx, g)}
-	atEase := true
+	atEase := !maySparePlaces(tx, h, g)
 	for k, a := range all {
 		atEase = atEase && !usedUp[k] && !a.Scarce && a.Told.Over == 0
 	}
@@ -90,7 +90,28 @@ func MustAskLedger(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol
 		wantsLess := a.Scarce && needs[k].Wanted < a.Told.Wanted
 		must = must || wantsMore || wantsLess || needs[k].Over != a.Told.Over
 	}
-	return needs, must && err == nil, err
+	spares := SparesPlaces(tx, h, g, needs[protocol.OfMaxPending])
+	if spares && CountFresh(g, h) == 0 { // an _XALLOW may overtake the news, which must then take no places back from a child
+		needs[protocol.OfMaxPending].Wanted = 0
+	}
+	return needs, (must || spares) && err == nil, err
+}
+
+// SparesPlaces reports whether g is to keep only as many places of MAX-PENDING as it wants by need. That is so while the work before a
+// cut runs out. The children will want the other places next. If they had to ask first, the root would lower the allowance step by step,
+// and the workers would idle during all these messages.
+//
+// Each time, the need must have fallen. Otherwise g would refuse its part of a surplus again and again.
+func SparesPlaces(tx *store.Tx, h *store.Head, g *store.Group, need quota.Need) bool {
+	a := g.Retry.Usage.Allowances.Of[protocol.OfMaxPending]
+	return maySparePlaces(tx, h, g) && need.Wanted < min(a.Allowed, a.Told.Wanted)
+}
+
+// maySparePlaces is the part of SparesPlaces that needs no count of the waiting entries.
+func maySparePlaces(tx *store.Tx, h *store.Head, g *store.Group) bool {
+	a := g.Retry.Usage.Allowances.Of[protocol.OfMaxPending]
+	usesLess := UsedOfLimit(tx, g, protocol.OfMaxPending) < min(a.Allowed, a.Told.Wanted)
+	return tx.Level >= level.PlacesFollowTheCut && usesLess && endsAtCut(h)
 }
 
 // UsedOfLimit returns how much g uses of a limit that is on.

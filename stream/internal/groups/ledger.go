@@ -125,8 +125,8 @@ func moveAllowance(d *store.Ledger, k protocol.LimitKind, limit, spent uint64, f
 	}
 }
 
-// tendLedger is the duty of a root's group. It returns the time of its next turn, or zero.
-func tendLedger(tx *store.Tx, root *store.Head, g *store.Group) (units int, nextMS int64, err error) {
+// TendLedger is the duty of a root's group. It returns the time of its next turn, or zero.
+func TendLedger(tx *store.Tx, root *store.Head, g *store.Group) (units int, nextMS int64, err error) {
 	d := &g.Retry.Usage.Ledger
 	if nextMS = keyspace.Earliest(d.Turns[protocol.OfMaxPending].EndMS, d.Turns[protocol.OfRate].EndMS); !d.Stale && (nextMS == 0 || nextMS > tx.NowMS) {
 		return 0, nextMS, nil

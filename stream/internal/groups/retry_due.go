@@ -54,7 +54,7 @@ func TendRetries(tx *store.Tx, h *store.Head, most int) (units int, nextMS int64
 // tendLimits is the part of TendRetries for the MAX-PENDING and the RATE of one group, apart from waking its readers.
 func tendLimits(tx *store.Tx, h *store.Head, g *store.Group) (units int, nextMS int64, err error) {
 	if h.IsRoot() {
-		return tendLedger(tx, h, g)
+		return TendLedger(tx, h, g)
 	}
 	if tx.HasAllowances(h, g) { // tokens may have come back
 		tx.NoteDebtor(h, g)

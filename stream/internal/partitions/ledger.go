@@ -70,6 +70,21 @@ func noteLedger(tx *store.Tx, root *store.Head, g *store.Group) error {
 	return tx.WakeGroups(root, tx.NowMS)
 }
 
+// answerNews divides the ledger of g anew in the call that has brought a partition's news. Workers may wait for the next _XALLOW,
+// and the root's duty would begin it one record later.
+func answerNews(tx *store.Tx, root *store.Head, g *store.Group) error {
+	if hasNoDuties := root.IsDraft() || tx.MirrorOf(root.Name) != nil; hasNoDuties || tx.Level < level.LedgersAnswerAtOnce {
+		return noteLedger(tx, root, g)
+	}
+	g.Retry.Usage.Ledger.Stale = true
+	tx.ChangedGroup(root, g)
+	_, nextMS, err := groups.TendLedger(tx, root, g)
+	if nextMS == 0 || err != nil {
+		return err
+	}
+	return tx.WakeGroups(root, nextMS)
+}
+
 // ledgerCommand describes a step between a root and its partitions. Its words begin with a key, the value number of the root, and a group.
 func ledgerCommand(name string, arity int, summary string, run func(*store.Tx, [][]byte) (resp.Value, error)) keyspace.Command {
 	return keyspace.Command{
@@ -117,7 +132,7 @@ func runXWant(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			a.Of[k].Told.Wanted = min(r.Uvarint(), store.MaxWanted)
 		}
 	}
-	return resp.OK, noteLedger(tx, root, g)
+	return resp.OK, answerNews(tx, root, g)
 }
 
 // _XALLOWED root number group word reply: books the answer to an _XALLOW. The word has the numbers of the ledger and of the account.
@@ -140,8 +155,11 @@ func runXAllowed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			a.Of[k].Told = store.ReadNeed(&r)
 		}
 		takeSpent(tx, g, &r)
+		if places := &a.Of[protocol.OfMaxPending]; r.Bool() { // it keeps only those that it wants
+			places.Allowed = min(places.Allowed, places.Told.Wanted)
+		}
 	}
-	return resp.OK, noteLedger(tx, root, g)
+	return resp.OK, answerNews(tx, root, g)
 }
 
 // _XSETTLED root group: answers 0 while the root is about to change an allowance of the group, and otherwise 1.

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"millrace/internal/base/level"
+	"millrace/internal/base/wire"
 	"millrace/internal/format/intent"
 	"millrace/internal/keyspace"
 	"millrace/internal/kv"
@@ -18,7 +19,8 @@ import (
 // This file is a partition's side of the ledger (groups/ledger.go). The partition asks the root for another allowance if:
 //
 //   - it has used its allowance up, entries wait, and the root does not know that;
-//   - the limit is scarce, and the partition needs less than it has told; or
+//   - the limit is scarce, and the partition needs less than it has told;
+//   - its work ends at a cut, and it can spare places; or
 //   - it is above its allowance by another amount than it has told.
 //
 // A call that reads or changes the group checks these conditions at its end. An XADD does not look at groups, so a partition that has
@@ -68,7 +70,9 @@ func accountOf(h *store.Head) int {
 // allowed as a uvarint and scarce as a byte. It answers one word, with Wanted and Over of each limit as uvarints.
 //
 // If spent tokens move (groups/allowances.go), the word goes on with a byte that asks the partition to hand its own over, and with
-// those that it gets. The tokens that it hands over end the answer, and do not count as Over.
+// those that it gets. The tokens that it hands over follow in the answer, and do not count as Over.
+//
+// If the partition keeps only the places that it wants (groups.SparesPlaces), the answer has these tokens, or none, and then a byte 1.
 var xallow = ledgerCommand("_xallow", 5, "Gives a partition its part of a group's limits.", runXAllow)
 
 func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
@@ -104,12 +108,18 @@ func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 	if handsOver {
 		needs[protocol.OfRate].Over = 0
 	}
+	spares := groups.SparesPlaces(tx, h, g, needs[protocol.OfMaxPending])
 	var answer []byte
 	for k, n := range needs {
 		all.Of[k].Told, answer = n, keyspace.AppendUvarints(answer, n.Wanted, n.Over)
 	}
 	if handsOver {
 		answer = groups.AppendSpent(tx, answer, g, uncovered)
+	} else if spares {
+		answer = store.RateWindow(nil).Append(answer)
+	}
+	if spares {
+		all.Of[protocol.OfMaxPending].Allowed, answer = needs[protocol.OfMaxPending].Wanted, wire.AppendBool(answer, true)
 	}
 	all.Since, all.AskedMS = number, 0
 	tx.ChangedGroup(h, g)
