@@ -386,7 +386,7 @@ func insert(jobs []*Job, j *Job) []*Job {
 
 // drained runs once every call that was sent is answered. The refused jobs return to the head
 // of the queue, in order. But a refused write is ended if a later write was accepted, because
-// it would come after that one. The lane opens at once if nothing is left to send or a newer
+// it would come after that one. The lane opens at once if nothing is left to send or another
 // leader is known. Otherwise it waits for the resolver.
 func (l *lane) drained() {
 	var why error
@@ -431,7 +431,8 @@ func (j *Job) overtaken() {
 // the lane's own. It reports whether it did.
 func (l *lane) refresh() bool {
 	node, term := l.p.d.Leader(l.shard)
-	if isKnown := term == l.term && node == l.node; term < l.term || isKnown {
+	unchanged := term == l.term && node == l.node
+	if term < l.term || unchanged {
 		return false
 	}
 	l.node, l.term = node, term

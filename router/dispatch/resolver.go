@@ -123,8 +123,9 @@ func (r *resolver) run() {
 }
 
 // step ends the searches that can end, and asks an informant if it is time. A search ends with
-// the believed leader if that is another one than refused, or if its backoff is over. step
-// returns the time until the next step, and whether any search is left.
+// the believed leader if that is another one than refused, or if its backoff is over. After
+// maxHops, another leader of the same term waits for the backoff too. step returns the time
+// until the next step, and whether any search is left.
 func (r *resolver) step() (pause time.Duration, more bool) {
 	d := r.d
 	node, term := d.Leader(r.shard)
