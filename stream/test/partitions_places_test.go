@@ -85,3 +85,28 @@ func TestLateNewsOfAParentTakesNoPlacesBack(t *testing.T) {
 		t.Errorf("the child delivers %d entries, want 20", n)
 	}
 }
+
+// The parent has told a greater need before, and is above its new allowance.
+func TestWaitingChildGetsAFreePlaceInThreeMessages(t *testing.T) {
+	c, key, child := crewAtCut(t, 2, "XPART SCALE s 4")
+	c.ack(15)
+	c.put(key, 40)
+	c.wantWork(15)
+	c.ack(1)
+	for range 3 {
+		c.hop()
+	}
+	if n, _ := c.read(child); n != 1 {
+		t.Errorf("the child delivers %d entries, want 1", n)
+	}
+}
+
+func TestParentKeepsPlacesForEntriesWithoutAnOwner(t *testing.T) {
+	c, _, _ := crewAtCut(t, 2, "XPART SCALE s 4")
+	failed := c.held[0].id
+	c.send(1, "XNACK @ g FAIL IDS 1 #")
+	c.ackAll()
+	c.rest()
+	const parent = 1
+	c.expect(parent, "XCLAIM @s g d 0 "+failed, failed)
+}

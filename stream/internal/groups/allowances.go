@@ -57,6 +57,9 @@ func LedgerNeeds(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol.L
 		if k == protocol.OfRate && isDrained && tx.Level >= level.LimitsFollowTheCut {
 			needs[k].Wanted = 0 // no more deliveries are to be expected here, so the children get all tokens in one step
 		}
+		if k == protocol.OfMaxPending && isDrained && tx.Level >= level.PlacesFollowTheCut {
+			needs[k] = quota.Need{}.Next(a.Allowed, used, 0) // an old, greater number would keep places from the children
+		}
 	}
 	return needs, nil
 }
@@ -91,7 +94,9 @@ func MustAskLedger(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol
 		must = must || wantsMore || wantsLess || needs[k].Over != a.Told.Over
 	}
 	spares := SparesPlaces(tx, h, g, needs[protocol.OfMaxPending])
-	if spares && CountFresh(g, h) == 0 { // an _XALLOW may overtake the news, which must then take no places back from a child
+	// Without new entries, the need only falls from here on. An _XALLOW may overtake this news, and the old number would then take
+	// places back from a child. So the news says zero, and the answer to the _XALLOW has the true need.
+	if spares && CountFresh(g, h) == 0 {
 		needs[protocol.OfMaxPending].Wanted = 0
 	}
 	return needs, (must || spares) && err == nil, err
@@ -101,7 +106,8 @@ func MustAskLedger(tx *store.Tx, h *store.Head, g *store.Group) (needs [protocol
 // cut runs out. The children will want the other places next. If they had to ask first, the root would lower the allowance step by step,
 // and the workers would idle during all these messages.
 //
-// Each time, the need must have fallen. Otherwise g would refuse its part of a surplus again and again.
+// Each time, the need must have fallen. Otherwise g would refuse its part of a surplus again and again. It spares nothing while a pending
+// entry has no owner, because a claim or a late heartbeat needs a place for that at once.
 func SparesPlaces(tx *store.Tx, h *store.Head, g *store.Group, need quota.Need) bool {
 	a := g.Retry.Usage.Allowances.Of[protocol.OfMaxPending]
 	return maySparePlaces(tx, h, g) && need.Wanted < min(a.Allowed, a.Told.Wanted)
@@ -111,7 +117,7 @@ func SparesPlaces(tx *store.Tx, h *store.Head, g *store.Group, need quota.Need) 
 func maySparePlaces(tx *store.Tx, h *store.Head, g *store.Group) bool {
 	a := g.Retry.Usage.Allowances.Of[protocol.OfMaxPending]
 	usesLess := UsedOfLimit(tx, g, protocol.OfMaxPending) < min(a.Allowed, a.Told.Wanted)
-	return tx.Level >= level.PlacesFollowTheCut && usesLess && endsAtCut(h)
+	return tx.Level >= level.PlacesFollowTheCut && usesLess && g.Retry.Usage.Ownerless == 0 && endsAtCut(h)
 }
 
 // UsedOfLimit returns how much g uses of a limit that is on.

@@ -32,7 +32,8 @@ import (
 //     allowance only out of what is not booked. So the limit holds, whatever is late. Under a RATE with a short period,
 //     a partition hands its excess over instead; see allowances.go.
 //   - Only _XALLOW changes an allowance, and only its answer lowers what is booked. An account has at most one under way, so they
-//     need no order, and a shard without a leader holds up only its own accounts.
+//     need no order, and a shard without a leader holds up only its own accounts. A partition may keep less than it is
+//     given, and then says so in its answer.
 //   - No allowance rises while an account has never answered. So a ledger can begin in any state: after an upgrade, a CONVERT, a
 //     SCALE, an import, or a change of the limits.
 //   - No step waits for time to pass, because a shard's clock may stand still. Only turns do.
@@ -125,7 +126,7 @@ func moveAllowance(d *store.Ledger, k protocol.LimitKind, limit, spent uint64, f
 	}
 }
 
-// TendLedger is the duty of a root's group. It returns the time of its next turn, or zero.
+// TendLedger divides the limits of a root's group, as its duty or after news. It returns the time of its next turn, or zero.
 func TendLedger(tx *store.Tx, root *store.Head, g *store.Group) (units int, nextMS int64, err error) {
 	d := &g.Retry.Usage.Ledger
 	if nextMS = keyspace.Earliest(d.Turns[protocol.OfMaxPending].EndMS, d.Turns[protocol.OfRate].EndMS); !d.Stale && (nextMS == 0 || nextMS > tx.NowMS) {

@@ -70,10 +70,15 @@ func noteLedger(tx *store.Tx, root *store.Head, g *store.Group) error {
 	return tx.WakeGroups(root, tx.NowMS)
 }
 
+// maxPartitionsAtOnce bounds the streams for which answerNews divides. With more partitions, news comes in bursts, and one division by the
+// duty serves them all.
+const maxPartitionsAtOnce = 32
+
 // answerNews divides the ledger of g anew in the call that has brought a partition's news. Workers may wait for the next _XALLOW,
 // and the root's duty would begin it one record later.
 func answerNews(tx *store.Tx, root *store.Head, g *store.Group) error {
-	if hasNoDuties := root.IsDraft() || tx.MirrorOf(root.Name) != nil; hasNoDuties || tx.Level < level.LedgersAnswerAtOnce {
+	hasNoDuties := root.IsDraft() || tx.MirrorOf(root.Name) != nil
+	if hasNoDuties || root.Part.Count > maxPartitionsAtOnce || tx.Level < level.LedgersAnswerAtOnce {
 		return noteLedger(tx, root, g)
 	}
 	g.Retry.Usage.Ledger.Stale = true
@@ -155,7 +160,7 @@ func runXAllowed(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 			a.Of[k].Told = store.ReadNeed(&r)
 		}
 		takeSpent(tx, g, &r)
-		if places := &a.Of[protocol.OfMaxPending]; r.Bool() { // it keeps only those that it wants
+		if places := &a.Of[protocol.OfMaxPending]; len(r.Rest) > 0 && r.Bool() { // it keeps only those that it wants
 			places.Allowed = min(places.Allowed, places.Told.Wanted)
 		}
 	}

@@ -119,7 +119,8 @@ func runXAllow(tx *store.Tx, argv [][]byte) (resp.Value, error) {
 		answer = store.RateWindow(nil).Append(answer)
 	}
 	if spares {
-		all.Of[protocol.OfMaxPending].Allowed, answer = needs[protocol.OfMaxPending].Wanted, wire.AppendBool(answer, true)
+		all.Of[protocol.OfMaxPending].Allowed = needs[protocol.OfMaxPending].Wanted
+		answer = wire.AppendBool(answer, true)
 	}
 	all.Since, all.AskedMS = number, 0
 	tx.ChangedGroup(h, g)
