@@ -140,6 +140,10 @@ func onlyCopyCutOff(w *World, rng *rand.Rand) (inject, error) {
 		return nil, err
 	}
 	cutOff, err := lasting(func(w *World, rng *rand.Rand) (*injury, error) {
+		// The replicas may have begun to spread meanwhile. A shard that moves has two voters, and no majority if the cut parts them.
+		if err := w.awaitReplicas(1); err != nil {
+			return nil, err
+		}
 		led, leads := w.led(), make([]int, w.nodes())
 		for _, l := range led {
 			if l.leader >= 0 {

@@ -49,6 +49,11 @@ func (w *World) setReplicas(replicas int, wait bool) error {
 	if err := w.operate(-1, "MILLRACE", "CLUSTER", "SET", "replicas", fmt.Sprint(replicas), "FEWER"); err != nil || !wait {
 		return err
 	}
+	return w.awaitReplicas(replicas)
+}
+
+// awaitReplicas returns when each shard has a number of replicas, and none of them moves.
+func (w *World) awaitReplicas(replicas int) error {
 	return w.await(-1, movedWithin, fmt.Sprintf("all shards have %d replicas", replicas), func(st admin.Status, _ members) bool {
 		return !slices.ContainsFunc(st.Shards[1:], func(s admin.ShardStatus) bool { return s.Unsettled != "" || len(s.Replicas) != replicas })
 	})
