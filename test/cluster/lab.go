@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +15,12 @@ import (
 
 // inLab says that the tests run in namespaces of their own.
 var inLab bool
+
+// memoryEnv names a directory at which the lab mounts labMemoryBytes of memory for the directories of its tests.
+const (
+	memoryEnv      = "TEST_LAB_MEMORY"
+	labMemoryBytes = 2 << 30
+)
 
 // Password is what the clients of tests send. Nodes on loopback need none, and those in a lab do.
 var Password string
@@ -29,6 +36,12 @@ func enterLab() {
 		os.Exit(code)
 	}
 	Password = "the password of all nodes in the lab"
+	if dir := os.Getenv(memoryEnv); dir != "" {
+		if err := errors.Join(netlab.MountMemory(dir, labMemoryBytes), os.Setenv("GOTMPDIR", dir)); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
 }
 
 // Lab is a network whose links can be cut. Each node has a host of its own. The test is on host 0, and reaches all nodes.
@@ -89,6 +102,8 @@ func OpenLab(t *testing.T, nodes int) *Lab {
 }
 
 // RunInLab reports whether the test is in a lab. Otherwise it runs the test there, in a process of its own.
+// Its nodes keep their directories in memory, so that the links are their only fault. On the disk that all tests share, a sync
+// can take a second, and that ends the terms of leaders.
 func RunInLab(t *testing.T) (inside bool) {
 	if inLab {
 		return true
@@ -100,7 +115,7 @@ func RunInLab(t *testing.T) (inside bool) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-lab")
-	cmd.Env = append(os.Environ(), serverEnv+"="+bin)
+	cmd.Env = append(os.Environ(), serverEnv+"="+bin, memoryEnv+"="+t.TempDir())
 	switch out, err := cmd.CombinedOutput(); {
 	case err != nil && strings.Contains(string(out), netlab.ErrUnavailable.Error()):
 		t.Skipf("%s", out)
