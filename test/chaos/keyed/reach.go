@@ -39,6 +39,18 @@ func (r *Reach) Delivered(n int, at time.Duration) {
 	if r.limits.Rate > 0 {
 		used, limit = len(r.recent), r.limits.Rate
 	}
+	r.use(used, limit, at)
+}
+
+// Pending records that an XPENDING has counted n entries at a time. These take places of MAX-PENDING while they and their XACKs are
+// on the way too, which Delivered and Acking cannot show.
+func (r *Reach) Pending(n int, at time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.use(n, r.limits.MaxPending, at)
+}
+
+func (r *Reach) use(used, limit int, at time.Duration) {
 	if 10*used >= 9*limit {
 		r.tally.Add(SawReached, 1)
 		r.endGap(at)

@@ -35,3 +35,19 @@ func TestReach(t *testing.T) {
 		}
 	}
 }
+
+func TestReachCountsEntriesOnTheirWay(t *testing.T) {
+	for pending, broken := range map[int]bool{18: false, 17: true} {
+		p := check.NewProblems()
+		r := NewReach("g", Limits{MaxPending: 20}, p, &Tally{}, 0)
+		for at := time.Duration(0); at < 5*time.Second; at += time.Second {
+			r.Delivered(10, at)
+			r.Pending(pending, at)
+			r.Acking(10)
+		}
+		r.End(5 * time.Second)
+		if all, n := p.All(); n > 0 != broken {
+			t.Errorf("%d entries are pending: violations %v", pending, all)
+		}
+	}
+}

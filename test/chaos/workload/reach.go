@@ -24,6 +24,9 @@ const (
 	// All workers hold their entries until the next multiple of reachBeat. If each took its own time, they would fall out of step at
 	// a cut. Some entries would then always be on their way, and a full group would never be seen as full.
 	reachBeat = 200 * time.Millisecond
+	// On busy processors, an XACK and the next read take longer than a beat, and the workers fall out of step all the same. So
+	// the pending entries are also counted, with this pause.
+	reachCountPause = 50 * time.Millisecond
 )
 
 // reachKinds are the groups of Era.Reach. Each delivers about 100 entries a second.
@@ -83,6 +86,9 @@ func (l *reachLoad) run(id uint64, limits keyed.Limits, options []string) error 
 			l.topUp(working, s)
 		}
 	})
+	if limits.MaxPending > 0 {
+		clients.Go(func() { l.countPending(working, id+1+reachWorkers) })
+	}
 	for i := range uint64(reachWorkers) {
 		clients.Go(func() { l.work(working, id+1+i) })
 	}
@@ -100,6 +106,17 @@ func (l *reachLoad) topUp(ctx context.Context, s *session) {
 	burst := slices.Repeat(l.keys, max(reachBacklog-int(l.waiting.Load()), 0)/len(l.keys))
 	if c := s.get(ctx); c != nil && len(burst) > 0 && l.stream.add(s, c, burst) {
 		l.waiting.Add(int64(len(burst)))
+	}
+}
+
+// countPending asks for the number of pending entries until ctx ends.
+func (l *reachLoad) countPending(ctx context.Context, id uint64) {
+	s := l.env.session(id, int(id))
+	defer s.drop()
+	for ; ctx.Err() == nil; sleep(ctx, reachCountPause) {
+		if r, ok := s.try(ctx, "XPENDING", l.group.stream, l.group.name); ok {
+			l.lower.Pending(int(r.at(0).int()), l.env.Book.Now())
+		}
 	}
 }
 
