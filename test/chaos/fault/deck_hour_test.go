@@ -90,7 +90,7 @@ var yields = map[string]yield{
 	"lasting slow disk":      {took: 195 * tenth},
 	"broken link":            {took: 195 * tenth},
 	"only copy cut off":      {took: 300 * tenth},
-	"flapping link":          {took: 335 * tenth},
+	"flapping link":          {took: 495 * tenth},
 	"flapping node":          {took: 335 * tenth},
 	"stranger":               {took: 200 * tenth},
 	"running copy":           {took: 200 * tenth, pauses: 1},

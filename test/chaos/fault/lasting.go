@@ -173,6 +173,16 @@ const (
 	flapMax = 2500 * time.Millisecond
 )
 
+// breakMemory is the time for which a node counts a break against its link; see package fitness.
+const breakMemory = 20 * time.Second
+
+// flappingLink begins when the nodes have forgotten the breaks of earlier faults. Otherwise the other end may seem to have more bad
+// links than the leader, which then hands over only when these are forgotten, perhaps while L7 is measured.
+func flappingLink(w *World, rng *rand.Rand) (inject, error) {
+	time.Sleep(breakMemory - baselineFor)
+	return lasting(flapping(false))(w, rng)
+}
+
 // flapping returns a fault that cuts and heals a link of a leader again and again. With all, it does so to the links
 // to all other nodes.
 func flapping(all bool) inject {
