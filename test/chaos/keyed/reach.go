@@ -22,6 +22,8 @@ type Reach struct {
 	reached time.Duration   // the last time at which the group has reached its limit, or the beginning
 	recent  []time.Duration // the times of the deliveries of the last period
 	held    int
+
+	delivered time.Duration // the time of the last delivery
 }
 
 // NewReach returns the checker of a group whose workers begin at a time. The group has either RATE or MAX-PENDING.
@@ -33,7 +35,7 @@ func NewReach(name string, l Limits, p *check.Problems, tally *Tally, at time.Du
 func (r *Reach) Delivered(n int, at time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.held += n
+	r.held, r.delivered = r.held+n, at
 	r.recent = slices.DeleteFunc(append(r.recent, slices.Repeat([]time.Duration{at}, n)...), func(t time.Duration) bool { return at-t >= r.limits.Period })
 	used, limit := r.held, r.limits.MaxPending
 	if r.limits.Rate > 0 {
@@ -43,11 +45,13 @@ func (r *Reach) Delivered(n int, at time.Duration) {
 }
 
 // Pending records that an XPENDING has counted n entries at a time. These take places of MAX-PENDING while they and their XACKs are
-// on the way too, which Delivered and Acking cannot show.
+// on the way too, which Delivered and Acking cannot show. It counts once after each delivery, because a group that is stuck is full too.
 func (r *Reach) Pending(n int, at time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.use(n, r.limits.MaxPending, at)
+	if r.delivered > r.reached {
+		r.use(n, r.limits.MaxPending, at)
+	}
 }
 
 func (r *Reach) use(used, limit int, at time.Duration) {

@@ -37,17 +37,28 @@ func TestReach(t *testing.T) {
 }
 
 func TestReachCountsEntriesOnTheirWay(t *testing.T) {
-	for pending, broken := range map[int]bool{18: false, 17: true} {
+	for _, tc := range []struct {
+		name          string
+		pending       int
+		deliversUntil time.Duration
+		broken        bool
+	}{
+		{"nearly all places", 18, 5 * time.Second, false},
+		{"too few places", 17, 5 * time.Second, true},
+		{"full and stuck", 20, 2 * time.Second, true},
+	} {
 		p := check.NewProblems()
 		r := NewReach("g", Limits{MaxPending: 20}, p, &Tally{}, 0)
-		for at := time.Duration(0); at < 5*time.Second; at += time.Second {
-			r.Delivered(10, at)
-			r.Pending(pending, at)
-			r.Acking(10)
+		for at := time.Second; at < 5*time.Second; at += time.Second {
+			if at <= tc.deliversUntil {
+				r.Delivered(10, at)
+				r.Acking(10)
+			}
+			r.Pending(tc.pending, at)
 		}
 		r.End(5 * time.Second)
-		if all, n := p.All(); n > 0 != broken {
-			t.Errorf("%d entries are pending: violations %v", pending, all)
+		if all, n := p.All(); n > 0 != tc.broken {
+			t.Errorf("%s: violations %v", tc.name, all)
 		}
 	}
 }
