@@ -59,6 +59,7 @@ func (l *Lab) Start(o Options) *Cluster {
 	}
 	o.HTTPToken = Password
 	o.Args = append(o.Args, "--cluster-secret-file", file, "--http-token-file", file, "--requirepass-file", file, "--mirror-password-file", file)
+	o.Args = append(o.Args, "--ballast=0") // it would take memory; see RunInLab
 	places := o.Hosts
 	o.Hosts = func(i int) Host {
 		var h Host
