@@ -70,8 +70,12 @@ const (
 	maxBlockMS = math.MaxInt64 / 2_000_000
 )
 
-// graced adds blockGrace to the end of a BLOCK time.
-func graced(end int64) int64 { return extended(end, blockGrace) }
+// graceBegins returns the end of a BLOCK time, or when q last waited behind other work if that is later. So a read that has outwaited
+// a script on one shard still has time for its next calls. Without that, they would be abandoned as soon as they were sent, and end in doubt.
+func (q *request) graceBegins(end int64) int64 { return max(end, q.c.pipe.heldUpAt.Load()) }
+
+// graced returns the deadline for the calls of q, whose BLOCK time lasts until end.
+func (q *request) graced(end int64) int64 { return extended(q.graceBegins(end), blockGrace) }
 
 // extended adds d to a time, up to forever.
 func extended(end int64, d time.Duration) int64 { return min(end, forever-int64(d)) + int64(d) }

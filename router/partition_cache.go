@@ -120,7 +120,7 @@ const (
 // request's BLOCK time, or forever. It runs in the writer.
 func (q *request) relearn(name []byte, end int64) (*partition.Layout, error) {
 	r := q.c.r
-	until := min(r.now()+int64(r.lim.Patience), graced(end))
+	until := r.now() + int64(r.lim.Patience)
 	for try := 1; ; try++ {
 		l, err := askLayout(requestCluster{q, end}, name)
 		switch {
@@ -129,7 +129,7 @@ func (q *request) relearn(name []byte, end int64) (*partition.Layout, error) {
 			return l, nil
 		case redirectIn(err) == nil:
 			return nil, errorOf(call.Read, err)
-		case r.now() >= until:
+		case r.now() >= min(until, q.graced(end)):
 			return nil, errChanging
 		case !q.c.pipe.sleep(changePause(try), nil):
 			return nil, errGone

@@ -24,6 +24,7 @@ type pipeline struct {
 	sock *socket.Socket
 
 	lastSeen atomic.Int64  // now() of the last command or reply
+	heldUpAt atomic.Int64  // the latest HeldUpAt of a serial request's job; rises under mu
 	stage    atomic.Uint32 // a stop.Stage; rises under mu
 	midBatch atomic.Bool   // a command is being dispatched, or further input has been read; set under mu
 	habits   habits

@@ -150,7 +150,7 @@ func (q *request) do(end int64, calls ...fanout.Call) (round, error) {
 		}
 		return r, err
 	}
-	if !q.c.pipe.await(r, dispatch.Limits{Deadline: graced(end), Grace: progressGrace, RecallUntil: q.c.r.recallUntil(end)}) {
+	if !q.c.pipe.await(r, dispatch.Limits{Deadline: q.graced(end), Grace: progressGrace, RecallUntil: q.recallUntil(end)}) {
 		return nil, errGone
 	}
 	return r, r.err()

@@ -216,7 +216,7 @@ func (m *mixedRead) sendAhead(admit func() bool) {
 	if try == nil {
 		return
 	}
-	j, limits := &try[0], dispatch.Limits{Deadline: m.r.now() + int64(timeout), RecallUntil: m.r.recallUntil(m.blockEnd())}
+	j, limits := &try[0], dispatch.Limits{Deadline: m.r.now() + int64(timeout), RecallUntil: m.q.recallUntil(m.blockEnd())}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if same, known := p.acksOn(j.Shard, m.r.wasSplit); known && same {
@@ -280,7 +280,7 @@ func (p *pipeline) acksOn(shard uint32, wasSplit func(uint32) bool) (same, known
 // take runs a read from partitions of one shard. It returns neither a reply nor an error if the delivery goes on.
 func (d *delivery) take(try round, timeout time.Duration) ([]byte, error) {
 	p, j := d.q.c.pipe, &try[0]
-	limits := dispatch.Limits{Deadline: min(d.r.now()+int64(timeout), graced(d.end)), RecallUntil: d.r.recallUntil(d.end)}
+	limits := dispatch.Limits{Deadline: min(d.r.now()+int64(timeout), d.q.graced(d.end)), RecallUntil: d.q.recallUntil(d.end)}
 	if timeout == readyTimeout { // the shard has entries, so its queue is worth the wait
 		limits.Grace = progressGrace
 	}
@@ -319,7 +319,7 @@ func (d *delivery) spliced(reply []byte) ([]byte, error) {
 
 // lastMoment returns how long a call that begins now may be waited for.
 func (d *delivery) lastMoment() int64 {
-	return min(d.r.now()+int64(d.r.lim.Patience+d.r.lim.Answer), graced(d.end))
+	return min(d.r.now()+int64(d.r.lim.Patience+d.r.lim.Answer), d.q.graced(d.end))
 }
 
 // heard notes whether the shard of a job that has ended has a leader. It reports whether the job has a reply, which may be an error.

@@ -76,14 +76,14 @@ func (x *xread) mixed() *mixedRead {
 
 // read reads once from all streams. If a layout or the map of shards has changed, it begins again.
 func (m *mixedRead) read() ([]byte, error) {
-	until := min(m.r.now()+int64(m.r.lim.Patience), graced(m.end))
+	until := m.r.now() + int64(m.r.lim.Patience)
 	for tries := 0; ; tries++ {
 		reply, err := m.readIsolated()
 		redirect := redirectIn(err)
 		switch {
 		case redirect == nil && !errors.Is(err, call.ErrMoved):
 			return reply, err
-		case m.r.now() >= until:
+		case m.r.now() >= min(until, m.q.graced(m.end)):
 			return nil, call.ErrTimeout
 		case tries > 0 && !m.q.c.pipe.sleep(dispatch.Backoff(tries), nil):
 			return nil, errGone

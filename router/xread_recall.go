@@ -27,8 +27,9 @@ import (
 const recallGrace = 1750 * time.Millisecond
 
 // recallUntil returns dispatch.Limits.RecallUntil for a call that does not block, of a request whose BLOCK time lasts until end.
-func (r *Router) recallUntil(end int64) int64 {
-	return min(r.now()+int64(r.lim.Patience), extended(end, recallGrace))
+func (q *request) recallUntil(end int64) int64 {
+	r := q.c.r
+	return min(r.now()+int64(r.lim.Patience), extended(q.graceBegins(end), recallGrace))
 }
 
 // trackedRead is one attempt of an XREADGROUP. It implements dispatch.Tracked.

@@ -62,11 +62,12 @@ type lane struct {
 	flagged  bool         // in p.flagged
 
 	// A solo lane has a single job; see Pipeline.Start.
-	solo     bool
-	doubt    bool       // an attempt has ended in doubt
-	recalled bool       // a recall has found that an attempt was not done
-	canceled bool       // see Pipeline.Cancel
-	withdraw *call.Call // the call that pump has to cancel
+	solo      bool
+	startedAt int64
+	doubt     bool       // an attempt has ended in doubt
+	recalled  bool       // a recall has found that an attempt was not done
+	canceled  bool       // see Pipeline.Cancel
+	withdraw  *call.Call // the call that pump has to cancel
 
 	carrier, follower *lane // see ahead.go
 

@@ -104,8 +104,9 @@ func (p *Pipeline) Start(j *Job, limits Limits) {
 }
 
 func (p *Pipeline) newSoloLane(j *Job, limits Limits) *lane {
-	p.admit(j, p.d.cfg.Now())
-	l := &lane{p: p, shard: j.Shard, solo: true, answerAt: never, limits: limits}
+	now := p.d.cfg.Now()
+	p.admit(j, now)
+	l := &lane{p: p, shard: j.Shard, solo: true, startedAt: now, answerAt: never, limits: limits}
 	l.push(j)
 	return l
 }

@@ -152,3 +152,15 @@ func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	}
 	return deadline
 }
+
+// HeldUpAt returns when a probe last found the leader working since j was given to [Pipeline.Start], or a time long before all others.
+func (j *Job) HeldUpAt() int64 {
+	l := j.lane
+	if l == nil || l.monitor == nil {
+		return never
+	}
+	if at := l.monitor.work.last(math.MaxUint64); at >= l.startedAt {
+		return at
+	}
+	return never
+}
