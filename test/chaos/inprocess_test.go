@@ -100,7 +100,7 @@ func awaitHealthy(t *testing.T, servers []*server) {
 type calm struct{ problems *check.Problems }
 
 func (calm) Calm(int, time.Duration, time.Duration) bool { return false }
-func (calm) DiskWait(time.Duration) time.Duration        { return 0 }
+func (calm) WorkWait(time.Duration) time.Duration        { return 0 }
 func (calm) Clocks() bool                                { return true }
 
 // nodes is a cluster of three nodes in the test's process, with its clients' environment.

@@ -19,6 +19,7 @@ type Disturbed struct {
 	clocks int                   // number of clocks that are wrong now
 	ahead  time.Duration         // until then, idle times by a shard's clock may be wrong
 	slow   time.Duration         // until then, a disk is very slow
+	replay time.Duration         // until then, a new leader may be applying its log
 }
 
 // NewDisturbed returns an empty record. now is the run's clock.
@@ -59,12 +60,28 @@ func (d *Disturbed) slowDiskUntil(at time.Duration) {
 	d.slow = at
 }
 
-// DiskWait returns how much longer a blocked read that began at a time may take, because it waits for its turn at a slow disk.
-// That is two records, each of which finds a sync under way and then needs its own.
-func (d *Disturbed) DiskWait(from time.Duration) time.Duration {
+// After a majority of the nodes has restarted, a new leader first applies the records that its state has lost.
+const (
+	replayWait   = 1500 * time.Millisecond // by which that may delay a blocked read
+	replayWithin = 10 * time.Second        // after the restart; another fault may delay the election
+)
+
+// restartedMajority records that a majority of the nodes has just started.
+func (d *Disturbed) restartedMajority() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if from < d.slow {
+	d.replay = d.now() + replayWithin
+}
+
+// WorkWait returns how much longer a blocked read that began at a time may take, because it waits behind other work of a shard.
+// At a slow disk that is two records, each of which finds a sync under way and then needs its own.
+func (d *Disturbed) WorkWait(from time.Duration) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case from < d.replay:
+		return replayWait
+	case from < d.slow:
 		return 4 * slowSync
 	}
 	return 0

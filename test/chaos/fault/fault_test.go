@@ -126,8 +126,11 @@ func TestDisturbed(t *testing.T) {
 	if d.Calm(1, at, at) || !d.Calm(1, at+grace+1, at+grace+2) {
 		t.Error("calm at the end of the second fault, or disturbed after its grace")
 	}
-	if d.slowDiskUntil(at); d.DiskWait(at-1) == 0 || d.DiskWait(at) != 0 {
+	if d.slowDiskUntil(at); d.WorkWait(at-1) == 0 || d.WorkWait(at) != 0 {
 		t.Error("a read may not wait for a slow disk, or still may after its time")
+	}
+	if d.restartedMajority(); d.WorkWait(at) != replayWait || d.WorkWait(at+replayWithin) != 0 {
+		t.Error("a read may not wait for a new leader's log, or still may after its time")
 	}
 	d.beginClock()
 	if d.Clocks() {

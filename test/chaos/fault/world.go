@@ -234,6 +234,9 @@ func (w *World) revive(nodes []int) error {
 	}
 	w.mu.Unlock()
 	w.Disturbed.end(nodes...)
+	if len(nodes) > w.nodes()/2 {
+		w.Disturbed.restartedMajority()
+	}
 	for _, err := range errs {
 		if err != nil {
 			return err

@@ -37,8 +37,8 @@ type Faults interface {
 	// Calm reports whether a node ran and clients could reach it all the time from then
 	// until now.
 	Calm(node int, from, to time.Duration) bool
-	// DiskWait returns how much longer a blocked read that began at a time may wait behind a slow disk.
-	DiskWait(from time.Duration) time.Duration
+	// WorkWait returns how much longer a blocked read that began at a time may wait behind other work of a shard.
+	WorkWait(from time.Duration) time.Duration
 	// Clocks reports whether the nodes' clocks are right, so that idle times can be
 	// compared with the run's clock.
 	Clocks() bool
