@@ -70,8 +70,8 @@ const (
 	maxBlockMS = math.MaxInt64 / 2_000_000
 )
 
-// graceBegins returns the end of a BLOCK time, or when q last waited behind other work if that is later. So a read that has outwaited
-// a script on one shard still has time for its next calls. Without that, they would be abandoned as soon as they were sent, and end in doubt.
+// graceBegins returns the end of a BLOCK time, or the last time that a leader was seen working while it had a call of the connection, if that is later.
+// So a read that has outwaited a script on one shard still has time for its next calls, which would otherwise be abandoned at once and end in doubt.
 func (q *request) graceBegins(end int64) int64 { return max(end, q.c.pipe.heldUpAt.Load()) }
 
 // graced returns the deadline for the calls of q, whose BLOCK time lasts until end.

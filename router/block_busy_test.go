@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/internal/base/tick"
 	"millrace/internal/protocol/call"
 )
 
@@ -125,5 +126,46 @@ func TestBlockOverShardsBehindFullQueue(t *testing.T) {
 			return fault{}
 		})
 		g.wantEntry(c, "XREADGROUP GROUP g c MAXCOUNT 5 BLOCK 400 STREAMS busy idle > >")
+	})
+}
+
+// A probe can be lost, so the work may end long after it was last seen.
+func TestBlockOverShardsBehindUnseenWork(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		g := newWorkRig(t)
+		c := g.prepare()
+		time.Sleep(tick.Until(time.Second)) // probes come at each half second
+		g.work(3100 * time.Millisecond)
+		time.AfterFunc(2100*time.Millisecond, func() { g.working.Store(false) })
+		g.wantEntry(c, "XREAD BLOCK 400 STREAMS busy idle $ 0")
+	})
+}
+
+// A read that asks one shard after another ends before its time does, because a call in doubt would lose the entries of those before.
+func TestBlockInTurnsKeepsItsEntries(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		const streams = 8
+		g := newRig(t, 2, nil)
+		c := g.dial()
+		var keys []string
+		for i := range streams {
+			key := g.cl.key(i%2, i/2)
+			c.want("XGROUP CREATE "+key+" g 0 MKSTREAM", "+OK")
+			c.want("XADD "+key+" 1 job ready", `"1-0"`)
+			keys = append(keys, key)
+		}
+		g.cl.setFault(func(_ string, c *call.Call) fault {
+			if c.Kind == call.Write {
+				time.Sleep(300 * time.Millisecond)
+			}
+			return fault{}
+		})
+		read := "XREADGROUP GROUP g c MAXCOUNT 100 BLOCK 100 STREAMS " + strings.Join(keys, " ") + strings.Repeat(" >", streams)
+		got := c.do(read)
+		g.cl.setFault(nil)
+		got += c.do(read)
+		if strings.Count(got, `"ready"`) != streams {
+			t.Errorf("two reads lack entries: %s", got)
+		}
 	})
 }

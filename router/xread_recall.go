@@ -23,7 +23,7 @@ import (
 // what that attempt has delivered (stream/internal/groups/recall.go), and sends the read again only if that is nothing. This happens
 // below the jobs, so it is the same for blocked reads, partitions, and the parts of a read over several shards.
 
-// recallGrace is how long after its BLOCK time a read waits to learn what it has delivered. It outlasts the replacement of a silent leader.
+// recallGrace is how long after request.graceBegins a read waits to learn what it has delivered. It outlasts the replacement of a silent leader.
 const recallGrace = 1750 * time.Millisecond
 
 // recallUntil returns dispatch.Limits.RecallUntil for a call that does not block, of a request whose BLOCK time lasts until end.

@@ -54,6 +54,9 @@ func (t *readTurns) all(yield func(int, command.Read) bool) {
 		if !ok || t.kept > min(maxInTurn, t.whole/2) {
 			return
 		}
+		if isLate := t.x.r.now() >= t.x.q.graced(t.end); isLate && t.entries > 0 { // a further call could end in doubt, and lose these entries
+			return
+		}
 		if t.lone != nil && t.x.mustStayAlone(t.lone, t.end) {
 			return
 		}

@@ -153,14 +153,19 @@ func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	return deadline
 }
 
-// HeldUpAt returns when a probe last found the leader working since j was given to [Pipeline.Start], or a time long before all others.
+// HeldUpAt returns when the leader of j was last seen working since j was given to [Pipeline.Start], or a time long before all others.
+// If j has outlasted its deadline, the work counts as having gone on until the next probe.
 func (j *Job) HeldUpAt() int64 {
 	l := j.lane
 	if l == nil || l.monitor == nil {
 		return never
 	}
-	if at := l.monitor.work.last(math.MaxUint64); at >= l.startedAt {
-		return at
+	seenAt, now := l.monitor.work.last(l.term), l.p.d.cfg.Now()
+	switch {
+	case seenAt < l.startedAt:
+		return never
+	case now > l.limits.Deadline:
+		return min(now, seenAt+int64(probeInterval))
 	}
-	return never
+	return seenAt
 }
