@@ -135,7 +135,7 @@ func (j *job) Complete(res call.Result) {
 	j.cut = len(res.Reply) < answered
 	switch {
 	case !j.pipelined:
-		p.heldUpAt.Store(max(p.heldUpAt.Load(), j.HeldUpAt()))
+		p.noteHeldUp(j)
 		p.mem.gathered += len(res.Reply)
 		p.mem.report()
 		p.unpark()

@@ -202,13 +202,20 @@ func (p *pipeline) start(r round, limits dispatch.Limits) {
 	}
 }
 
-// begin starts a round that does not block.
+// begin starts a round that does not block. It ends a delivery as not done if there is no time left to hear its answer.
 func (p *pipeline) begin(r round, limits dispatch.Limits) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mem.gathered = 0 // the request itself counts what it keeps of earlier answers
 	p.mem.report()
 	p.start(r, limits)
+	if isLate := p.now() >= max(limits.Deadline, limits.RecallUntil-int64(dispatch.AnswerTime)); isLate {
+		for _, j := range r.all {
+			if j.delivers() {
+				p.calls.Cancel(&j.Job)
+			}
+		}
+	}
 }
 
 // await starts a round and waits until it has ended. It abandons a job at the deadline of limits, or if its
@@ -292,12 +299,16 @@ func (p *pipeline) drop(r round) {
 	for _, j := range r.all {
 		if !j.done {
 			j.done = true
+			p.noteHeldUp(j)
 			p.calls.Cancel(&j.Job)
 		}
 		j.res = result{}
 	}
 	p.calls.Flush()
 }
+
+// noteHeldUp lets the later calls of a serial request gain the time that j has waited behind work; see request.graceBegins. p.mu is held.
+func (p *pipeline) noteHeldUp(j *job) { p.heldUpAt.Store(max(p.heldUpAt.Load(), j.HeldUpAt())) }
 
 // locked calls f with p.mu held.
 func (p *pipeline) locked(f func()) {

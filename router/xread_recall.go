@@ -32,6 +32,11 @@ func (q *request) recallUntil(end int64) int64 {
 	return min(r.now()+int64(r.lim.Patience), extended(q.graceBegins(end), recallGrace))
 }
 
+// delivers reports whether j takes entries for a group without blocking.
+func (j *job) delivers() bool {
+	return j.Kind == call.Write && command.IsWord(openEnvelopes(j.Cmds[0]).argv[0], "XREADGROUP")
+}
+
 // trackedRead is one attempt of an XREADGROUP. It implements dispatch.Tracked.
 type trackedRead struct {
 	job      *job

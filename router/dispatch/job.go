@@ -57,8 +57,8 @@ func (j *Job) StalledSince() int64 {
 	return max(j.sentAt, j.LastProgress())
 }
 
-// LastProgress returns when the leader to which the job was last sent was last seen to work. It is far in the past
-// if that is unknown.
+// LastProgress returns when the leader to which the job, or a question about it, was last sent was last seen to work.
+// It is far in the past if that is unknown.
 func (j *Job) LastProgress() int64 {
 	l := j.lane
 	if l == nil {
@@ -67,7 +67,11 @@ func (j *Job) LastProgress() int64 {
 	if j.cur == nil {
 		return l.progressFor(j)
 	}
-	return max(l.answerAt, l.monitor.lastProgress(l.term))
+	last := max(l.answerAt, l.monitor.lastProgress(l.term))
+	for q := range j.openQuestions {
+		last = max(last, q.LastProgress())
+	}
+	return last
 }
 
 // MayHaveRun reports whether a leader may have run a job that was given to [Pipeline.Start]:

@@ -90,6 +90,7 @@ type Limits struct {
 	// Grace, unless it is zero, moves Deadline to so long after the leader was last seen working; see [Job.Postponed].
 	Grace time.Duration
 	// RecallUntil replaces an earlier Deadline while a tracked attempt is in flight, and after its recall; see recall.go.
+	// An attempt that follows a recall has AnswerTime in any case.
 	RecallUntil int64
 }
 

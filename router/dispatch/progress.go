@@ -142,6 +142,12 @@ func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	if isTracked || isRecalled {
 		deadline = max(deadline, j.lane.limits.RecallUntil)
 	}
+	if isRecalled && j.cur != nil {
+		deadline = max(deadline, j.sentAt+int64(AnswerTime))
+	}
+	for q := range j.openQuestions {
+		deadline = q.Postponed(deadline, grace)
+	}
 	switch l := j.lane; {
 	case grace == 0 || l == nil || l.monitor == nil:
 		return deadline
@@ -153,14 +159,14 @@ func (j *Job) Postponed(deadline int64, grace time.Duration) int64 {
 	return deadline
 }
 
-// HeldUpAt returns when the leader of j was last seen working since j was given to [Pipeline.Start], or a time long before all others.
+// HeldUpAt returns when a leader of the shard of j was last seen working since j was given to [Pipeline.Start], or a time long before all others.
 // If j has outlasted its deadline, the work counts as having gone on until the next probe.
 func (j *Job) HeldUpAt() int64 {
 	l := j.lane
 	if l == nil || l.monitor == nil {
 		return never
 	}
-	seenAt, now := l.monitor.work.last(l.term), l.p.d.cfg.Now()
+	seenAt, now := l.monitor.work.last(math.MaxUint64), l.p.d.cfg.Now()
 	switch {
 	case seenAt < l.startedAt:
 		return never

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"errors"
+	"time"
 
 	"millrace/internal/protocol/call"
 )
@@ -10,7 +11,11 @@ import (
 // in flight for its lane while a recall asks, and the verdict becomes its answer. Unlike an inquiry, a recall also works after a broken
 // link, a restart and a split, and for a Block. Its questions are writes that may run twice.
 //
-// A recall lasts for a retry timeout, or until Limits.RecallUntil if that is later. The caller may abandon the job earlier.
+// A question that fails is asked again for a retry timeout, or until Limits.RecallUntil if that is later. The caller may abandon the job earlier.
+// The job waits as its open questions do, so the progress and work that count for it are those of the new leader.
+
+// AnswerTime is the least time that is worth giving a tracked attempt for its answer. With less, it would turn "not done" into doubt.
+const AnswerTime = 200 * time.Millisecond
 
 // Tracked is one attempt of a Write or a Block whose outcome can be asked for. Its methods are called with the mutex of the Pipeline held.
 type Tracked interface {
@@ -25,7 +30,22 @@ type Tracked interface {
 }
 
 // tracking lets an attempt point to its Tracked with one word, because each request of a client holds an attempt.
-type tracking struct{ Tracked }
+type tracking struct {
+	Tracked
+	questions []*question // the latest; nil until it is recalled
+}
+
+// openQuestions iterates over the questions about the attempt of j in flight that have no result yet.
+func (j *Job) openQuestions(yield func(*question) bool) {
+	if j.cur == nil || j.cur.tracked == nil {
+		return
+	}
+	for _, q := range j.cur.tracked.questions {
+		if !q.lane.empty() && !yield(q) {
+			return
+		}
+	}
+}
 
 // A Question is a write of a recall.
 type Question struct {
@@ -64,7 +84,7 @@ func (l *lane) track(a *attempt) bool {
 	if tracked == nil {
 		return false
 	}
-	a.tracked = &tracking{tracked}
+	a.tracked = &tracking{Tracked: tracked}
 	a.call.Cmds = a.tracked.Commands()
 	return true
 }
@@ -92,8 +112,10 @@ func (r *recall) ask() {
 	r.replies = make([][]byte, len(questions))
 	r.waiting = len(questions)
 	r.failed = false
+	r.about.tracked.questions = make([]*question, len(questions))
 	for i, each := range questions {
 		q := &question{recall: r, index: i}
+		r.about.tracked.questions[i] = q
 		q.Job = Job{Owner: q, Shard: each.Shard, Kind: call.Write, Cmds: each.Cmds, Proto: r.about.call.Proto}
 		r.p.newSoloLane(&q.Job, Limits{Deadline: Forever}).flagAndWake()
 	}
