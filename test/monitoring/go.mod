@@ -5,8 +5,8 @@ go 1.27.0
 replace millrace => ../..
 
 require (
-	github.com/chromedp/cdproto v0.162.10
-	github.com/chromedp/chromedp v0.25.2
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/grafana/grafana-foundation-sdk/go v0.0.22
 	millrace v0.0.0
 )
