@@ -27,7 +27,7 @@ var (
 	// ErrNotCaughtUp says that the replica is too far behind to become a voter or to
 	// lead.
 	ErrNotCaughtUp = errors.New("shard: the replica is not caught up")
-	// ErrMember says that the replica is not a member, or is one already, contrary to the
+	// ErrMember says that the replica is not a member, is one already, or leads, contrary to the
 	// change.
 	ErrMember = errors.New("shard: no such change of membership")
 	// ErrTransfer says that the leadership was not taken over in time. A target that gets
@@ -245,8 +245,7 @@ func (a *admin) change(ctx context.Context, term uint64, inst *instance, hand fu
 	return nil
 }
 
-// seen waits for done a little longer, after the term has ended. A leader that has
-// removed itself steps down before the removal is applied, and another leader may have
+// seen waits for done a little longer, after the term has ended. Another leader may have
 // committed a change that this one could not.
 func (a *admin) seen(ctx context.Context, done func() bool) bool {
 	tick := time.NewTicker(adminTick)
@@ -306,24 +305,19 @@ func (a *admin) addVoter(ctx context.Context, term uint64, id string, index uint
 	}, func() bool { s, ok := a.member(id); return ok && s.Suffrage == raft.Voter })
 }
 
+// remove takes a replica out of the shard. The leader refuses to remove itself, which it may be asked if it was elected
+// after the request was made: Raft would step down without a successor, and the shard would wait for its timers.
 func (a *admin) remove(ctx context.Context, term uint64, id string, index uint64) error {
 	inst, err := a.begin(ctx, term, index)
 	if err != nil {
 		return err
 	}
 	defer a.finish()
-	s, ok := a.member(id)
-	if !ok {
+	if _, ok := a.member(id); !ok {
 		return nil
 	}
-	voters := 0
-	for _, o := range a.configs.last().Servers {
-		if o.Suffrage == raft.Voter {
-			voters++
-		}
-	}
-	if s.Suffrage == raft.Voter && voters == 1 {
-		return fmt.Errorf("%w: %s is the last voter", ErrMember, id)
+	if id == a.cfg.NodeID {
+		return fmt.Errorf("%w: %s leads", ErrMember, id)
 	}
 	return a.change(ctx, term, inst, func(r *raft.Raft, d time.Duration) raft.IndexFuture {
 		return r.RemoveServer(raft.ServerID(id), 0, d)

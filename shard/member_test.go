@@ -13,7 +13,7 @@ import (
 )
 
 // A node joins as a non-voter, catches up and gets a vote. Another node leaves, and then
-// the leader itself does.
+// the leader does, but only after it has handed over.
 func TestMembership(t *testing.T) { onFakeClock(t, testMembership) }
 
 func testMembership(t *testing.T) {
@@ -43,8 +43,14 @@ func testMembership(t *testing.T) {
 		t.Fatalf("%+v", st)
 	}
 	c.destroy(gone)
-	if err := n.shard.Remove(ctx, n.id, 0); err != nil {
+	if err := n.shard.Remove(ctx, n.id, 0); !errors.Is(err, ErrMember) {
 		t.Fatalf("the leader itself: %v", err)
+	}
+	if err := n.shard.Transfer(ctx, "d"); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.leader("d").shard.Remove(ctx, n.id, 0); err != nil {
+		t.Fatalf("the former leader: %v", err)
 	}
 	var rest []string
 	for _, id := range c.ids {
@@ -172,7 +178,7 @@ func testAdminCalls(t *testing.T) {
 		{"-ERR unknown shard request\r\n", []string{"EXPLODE", "b"}},
 		{"-ERR wrong number of arguments for a shard request\r\n", []string{"REMOVE", "b"}},
 		{"-ERR shard: the configuration has changed: it is of index INDEX, not 1\r\n", []string{"REMOVE", "b", "1"}},
-		{"-ERR shard: no such change of membership: a is the last voter\r\n", []string{"remove", "a", "0"}},
+		{"-ERR shard: no such change of membership: a leads\r\n", []string{"remove", "a", "0"}},
 		{"-ERR shard: no such change of membership: b is not a voter\r\n", []string{"TRANSFER", "b"}},
 	} {
 		got := n.mustDo(t, call.Admin, step.argv...)

@@ -35,7 +35,14 @@ func (f *forgetful) changeVoters(add, remove []string) {
 		f.eventually("a voter", func() bool { return f.leader().shard.AddVoter(ctx, id, 0) == nil })
 	}
 	for _, id := range remove {
-		f.eventually("a removal", func() bool { return f.leader().shard.Remove(ctx, id, 0) == nil })
+		f.eventually("a removal", func() bool {
+			leader := f.leader()
+			if leader.id == id {
+				heirs := slices.DeleteFunc(leader.shard.Status().Voters, func(v string) bool { return slices.Contains(remove, v) })
+				_ = leader.shard.Transfer(ctx, heirs[0]) // it is tried again
+			}
+			return leader.shard.Remove(ctx, id, 0) == nil
+		})
 	}
 }
 

@@ -161,7 +161,7 @@ func (s *Shard) AddVoter(ctx context.Context, node string, configurationIndex ui
 	return s.admin.addVoter(ctx, s.leads(), node, configurationIndex)
 }
 
-// Remove removes a replica from the shard. The removed replica is not told: closing and
+// Remove removes another replica from the shard. The removed replica is not told: closing and
 // destroying it is up to its node.
 func (s *Shard) Remove(ctx context.Context, node string, configurationIndex uint64) error {
 	return s.admin.remove(ctx, s.leads(), node, configurationIndex)
