@@ -48,7 +48,8 @@ func (in *inbox) run(from <-chan raft.RPC, to chan<- raft.RPC) {
 		select {
 		case rpc = <-from:
 		case was := <-in.takeover.stand:
-			if readRole(in.raft) != was || in.voted > was.term || in.alone(in.raft) { // Raft may have yet to act on that request
+			supportsOther := in.voted > was.term || in.takeover.yields() // Raft may have yet to act on that request
+			if readRole(in.raft) != was || supportsOther || in.alone(in.raft) {
 				continue
 			}
 			in.takeover.stood.Store(was.term)

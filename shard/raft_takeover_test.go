@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -20,6 +21,23 @@ type evidence struct {
 	lost   sync.Map                             // holds "a b" if a has lost b
 	wrap   func(id string, l LogStore) LogStore // see testCluster.wrapLog
 	voters []string                             // the first of the nodes; nil: all
+	delay  time.Duration                        // of each message
+	lags   sync.Map                             // by node: the time.Duration by which the answers to its probes are late
+}
+
+// lateProber is the Prober of one node of an evidence.
+type lateProber struct {
+	Prober
+	e  *evidence
+	id string
+}
+
+func (l lateProber) Probe(ctx context.Context, node string, shard uint32) (call.Probe, error) {
+	p, err := l.Prober.Probe(ctx, node, shard)
+	if lag, ok := l.e.lags.Load(l.id); ok {
+		time.Sleep(lag.(time.Duration))
+	}
+	return p, err
 }
 
 // newEvidence starts a shard whose Raft timers are longer than the patience of a test, so that only evidence can cause an election.
@@ -31,12 +49,13 @@ func newEvidence(t *testing.T, ids ...string) (*evidence, *testNode) {
 // begin is newEvidence for e, and returns the leader.
 func (e *evidence) begin(t *testing.T, ids ...string) *testNode {
 	e.testCluster = newTestCluster(t, ids...)
-	e.wrapLog = e.wrap
+	e.wrapLog, e.net.delay = e.wrap, e.delay
 	if e.voters != nil {
 		e.founders = e.voters
 	}
 	e.tune = func(id string, cfg *Config) {
 		cfg.Timing.Heartbeat = testPatience + time.Second
+		cfg.Prober = lateProber{cfg.Prober, e, id}
 		cfg.Lost = func(node string) bool {
 			_, lost := e.lost.Load(id + " " + node)
 			return lost
@@ -101,6 +120,27 @@ func TestLostLeaderIsReplaced(t *testing.T) {
 			e.lose(old.id, rest[:len(ids)/2+1]...) // a bare majority
 			e.wantNextTerm(term, rest...).mustDo(t, call.Write, "APPEND", "k", "w")
 		})
+	}
+}
+
+// The voter whose turn is first may be so slow that it is ready at the same moment as the next one. They must not split the votes.
+func TestSlowVoterSplitsNoVotes(t *testing.T) {
+	const delay = 10 * time.Millisecond
+	for slow := range 2 { // a hash decides which of them is first
+		for beyondTurn := -2 * delay; beyondTurn <= delay; beyondTurn += delay / 2 {
+			runOnFakeClock(t, fmt.Sprint(slow, " ", beyondTurn), func(t *testing.T) {
+				e := &evidence{delay: delay}
+				old := e.begin(t, "a", "b", "c")
+				term, rest := old.shard.lead.leads(), e.others(old.id)
+				quick := rest[1-slow]
+				e.lags.Store(rest[slow], old.shard.cfg.Timing.Heartbeat/takeoverTurns+beyondTurn)
+				e.net.isolate(old.id, e.ids, true, true)
+				e.lose(old.id, quick)
+				e.eventually("the voter names no leader", func() bool { return e.nodes[quick].shard.Probe().Leader == "" })
+				e.lose(old.id, rest[slow])
+				e.wantNextTerm(term, rest...)
+			})
+		}
 	}
 }
 

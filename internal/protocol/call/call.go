@@ -201,7 +201,7 @@ type Probe struct {
 	Draining  bool   // whether the node takes no leadership: it is unfit, and no better off than the leader
 	Halted    bool   // whether the replica does nothing any more
 	Working   bool   // whether it runs a record or a large read just now, or works off a queue of writes; other nodes hear it from feature level 4 on
-	Term      uint64 // Raft's current term, read when the probe was answered
+	Term      uint64 // Raft's current term, read when the probe was answered; one more while the replica is about to stand
 	LastIndex uint64 // of the log
 	Applied   uint64 // of the state machine
 	Leader    string // node ID of the leader it follows; empty when unknown
