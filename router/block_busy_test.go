@@ -306,3 +306,23 @@ func TestLookBehindLongWorkLeavesTimeToTake(t *testing.T) {
 		}
 	})
 }
+
+// A shard may be split between the keys of a read, after a recall has waited long behind its work. The recall then asks both children.
+func TestRecallAfterLongWorkAndSplit(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		const work = 12 * time.Second
+		g := newWorkRig(t)
+		c := g.dial()
+		low, high := keysOf(0, 4095, 1)[0], keysOf(4096, 8191, 1)[0]
+		for _, key := range []string{low, high} {
+			c.want("XGROUP CREATE "+key+" g 0 MKSTREAM", "+OK")
+			c.want("XADD "+key+" 1 job ready", `"1-0"`)
+		}
+		g.loseReads(1, true, func() {
+			g.cl.move(0, 1)
+			g.work(work)
+			time.AfterFunc(work-time.Millisecond, func() { g.cl.split(1, 4096, 5)() })
+		})
+		g.wantEntry(c, "XREADGROUP GROUP g c BLOCK 400 STREAMS "+low+" "+high+" > >")
+	})
+}

@@ -58,7 +58,7 @@ type recall struct {
 	p     *Pipeline
 	about *attempt
 	doubt error // with which the attempt has ended
-	until int64 // a retry timeout after that
+	until int64 // a retry timeout after that, or after the last progress that a failed question has seen
 
 	replies [][]byte // to the latest questions
 	waiting int      // of these questions
@@ -146,7 +146,10 @@ func (q *question) Paused() bool { return false }
 func (q *question) Complete(res call.Result) {
 	r := q.recall
 	r.replies[q.index] = res.Reply
-	r.failed = r.failed || res.Err != nil
+	if res.Err != nil {
+		r.failed = true
+		r.until = max(r.until, q.LastProgress()+int64(r.p.d.cfg.RetryTimeout))
+	}
 	r.hopeless = r.hopeless || judge(call.Write, res.Err) == rejected
 	r.waiting--
 	j := r.about.jobs[0]
