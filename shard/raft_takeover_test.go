@@ -23,6 +23,8 @@ type evidence struct {
 	voters []string                             // the first of the nodes; nil: all
 	delay  time.Duration                        // of each message
 	lags   sync.Map                             // by node: the time.Duration by which the answers to its probes are late
+
+	beforeProbe atomic.Pointer[func(ctx context.Context, from, to string)]
 }
 
 // lateProber is the Prober of one node of an evidence.
@@ -33,6 +35,9 @@ type lateProber struct {
 }
 
 func (l lateProber) Probe(ctx context.Context, node string, shard uint32) (call.Probe, error) {
+	if before := l.e.beforeProbe.Load(); before != nil {
+		(*before)(ctx, l.id, node)
+	}
 	p, err := l.Prober.Probe(ctx, node, shard)
 	if lag, ok := l.e.lags.Load(l.id); ok {
 		time.Sleep(lag.(time.Duration))
@@ -83,6 +88,19 @@ func (e *evidence) lose(node string, by ...string) {
 
 func (e *evidence) others(node string) []string {
 	return slices.DeleteFunc(slices.Clone(e.ids), func(id string) bool { return id == node })
+}
+
+// announces reports whether a voter says that it is about to leave term.
+func (e *evidence) announces(node string, term uint64) bool {
+	return e.nodes[node].shard.Probe().Term > term
+}
+
+// preVote reports whether a voter grants its pre-vote to a candidate whose log ends at index, in term.
+func (e *evidence) preVote(candidate, voter string, term, index uint64) bool {
+	sender := e.nodes[candidate].shard.current.Load().trans
+	m := &raft.RequestPreVoteRequest{RPCHeader: sender.header(candidate), Term: term + 1, LastLogIndex: index, LastLogTerm: term}
+	var resp raft.RequestPreVoteResponse
+	return sender.preVote.RequestPreVote(raft.ServerID(voter), raft.ServerAddress(voter), m, &resp) == nil && resp.Granted
 }
 
 // wantNextTerm waits for a leader among some nodes, which one election must have chosen.
@@ -141,6 +159,79 @@ func TestSlowVoterSplitsNoVotes(t *testing.T) {
 				e.wantNextTerm(term, rest...)
 			})
 		}
+	}
+}
+
+// A voter that grants a pre-vote after it has announced itself leaves the election to that candidate.
+func TestAnnouncedVoterYields(t *testing.T) { onFakeClock(t, testAnnouncedVoterYields) }
+
+func testAnnouncedVoterYields(t *testing.T) {
+	e, old := newEvidence(t, "a", "b", "c")
+	term, rest, end := old.shard.lead.leads(), e.others(old.id), old.shard.Probe().LastIndex
+	var asked atomic.Bool
+	favoured := make(chan string, 1)
+	e.beforeProbe.Store(new(func(_ context.Context, from, to string) {
+		if e.announces(from, term) && !asked.Swap(true) && e.preVote(to, from, term, end) {
+			favoured <- to
+		}
+	}))
+	e.net.isolate(old.id, e.ids, true, true)
+	e.lose(old.id, rest...)
+	next := e.wantNextTerm(term, rest...)
+	if len(favoured) == 0 || <-favoured != next.id {
+		t.Errorf("%s leads, but has got no pre-vote", next.id)
+	}
+}
+
+// A voter whose disk hangs announces itself, but cannot stand. The others must not wait for it.
+func TestStuckVoterHoldsUpNoElection(t *testing.T) {
+	for stuck := range 4 { // a hash decides which of them is first
+		runOnFakeClock(t, fmt.Sprint(stuck), func(t *testing.T) {
+			disks := map[string]*hungLog{}
+			e := &evidence{delay: 10 * time.Millisecond, wrap: func(id string, l LogStore) LogStore {
+				disks[id] = &hungLog{LogStore: l}
+				return disks[id]
+			}}
+			old := e.begin(t, "a", "b", "c", "d", "e")
+			term, rest := old.shard.lead.leads(), e.others(old.id)
+			gate := make(chan struct{})
+			defer close(gate)
+			disks[rest[stuck]].gate.Store(&gate)
+			sound := slices.Delete(slices.Clone(rest), stuck, stuck+1)
+			for _, id := range sound {
+				e.net.setCut(old.id, id, true)
+			}
+			old.appendRecords(1, "uncommitted")
+			time.Sleep(10 * e.delay)
+			e.net.isolate(old.id, e.ids, true, true)
+			e.lose(old.id, rest...)
+			e.wantNextTerm(term, sound...)
+		})
+	}
+}
+
+// A voter that has not answered in the first round of probes is not waited for in the second.
+func TestSilentVoterIsAwaitedOnce(t *testing.T) { onFakeClock(t, testSilentVoterIsAwaitedOnce) }
+
+func testSilentVoterIsAwaitedOnce(t *testing.T) {
+	e, old := newEvidence(t, "a", "b", "c", "d", "e")
+	term, rest := old.shard.lead.leads(), e.others(old.id)
+	silent, sound := rest[0], rest[1:]
+	var announced atomic.Pointer[time.Time]
+	e.beforeProbe.Store(new(func(ctx context.Context, from, to string) {
+		if e.announces(from, term) {
+			announced.CompareAndSwap(nil, new(time.Now()))
+		}
+		if to == silent {
+			<-ctx.Done()
+		}
+	}))
+	e.net.isolate(old.id, e.ids, true, true)
+	e.net.isolate(silent, e.ids, true, true)
+	e.lose(old.id, sound...)
+	e.wantNextTerm(term, sound...)
+	if took := time.Since(*announced.Load()); took >= old.shard.cfg.Timing.Heartbeat/takeoverTurns {
+		t.Errorf("the election has ended %v after the announcement", took)
 	}
 }
 
@@ -288,11 +379,7 @@ func testVoterDropsLoyalty(t *testing.T) {
 	candidate, voter := raft.ServerID(rest[0]), raft.ServerAddress(rest[1])
 	sender, end := e.nodes[rest[0]].shard.current.Load().trans, old.shard.Probe().LastIndex
 	header := sender.header(string(candidate))
-	preVote := func(index uint64) bool {
-		var resp raft.RequestPreVoteResponse
-		m := &raft.RequestPreVoteRequest{RPCHeader: header, Term: term + 1, LastLogIndex: index, LastLogTerm: term}
-		return sender.preVote.RequestPreVote(raft.ServerID(voter), voter, m, &resp) == nil && resp.Granted
-	}
+	preVote := func(index uint64) bool { return e.preVote(rest[0], rest[1], term, index) }
 	if preVote(end) {
 		t.Error("a voter with a leader has granted a pre-vote")
 	}
