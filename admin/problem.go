@@ -136,7 +136,7 @@ var (
 	MirrorOmits = kind("mirror-omits", Notice, "A stream belongs to those of a mirror, as their dead letters or by its {tag}, and is not copied.",
 		"create a second mirror with a prefix of its name")
 	ArchiveBehind = kind("archive-behind", Notice, "The archive has stopped, so that newer moments cannot be restored.",
-		"start millrace backup archive again, and read its log. If it was ended for good, send MILLRACE BACKUP ARCHIVED 0 0")
+		"start millrace backup archive again, and read its log. If it was ended for good, send MILLRACE BACKUP ARCHIVED 0 0 while all nodes run")
 	FewReplicas = kind("few-replicas", Notice, "The cluster has fewer nodes than each shard should have replicas. "+
 		"This is a warning, and the cluster is not healthy, if it was meant to have more: after a restore, a recovery or the removal of a node, or after replicas was raised.",
 		"add nodes: replicas move to them by themselves")
