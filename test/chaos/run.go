@@ -243,17 +243,12 @@ func (c *chaos) runEra(ctx context.Context, took time.Duration, load workload.Lo
 	}
 	load.Lists = true
 	load.Scripts = true
+	load.Reach = took >= reachEra && load.Recorded == 0 && c.world.Disturbed.Clocks()
 	e, err := workload.Start(c.env, c.eras, load, &c.verdicts)
 	if err != nil {
 		return nil, err
 	}
 	c.present.Store(e)
-	if took >= reachEra && load.Recorded == 0 && c.world.Disturbed.Clocks() {
-		if err := e.Reach(); err != nil {
-			e.Stop()
-			return nil, err
-		}
-	}
 	c.shardWrit.Rest()
 	faults, cancel := context.WithTimeout(ctx, took)
 	defer cancel()

@@ -27,8 +27,8 @@
 //   - K5: a plain group first delivers a key's entries in order, also across CONVERT and SCALE.
 //   - R1: the calls within one period of a RATE, less 50 ms, get no more deliveries than it allows, retries and claims included.
 //   - R2: workers never hold more entries within their ACK-TIMEOUT than MAX-PENDING, or more of one key than KEY-PENDING.
-//   - R3: without faults, a group with a backlog reaches 90 % of its RATE or MAX-PENDING every two seconds, also during CONVERT and
-//     SCALE.
+//   - R3: without faults or other clients, a group with a backlog reaches 90 % of its RATE or MAX-PENDING every two seconds, also
+//     during CONVERT and SCALE.
 //
 // Queues:
 //

@@ -69,6 +69,9 @@ type Load struct {
 	Trimmed time.Duration
 	// Unclaimed is the same for a stream whose workers never claim (unclaimed.go).
 	Unclaimed time.Duration
+	// Reach lets Start check the lower bound of limits (reach.go), before any other client runs. The cluster must have no fault
+	// meanwhile. The other clients count as one: they can saturate the processors, and a cut takes about ten writes in a row.
+	Reach bool
 	// Lists adds the clients of lists.go, with blocking pops.
 	Lists bool
 	// Scripts adds a client for each shard that moves tokens with a script.
@@ -119,6 +122,11 @@ var ErrNotQuiet = errors.New("workload: the cluster does not come to rest")
 // Start begins an era: it creates the streams and starts the clients.
 func Start(env *Env, number int, load Load, verdicts *Verdicts) (*Era, error) {
 	e := &Era{env: env, number: number, load: load, verdicts: verdicts}
+	if load.Reach {
+		if err := e.reach(); err != nil {
+			return nil, err
+		}
+	}
 	named := func(kind string, i int, o check.StreamOptions) *check.Stream {
 		sh := env.Slots[i%len(env.Slots)]
 		o.Shard = sh.Shard

@@ -29,7 +29,7 @@ const (
 	reachCountPause = 50 * time.Millisecond
 )
 
-// reachKinds are the groups of Era.Reach. Each delivers about 100 entries a second.
+// reachKinds are the groups of Era.reach. Each delivers about 100 entries a second.
 var reachKinds = []struct {
 	limits  keyed.Limits
 	options []string
@@ -38,7 +38,7 @@ var reachKinds = []struct {
 	{keyed.Limits{MaxPending: 20}, []string{"MAX-PENDING", "20"}},
 }
 
-// reachLoad is one stream of Era.Reach. Its group is checked against both bounds.
+// reachLoad is one stream of Era.reach. Its group is checked against both bounds.
 type reachLoad struct {
 	*Era
 	stream  *limitedStream
@@ -48,9 +48,9 @@ type reachLoad struct {
 	waiting atomic.Int64
 }
 
-// Reach converts and scales streams whose groups have a backlog and enough workers, with one hot key and with even keys. Meanwhile
-// each group must reach its limit again and again (R3). The cluster must have no fault until it returns.
-func (e *Era) Reach() error {
+// reach converts and scales streams whose groups have a backlog and enough workers, with one hot key and with even keys. Meanwhile
+// each group must reach its limit again and again (R3).
+func (e *Era) reach() error {
 	var all sync.WaitGroup
 	spread := keyed.SpreadKeys(slices.Max(smallSizes))
 	errs := make([]error, 2*len(reachKinds))
