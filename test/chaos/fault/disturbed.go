@@ -19,12 +19,18 @@ type Disturbed struct {
 	clocks int                   // number of clocks that are wrong now
 	ahead  time.Duration         // until then, idle times by a shard's clock may be wrong
 	slow   time.Duration         // until then, a disk is very slow
-	replay time.Duration         // until then, a new leader may be applying its log
+	starts map[int]restart       // by node: its last one
+}
+
+// A restart is the start of a node that was down.
+type restart struct {
+	at     time.Duration
+	hasLed func() bool // since then
 }
 
 // NewDisturbed returns an empty record. now is the run's clock.
 func NewDisturbed(now func() time.Duration) *Disturbed {
-	return &Disturbed{now: now, depth: map[int]int{}, until: map[int]time.Duration{}}
+	return &Disturbed{now: now, depth: map[int]int{}, until: map[int]time.Duration{}, starts: map[int]restart{}}
 }
 
 // begin records that a fault of nodes begins.
@@ -60,17 +66,17 @@ func (d *Disturbed) slowDiskUntil(at time.Duration) {
 	d.slow = at
 }
 
-// After a majority of the nodes has restarted, a new leader first applies the records that its state has lost.
+// A node that is elected just after its restart first applies the records that its state has lost.
 const (
 	replayWait   = 1500 * time.Millisecond // by which that may delay a blocked read
 	replayWithin = 10 * time.Second        // after the restart; another fault may delay the election
 )
 
-// restartedMajority records that a majority of the nodes has just started.
-func (d *Disturbed) restartedMajority() {
+// restarted records that a node has just started. hasLed reports whether it has become a leader since.
+func (d *Disturbed) restarted(node int, hasLed func() bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.replay = d.now() + replayWithin
+	d.starts[node] = restart{d.now(), hasLed}
 }
 
 // WorkWait returns how much longer a blocked read that began at a time may take, because it waits behind other work of a shard.
@@ -78,10 +84,12 @@ func (d *Disturbed) restartedMajority() {
 func (d *Disturbed) WorkWait(from time.Duration) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case from < d.replay:
-		return replayWait
-	case from < d.slow:
+	for _, r := range d.starts {
+		if from < r.at+replayWithin && r.hasLed() {
+			return replayWait
+		}
+	}
+	if from < d.slow {
 		return 4 * slowSync
 	}
 	return 0

@@ -129,7 +129,10 @@ func TestDisturbed(t *testing.T) {
 	if d.slowDiskUntil(at); d.WorkWait(at-1) == 0 || d.WorkWait(at) != 0 {
 		t.Error("a read may not wait for a slow disk, or still may after its time")
 	}
-	if d.restartedMajority(); d.WorkWait(at) != replayWait || d.WorkWait(at+replayWithin) != 0 {
+	if d.restarted(1, func() bool { return false }); d.WorkWait(at) != 0 {
+		t.Error("a read may wait for the log of a follower")
+	}
+	if d.restarted(1, func() bool { return true }); d.WorkWait(at) != replayWait || d.WorkWait(at+replayWithin) != 0 {
 		t.Error("a read may not wait for a new leader's log, or still may after its time")
 	}
 	d.beginClock()

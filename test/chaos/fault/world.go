@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -225,7 +226,14 @@ func (w *World) revive(nodes []int) error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for at, i := range nodes {
-		wg.Go(func() { errs[at] = w.Cluster.Launch(w.Cluster.Nodes[i]) })
+		wg.Go(func() {
+			logged := w.watchLog(i)
+			errs[at] = w.Cluster.Launch(w.Cluster.Nodes[i])
+			w.Disturbed.restarted(i, func() bool {
+				log, err := logged()
+				return err == nil && strings.Contains(log, "msg=leading ")
+			})
+		})
 	}
 	wg.Wait()
 	w.mu.Lock()
@@ -234,9 +242,6 @@ func (w *World) revive(nodes []int) error {
 	}
 	w.mu.Unlock()
 	w.Disturbed.end(nodes...)
-	if len(nodes) > w.nodes()/2 {
-		w.Disturbed.restartedMajority()
-	}
 	for _, err := range errs {
 		if err != nil {
 			return err

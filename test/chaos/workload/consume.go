@@ -96,8 +96,9 @@ func (k *consumer) taken(c *client.Conn, how check.Hand, minIdle, block time.Dur
 	r, o, err := k.do(c, words...)
 	c.SetTimeout(k.opt.Reply)
 	ended := k.env.Book.Now()
-	most := block + hangSlack + k.slack + k.env.Faults.WorkWait(began)
-	if block > 0 && ended-began > most && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
+	excess := ended - began - (block + hangSlack + k.slack)
+	isLate := block > 0 && excess > 0 && excess > k.env.Faults.WorkWait(began) // which may read the nodes' logs
+	if isLate && k.env.Faults.Calm(c.Node, began-time.Second, ended) {
 		k.env.Book.Add("G9", "XREADGROUP BLOCK %d took %v through node %d, which was never disturbed: %v %v", block.Milliseconds(), ended-began, c.Node+1, o, err)
 	}
 	if o != client.Replied {

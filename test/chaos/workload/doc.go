@@ -32,8 +32,8 @@
 // The clients check these themselves:
 //
 //   - G9: on a node without a fault, XREADGROUP BLOCK ends within its time and 2 s, regardless of the faults of the shards. In the
-//     first 10 s of syncs of 300 ms, it may wait for four of them too. In the first 10 s after a majority has restarted, it may
-//     wait 1.5 s longer, because new leaders apply their logs.
+//     first 10 s of syncs of 300 ms, it may wait for four of them too. In the first 10 s after the restart of a node that has
+//     become a leader since, it may wait 1.5 s longer, because that node applies its log.
 //   - M2: the write of a transaction can be read once its message has arrived.
 //   - T2: no intent stays open for a minute without clients.
 //   - E1: a script runs whole and once, or not at all if it was refused or exceeded its budget; a loaded script stays known.
